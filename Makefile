@@ -224,7 +224,7 @@ server: setup ## Run the server's recipe of HEAD under a real systemd, in an emu
 	for age in new old; do $(BIN)/pip wheel --quiet --no-deps --no-build-isolation --wheel-dir build/server/$$age build/server/$$age.tar || exit 1; done
 	$(BIN)/pip download --quiet --python-version 3.11 --only-binary :all: --dest build/server/libraries -r requirements/locked.txt pip setuptools wheel
 	sh tools/server_guest/build.sh build/server
-	for stage in publish replace upgrade; do sh tools/server_guest/boot.sh build/server $$stage || exit 1; done
+	for stage in publish replace move upgrade; do sh tools/server_guest/boot.sh build/server $$stage || exit 1; done
 
 belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpacks it from Debian with apt)
 	.ci/belenios

@@ -41,8 +41,9 @@ class Cluster:
         gather: int = 0,
         patient: bool = False,
         protocol: str = "pbft",
+        signers: list[Ed25519Signer] | None = None,
     ) -> None:
-        self.signers = [Ed25519Signer(sha256(b"cluster %d" % i)) for i in range(replicas + observers)]
+        self.signers = signers or [Ed25519Signer(sha256(b"cluster %d" % i)) for i in range(replicas + observers)]
         validators = ["0x" + signer.public_key.hex() for signer in self.signers[:replicas]]
         self.genesis = Genesis(
             protocol=protocol,

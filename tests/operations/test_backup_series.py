@@ -8,11 +8,14 @@ from pathlib import Path
 import pytest
 from community_server import FINN, NODE, VERA, fire_timer, node_running, run, server
 from programs import output_of, program
+from server_recipes import mock
 
 from raclette.cli.nodes.inspection import backup_warning
-from raclette.deploy.server import restic
+from raclette.deploy.server import retention
+from raclette.deploy.server.histories import Comparison, doubt_about
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import choose_snapshot
+from raclette.deploy.server.retention import surplus
 from raclette.live.database_swap import replacing
 from raclette.live.server_copies import (
     OVERDUE_SECONDS,
@@ -23,9 +26,10 @@ from raclette.live.server_copies import (
     series_of,
     write_copies,
 )
-from raclette.primitives.errors import ConfigError
+from raclette.primitives.errors import StoreRefused
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import BUILT_IN
+from raclette.store.times import format_time
 
 __all__ = ["server"]
 RESTORE = "raclette node restore shop/shop-1 --yes --repository"
@@ -53,15 +57,31 @@ def plain_restic(monkeypatch):
         ([(21, SECOND, 9), (30, "first", 6), (41, THIRD, 9)], None),
         ([(21, THIRD, 9), (25, "first", 6), (30, THIRD, 9)], "overlap"),  # restored with a clock that was ahead
         ([(21, SECOND, 9), (22, SECOND, 8)], "more blocks"),
+        ([(10, "first", 5), (2**33, "first", 9)], "future"),
     ],
 )
-def test_restore_takes_the_newest_backup_only_of_an_undisputed_series(uploads, doubt):
+def test_restore_takes_the_newest_backup_of_an_older_release_only_if_undisputed(uploads, doubt):
     snapshots = [Snapshot(time, str(time), "01", series, height) for time, series, height in uploads]
-    if doubt is None:
-        assert choose_snapshot(snapshots, None) == snapshots[-1]
-    else:
-        with pytest.raises(ConfigError, match=doubt):
-            choose_snapshot(snapshots, None)
+    assert choose_snapshot(snapshots, None) == snapshots[-1]
+    found = doubt_about(snapshots[-1], Comparison([], [], snapshots, 9))
+    assert doubt in found if doubt else not found
+
+
+def test_retention_keeps_the_last_twelve_and_the_last_of_each_hour_day_and_month(monkeypatch):
+    monkeypatch.setattr(retention, "format_time", lambda seconds, pattern, zone: format_time(seconds, pattern))
+    end = 1_798_761_600  # 2027 begins
+    times = [*range(end - 1500 * 86_400, end - 3 * 86_400, 86_400), *range(end - 3 * 86_400, end, 600)]
+    uploads = [Snapshot(time, str(time), "01") for time in times]
+    kept = sorted(set(uploads) - set(surplus(uploads)))
+    # The snapshots of each shorter period fill two of the next.
+    assert len(kept) == 12 + 46 + 58 + 34
+    assert (format_time(kept[0].time, "%Y-%m-%d"), kept[-12:]) == ("2024-01-31", uploads[-12:])
+
+
+def test_record_of_format_2_opens(tmp_path):
+    old = {"format": 2, "local": 7, "has_repository": True, "uploaded": 6, "thinned": 5, "problem": "full"}
+    (tmp_path / "copies.json").write_text(json.dumps(old | {"read_back": 4, "rival": 3}))
+    assert read_copies(tmp_path) == Copies(7, True, 6, 5, "full", 4, 3)
 
 
 def test_record_of_format_1_opens(tmp_path):
@@ -70,22 +90,41 @@ def test_record_of_format_1_opens(tmp_path):
     assert read_copies(tmp_path) == Copies(7, True, 6, 5)
 
 
-@pytest.mark.slow
-@pytest.mark.timeout(600)
-def test_thinning_stays_in_its_series_also_by_release_0_18(tmp_path, monkeypatch, plain_restic):
+@pytest.fixture
+def repository(tmp_path, monkeypatch, plain_restic):
+    """Return an empty repository, beside a folder `copy` to upload."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(restic, "KEPT", ("--keep-last=1",))
-    (copy := tmp_path / "copy").mkdir()
-    (copy / "file").write_text("blocks")
-    repository = Repository(str(tmp_path / "storage"), "on paper")
-    repository.open_or_create()
-    for series, height in ((SECOND, 1), (SECOND, 2), ("first", 3)):
-        repository.upload(copy, "01", series, height)
-    plain_restic("backup", "--tag=raclette-01", copy)
-    plain_restic("forget", "--tag=raclette-01", "--group-by=tags", *restic.KEPT)
-    assert [one.height for one in repository.snapshots()] == [1, 2, 3, None]
-    repository.thin_out("01", SECOND)
-    assert [one.height for one in repository.snapshots()] == [2, 3, None]
+    Path("copy").mkdir()
+    Path("copy/file").write_text("blocks")
+    made = Repository(str(tmp_path / "storage"), "on paper")
+    made.open_or_create()
+    return made
+
+
+@pytest.mark.slow
+def test_thinning_of_release_0_18_keeps_a_snapshot_of_each_height(repository, plain_restic):
+    for height in (1, 2):
+        repository.upload(Path("copy"), Snapshot(0, "", "01", height=height, key="02"))
+    plain_restic("backup", "--tag=raclette-01", "copy")
+    plain_restic("forget", "--tag=raclette-01", "--group-by=tags", "--keep-last=1")
+    assert [one.height for one in repository.snapshots()] == [1, 2, None]
+
+
+@pytest.mark.slow
+def test_incomplete_upload_leaves_no_snapshot(repository, monkeypatch):
+    Path("mocks").mkdir()
+    mock(restic=f'{program("restic")} "$@" && test "$2" != backup || exit 3')
+    monkeypatch.setenv("PATH", str(Path("mocks").resolve()), prepend=":")
+    with pytest.raises(StoreRefused, match="backup failed"):
+        repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
+    assert repository.snapshots() == []
+
+
+@pytest.mark.slow
+def test_restore_names_a_damaged_snapshot_instead_of_taking_another(repository):
+    repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
+    Path("storage/snapshots", "ab" * 32).write_bytes(bytes(300))
+    assert "damaged backups (abababab)" in run(f"{RESTORE} storage", 2)
 
 
 @pytest.mark.slow
@@ -100,14 +139,14 @@ def test_returning_server_is_reported_and_does_not_displace_its_successor(server
     with node_running() as founder:
         founder(f"permissions grant {FINN} send")
         assert "another server" not in fire_timer()
-    assert "another server" in run("raclette node backup old")
-    assert "another server" in fire_timer()
-    assert "another server" in backup_warning(describe_backup(NODE / "data"))
+    assert "which this node lacks" in run("raclette node backup old")
+    shutil.rmtree(NODE)
+    Path("old").rename(NODE)
+    with node_running() as founder:
+        assert "which this node lacks" in founder("status --check", 1)
 
     shutil.rmtree(NODE)
-    assert "overlap" in run(f"{RESTORE} storage", 2)
-    highest = max(json.loads(run(f"{RESTORE} storage --list --json")), key=lambda one: one["height"])
-    run(f"{RESTORE} storage --snapshot {highest['id']}")
+    run(f"{RESTORE} storage")
     with node_running() as founder:
         assert FINN in founder("permissions --json")
         assert "another server" not in fire_timer()

@@ -1,6 +1,7 @@
 """Tests of server-backups.md with a real node and restic, and of the failures of `start` and `publish`."""
 
 import json
+import os
 import shutil
 import time
 from pathlib import Path
@@ -15,8 +16,9 @@ from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.server.backup import KEY
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import choose_snapshot
+from raclette.live.folder_metadata import BACKUP_FILE, note_backup
 from raclette.live.keyfile import load_or_create_key
-from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, write_copies
+from raclette.live.server_copies import Copies, describe_backup, write_copies
 from raclette.primitives.errors import ConfigError
 from raclette.store.locks import folder_locked
 
@@ -119,19 +121,9 @@ def test_backups_resume_after_an_earlier_one_is_restored_and_keep_the_abandoned_
     run("raclette db restore ../early data", cwd=NODE)
     assert "is not replaced" in fire_timer(3)
     run("raclette db sign-again data --yes", cwd=NODE)
+    run("raclette db backup data ../new", cwd=NODE)
     fire_timer()
     assert [file.read_bytes() for file in NODE.glob("backup/*abandoned*")] == [later]
-
-
-@pytest.mark.slow
-@pytest.mark.live
-def test_first_upload_thins_out_nothing(server):
-    # As under the lock of a server that was lost during an upload.
-    mock(restic=f'test "$2" != forget && exec {program("restic")} "$@"')
-    with node_running():
-        run("raclette node backup shop/shop-1 --repository storage")
-    make_thinning_due()
-    assert "restic forget failed" in fire_timer(3)
 
 
 @pytest.mark.slow
@@ -158,7 +150,7 @@ def test_publish_fails_without_lingering_or_a_backup_and_puts_back_caddys_file(s
     assert "No backup leaves this server" in run("sh shop/shop-1/publish")
 
 
-@pytest.mark.parametrize(("uploaded_ago", "warns"), [(None, True), (60, False), (OVERDUE_SECONDS + 60, True)])
+@pytest.mark.parametrize(("uploaded_ago", "warns"), [(None, True), (2 * 3600, False), (3 * 3600 + 60, True)])
 def test_only_an_uploaded_copy_counts_where_there_is_a_repository(tmp_path, uploaded_ago, warns):
     assert describe_backup(tmp_path) is None
     now = int(time.time())
@@ -166,12 +158,17 @@ def test_only_an_uploaded_copy_counts_where_there_is_a_repository(tmp_path, uplo
     assert bool(backup_warning(describe_backup(tmp_path))) == warns
 
 
-@pytest.mark.parametrize(
-    ("last", "doubt"), [(Snapshot(2, "b", "02"), "several"), (Snapshot(2**33, "b", "01"), "future")]
-)
-def test_restore_does_not_guess_a_snapshot(last, doubt):
-    first = Snapshot(1, "a", "01")
-    with pytest.raises(ConfigError, match=doubt):
+def test_single_backup_of_a_database_raises_no_alarm_later(tmp_path):
+    (tmp_path / "db").mkdir()
+    note_backup(tmp_path / "db")
+    os.utime(tmp_path / "db" / BACKUP_FILE, (1, 1))
+    assert describe_backup(tmp_path)["overdue"]
+    assert not backup_warning(describe_backup(tmp_path))
+
+
+def test_restore_does_not_guess_a_chain():
+    first, last = Snapshot(1, "a", "01"), Snapshot(2, "b", "02")
+    with pytest.raises(ConfigError, match="several chains"):
         choose_snapshot([first, last], None)
     assert choose_snapshot([first, last], "a") == first
 

@@ -64,6 +64,21 @@ replace() {
     as alice "$restore"
     wait_for page_answers
     as alice 'raclette permissions --json' | grep $member
+}
+
+move() {
+    wait_for page_answers
+    as alice 'systemctl --user disable --now shop-1-backup.timer shop-1-backup shop-1'
+    as alice 'cp -a shop larger; raclette db mark-lost shop/shop-1/data --yes'
+    if as alice 'sh larger/shop-1/start'; then exit 1; fi
+    as alice 'raclette node publish larger/shop-1'
+    for unit in shop-1 shop-1-backup; do
+        as alice "systemctl --user show $unit --property WorkingDirectory" | grep larger
+    done
+    as alice 'systemctl --user is-active shop-1-backup.timer'
+    wait_for page_answers
+    as alice 'raclette permissions --json' | grep $member
+    wait_for as alice 'raclette status --check'
     as alice 'systemctl --user disable shop-1 shop-1-backup.timer'
 }
 

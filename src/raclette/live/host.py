@@ -415,7 +415,7 @@ class LiveHost:
 
     def host_info(self) -> dict[str, Any]:
         """Return the host's status for RPC, JSON-able."""
-        return describe(self)
+        return describe(self, self._view)
 
     def shared_genesis(self) -> Path | None:
         """Return the genesis file, if clients may fetch it."""

@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 from raclette.live.server_copies import describe_backup
 from raclette.live.transport.contract import LinkStatus
+from raclette.node.view import NodeView
 from raclette.primitives.units import SECOND
 from raclette.version import UNIDENTIFIED
 
@@ -11,8 +12,9 @@ if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
 
-def describe(host: "LiveHost") -> dict[str, Any]:
+def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
     """Return the host's identity, uptime, health, load, links and services, JSON-able."""
+    data_dir = host.settings.data_dir
     return {
         "name": host.settings.name,
         "node_id": host.node.node_id.hex(),
@@ -28,7 +30,7 @@ def describe(host: "LiveHost") -> dict[str, Any]:
         "faucet": host.faucet.info() if host.faucet is not None else None,
         "tracker": host.tracker_handler.info() if host.tracker_handler is not None else None,
         "indexed_to": host.index.reached if host.index is not None else None,
-        "backup": describe_backup(host.settings.data_dir) if host.settings.data_dir is not None else None,
+        "backup": describe_backup(data_dir, view) if data_dir is not None else None,
     }
 
 

@@ -59,7 +59,7 @@ def check_replaced(
 
     Returns the name that `target` must get first, if it has history that the new file lacks.
     """
-    new, old = Extent.of(file, manifest), _extent_of(file, manifest["kind"])
+    new, old = Extent.of(file, manifest), extent_of(file, manifest["kind"])
     if old is None:
         return None
     _check_continues(file, old, new, hash_at)
@@ -76,7 +76,7 @@ def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
     past = read_past(data_dir, genesis_hash)
     had_blocks = past.final > 0 if past else has_run(data_dir, genesis_hash)
     if not had_blocks and is_in_copy(data_dir):
-        copied = _extent_of(data_dir.absolute().parent / CHAIN_FILE, "backup")
+        copied = extent_of(data_dir.absolute().parent / CHAIN_FILE, "backup")
         had_blocks = copied is None or copied.head > 0
     if had_blocks:
         raise StoreRefused(
@@ -86,7 +86,7 @@ def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
         )
 
 
-def _extent_of(file: Path, kind: str) -> Extent | None:
+def extent_of(file: Path, kind: str) -> Extent | None:
     """Return what the file has; None if it is absent or empty, or its manifest is damaged."""
     if not file.exists() or not file.stat().st_size:
         return None

@@ -4,15 +4,17 @@ import secrets
 import time
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 
 import orjson
 
 from raclette.live.folder_metadata import SERIES_FILE, last_backup
+from raclette.node.view import NodeView
 from raclette.store.files import write_file
+from raclette.store.times import format_time
 
-FILE, FORMAT = "copies.json", 2
-OVERDUE_SECONDS = 24 * 60 * 60
+FILE, FORMAT = "copies.json", 3
+OVERDUE_SECONDS, UPLOAD_OVERDUE_SECONDS = 24 * 60 * 60, 3 * 60 * 60
 # The series of a database that was never restored, and of all backups of release 0.18.
 FIRST_SERIES = "first"
 _SERIES_TIME = "%Y%m%dT%H%M%SZ"
@@ -22,7 +24,9 @@ class Copies(NamedTuple):
     """Times, in seconds since 1970, of the last complete copy on the server and in its repository; 0 for none.
 
     `problem` says why the last attempt failed. It names paths and hosts, so it is only for the server's operator.
-    Format 2 adds the times of the last copy that was `read_back`, and of the last one of a `rival` series.
+    Format 2 adds the times of the last copy that was `read_back`, and of the last one of a `rival` server. Format 3
+    adds the time `since` which there is a repository, the ids of the server's `own` snapshots in the order of their
+    upload, and a final block of the repository that the chain `lacks`.
     """
 
     local: int = 0
@@ -32,11 +36,21 @@ class Copies(NamedTuple):
     problem: str = ""
     read_back: int = 0
     rival: int = 0
+    since: int = 0
+    own: tuple[str, ...] = ()
+    lacks: int = 0
+    lacks_hash: str = ""
+
+    def with_repository(self, has_one: bool) -> Self:
+        """Return the record of a server that now has a repository, or has none."""
+        if has_one:
+            return self._replace(has_repository=True, since=self.since or int(time.time()))
+        return self._replace(has_repository=False, since=0, rival=0, lacks=0)
 
 
 def begin_series(database: Path) -> None:
     """Give a restored database a new series of backups, whose name begins with the time. Raises OSError."""
-    write_file(database / SERIES_FILE, f"{time.strftime(_SERIES_TIME, time.gmtime())}-{secrets.token_hex(2)}")
+    write_file(database / SERIES_FILE, f"{format_time(time.time(), _SERIES_TIME)}-{secrets.token_hex(2)}")
 
 
 def series_of(database: Path) -> str:
@@ -58,7 +72,7 @@ def series_start(series: str) -> int:
 def read_copies(data_dir: Path) -> Copies | None:
     """Return the record; None if there is no readable one."""
     try:
-        said = {"read_back": 0, "rival": 0} | orjson.loads((data_dir / FILE).read_bytes())
+        said = Copies._field_defaults | orjson.loads((data_dir / FILE).read_bytes())
         return Copies(**{name: type(default)(said[name]) for name, default in Copies._field_defaults.items()})
     except (OSError, ValueError, TypeError, KeyError):
         return None
@@ -76,20 +90,34 @@ def last_copy(data_dir: Path) -> int:
     return copies.uploaded if copies.has_repository else copies.local
 
 
-def describe_backup(data_dir: Path) -> dict[str, Any] | None:
+def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, Any] | None:
     """Return what any client may know of the last complete backup, JSON-able; None if none was tried.
 
-    `age_s` is None before the first one, and `repository` without the timer of a server. `rival` says that another
-    server has uploaded a backup of this chain within a day of it.
+    `age_s` is None before the first one, and `repository` without the timer of a server. `lacks` is the number of a
+    final block that the repository has, and the node neither has nor fetches. `rival` says that another history of this
+    chain is backed up there: one with that block, or one that has been uploaded within a day.
     """
     copies, made = read_copies(data_dir), last_copy(data_dir)
     if copies is None and not made:
         return None
     age = int(time.time()) - made if made else None
+    record = copies or Copies()
+    waited = abs(time.time() - (made or record.since))
+    lacks = record.lacks if record.lacks and not (view and _has_or_fetches(view, record)) else None
     return {
         "age_s": age,
-        "overdue": age is None or abs(age) > OVERDUE_SECONDS,
-        "failed": bool(copies and copies.problem),
-        "rival": bool(copies and copies.rival and abs(made - copies.rival) <= OVERDUE_SECONDS),
+        "overdue": waited > (UPLOAD_OVERDUE_SECONDS if record.has_repository else OVERDUE_SECONDS),
+        "failed": bool(record.problem),
+        "lacks": lacks,
+        "rival": bool(lacks or (record.rival and abs(made - record.rival) <= OVERDUE_SECONDS)),
         "repository": None if copies is None else copies.has_repository,
     }
+
+
+def _has_or_fetches(view: NodeView, copies: Copies) -> bool:
+    """Return whether the node's peers make up for the block that its last backup lacked."""
+    if copies.lacks > view.finalized.number:
+        progress = view.syncing()
+        return progress is not None and progress.highest >= copies.lacks
+    header = view.canonical(copies.lacks)
+    return header is None or header.hash.hex() == copies.lacks_hash

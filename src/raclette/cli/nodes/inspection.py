@@ -41,6 +41,15 @@ from raclette.wallet.rpc_errors import RpcError
 # The rate is that of so many seconds, or of so many blocks if they are more.
 RATE_S, RATE_BLOCKS_MAX = 60, 32
 ELECTIONS_SHOWN = 5
+LACKS = (
+    "the repository has the final block {number:,}, which this node lacks. Unless its peers have that block, this "
+    "machine was rolled back, or another server runs with its key. `raclette node restore` brings the block back: "
+    "see `raclette docs server-backups#if-the-server-lacks-blocks`."
+)
+RIVAL = (
+    "another server backs up this chain too. Stop the one that was replaced, and revoke its login to the storage: "
+    "see `raclette docs server-backups`."
+)
 
 _TAGS = ("latest", "safe", "finalized", "pending", "earliest")
 # Fields of a block that are hexadecimal numbers in JSON, and that no transfer ever sets.
@@ -137,17 +146,19 @@ def _backup_age(backup: dict[str, Any]) -> str:
 
 
 def backup_warning(backup: dict[str, Any] | None) -> str:
-    """Return what is wrong with a node's backups, and the remedy; empty if nothing is, or it makes none."""
-    if not backup:
+    """Return what is wrong with a server's backups, and the remedy; empty if nothing is.
+
+    A single `db backup` promises no further one: another node may back the chain up.
+    """
+    if not backup or backup["repository"] is None:
         return ""
+    if backup.get("lacks"):
+        return LACKS.format(number=backup["lacks"])
     if not (backup["failed"] or backup["overdue"]):
-        rival = (
-            "another server backs up this chain too. Stop the one that was replaced: `raclette docs server-backups`."
-        )
-        return rival if backup.get("rival") else ""
-    problem = "the last attempt has failed" if backup["failed"] else "none was completed within a day"
-    command = "db backup data FILE" if backup["repository"] is None else "node backup ."
-    return f"{problem}. Run `raclette {command}` in the node's folder; it names the cause if it fails."
+        return RIVAL if backup.get("rival") else ""
+    limit = "three hours" if backup["repository"] else "a day"
+    problem = "the last attempt has failed" if backup["failed"] else f"none was completed within {limit}"
+    return f"{problem}. Run `raclette node backup .` in the node's folder; it names the cause if it fails."
 
 
 async def _cautions(client: RpcClient) -> list[str]:

@@ -10,7 +10,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples
-from raclette.cli.formatting import moment
+from raclette.cli.nodes.inspection import LACKS, RIVAL
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
@@ -77,20 +77,18 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
         renew_scripts(folder, folder)
         publish(folder)
     used = Repository.of(folder)
-    if copies.rival:
-        say(
-            f"warning: another server has backed up this chain there, last on {moment(copies.rival)}. Stop the one "
-            "that was replaced, and revoke its login to the storage. Their series overlap, so a restore needs "
-            "--snapshot: see `raclette docs server-backups`.",
-            to=errors,
-        )
+    if copies.lacks:
+        say(f"warning: {LACKS.format(number=copies.lacks)}", to=errors)
+    elif copies.rival:
+        say(f"warning: {RIVAL}", to=errors)
     if json:
         print_json(
             {
                 "folder": str(folder / FOLDER),
                 "time": copies.local,
                 "repository": used and used.name,
-                "rival": copies.rival or None,
+                "rival": copies.rival or (copies.local if copies.lacks else None),
+                "lacks": copies.lacks or None,
             }
         )
     elif used is None:

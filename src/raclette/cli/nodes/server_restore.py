@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import time
 from collections.abc import Mapping
 from contextlib import closing
 from pathlib import Path
@@ -16,6 +17,7 @@ from raclette.cli.formatting import moment
 from raclette.cli.keystores import unlocked
 from raclette.cli.nodes.backup import restore_database
 from raclette.cli.nodes.db import open_checked
+from raclette.cli.nodes.later_backups import fetch_later, show_later
 from raclette.cli.nodes.restored_state import restored_lines
 from raclette.cli.nodes.server_backup import PASSWORD, Address, Variables, address_of, variables_of
 from raclette.cli.nodes.validators.display import say
@@ -24,13 +26,16 @@ from raclette.cli.output import Json, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.deploy.network_folders import OWNER
 from raclette.deploy.server.backup import DATA, KEY, server_settings
+from raclette.deploy.server.giving_up import give_up, later_snapshots
+from raclette.deploy.server.histories import compare, doubt_about, key_in, not_given_up
 from raclette.deploy.server.public_page import publish, renew_scripts
-from raclette.deploy.server.restic import Repository
+from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import (
     cancel_recoveries,
     check_complete,
     choose_snapshot,
     listed,
+    needs_choice,
     refuse_former_node,
     staged,
 )
@@ -71,8 +76,8 @@ def restore(
     folder: Annotated[Path, typer.Argument(help="The node's folder, which the command creates.")],
     repository: Address = None,
     env: Variables = None,
-    snapshot: Annotated[str | None, typer.Option(help="The id of a backup, instead of the newest.")] = None,
-    only_list: Annotated[bool, typer.Option("--list", help="Only list the backups, with series and height.")] = False,
+    snapshot: Annotated[str | None, typer.Option(help="The id of a backup, instead of the highest.")] = None,
+    only_list: Annotated[bool, typer.Option("--list", help="Only list the backups, with date and last block.")] = False,
     copy: Annotated[Path | None, typer.Option(help="A copy of the folder `backup`, instead of a repository.")] = None,
     cancel: Annotated[
         bool | None,
@@ -105,11 +110,19 @@ def restore(
         say(f"{folder} is restored already, and keeps its chain. {advice}", to=errors)
     else:
         with staged(folder) as staging:
-            found = _fetch_and_verify(source, snapshot, staging)
+            if isinstance(source, Path):
+                found, later = _restore_copy(source, staging)
+            else:
+                found, later = _restore_snapshot(source, snapshot, staging)
+            say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
+            show_later(later)
             renew_scripts(staging, folder)
             found["signs"] = _sign_again_if_alone(staging, yes=yes)
             refuse_former_node(staging)  # after the question, so that a rehearsal works beside it
             found["cancelled"] = found["signs"] and _decide_recoveries(staging, found, cancel, administrator, yes=yes)
+            if Repository.of(staging):
+                give_up(staging / DATA, later)
+            found["given_up"] = [one.id for one in later]
             write_file(staging / DATA / SOURCE_FILE, origin)
         if isinstance(source, Repository):
             say(REVOKE, to=errors)
@@ -126,8 +139,11 @@ def _repository(address: str, names: list[str] | None) -> Repository:
 
 def _print_list(repository: Repository, *, json: bool) -> None:
     snapshots = repository.snapshots()
+    if damaged := repository.unreadable():
+        say(f"warning: these snapshots are damaged, and not listed: {', '.join(damaged)}", to=errors)
     if json:
-        print_json([one._asdict() for one in snapshots])
+        counted = set(not_given_up(snapshots))
+        print_json([one._asdict() | {"given_up": one not in counted} for one in snapshots])
     else:
         say(*listed(snapshots) or ["The repository has no backup."])
 
@@ -142,27 +158,46 @@ def _is_restored(folder: Path, origin: str) -> bool:
     raise StoreRefused(f"{folder}: exists, and a restore replaces nothing; stop its node and move it away first")
 
 
-def _fetch_and_verify(source: Repository | Path, wanted: str | None, staging: Path) -> dict[str, Any]:
-    """Restore the copy in `staging`, say what it brings back, and return that."""
-    if isinstance(source, Path):
-        check_complete(source)
-        shutil.copytree(source, staging, dirs_exist_ok=True)
-    else:
-        with progress_bar(elapsed=True) as progress:
-            progress.add_task("fetching the backup", total=None)
-            chosen = choose_snapshot(source.snapshots(), wanted)
-            source.download(chosen, staging)
-        check_complete(staging)
-        source.save(staging)
-        say(f"Backup {chosen.id} of the series {chosen.series} was made on {moment(chosen.time)}.", to=errors)
+def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snapshot]]:
+    """Restore a folder in `staging`. Return what it brings back, and the later snapshots of its repository."""
+    check_complete(copy)
+    shutil.copytree(copy, staging, dirs_exist_ok=True)
+    found = _verify(staging)
+    with closing(open_existing(staging / DATA / "db")[0]) as store:
+        return found, fetch_later(staging, store, time.time()) or []
+
+
+def _restore_snapshot(source: Repository, wanted: str | None, staging: Path) -> tuple[dict[str, Any], list[Snapshot]]:
+    """Restore a snapshot in `staging`. Return what it brings back, and the later ones."""
+    with progress_bar(elapsed=True) as progress:
+        progress.add_task("fetching the backup", total=None)
+        if wanted is None and (damaged := source.unreadable()):
+            raise needs_choice(f"damaged backups ({', '.join(damaged)}), which may have more blocks than the others")
+        snapshots = source.snapshots()
+        chosen = choose_snapshot(snapshots, wanted)
+        source.download(chosen, staging)
+    check_complete(staging)
+    source.save(staging)
+    found = _verify(staging)
+    with closing(open_existing(staging / DATA / "db")[0]) as store:
+        key = key_in(staging / DATA / KEY)
+        compared = compare(not_given_up(snapshots), store, key)
+    if wanted is None and any(one.key not in (key, None) for one in not_given_up(snapshots)):
+        raise needs_choice("backups of several nodes' keys")
+    if wanted is None and (doubt := doubt_about(chosen, compared)):
+        raise needs_choice(doubt)
+    say(f"Backup {chosen.id} of the series {chosen.series} was made on {moment(chosen.time)}.", to=errors)
+    return found, later_snapshots(compared, chosen.time)
+
+
+def _verify(staging: Path) -> dict[str, Any]:
+    """Create the database of the copy in `staging`, and return what it brings back."""
     (staging / DATA / KEY).chmod(0o600)  # a copy may have passed a file system without modes
     genesis = server_settings(staging).node.genesis
-    # The copy has the files of its resets. The database also has those that the operator has given up (TERM-43).
     found = restore_database(staging / CHAIN_FILE, staging / DATA, genesis)
     del found["warnings"]  # they concern the files of other operators
     if not found["head"]:
         refuse_empty_chain(staging / DATA, bytes.fromhex(found["genesis"].removeprefix("0x")))
-    say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
     return found
 
 

@@ -4,7 +4,8 @@ Commands, scripts and systemd call each other. The circle ends at the backup's s
 
     new network --page ------------> public_page: writes scripts, units (backup_service) and a site (caddy_site)
 
-    node restore ------------------> restore --> restic
+    db sign-again -----------------> histories, giving_up, restic
+    node restore ------------------> restore --> histories, giving_up, restic
       |    node backup --repository
       v      v
     script `publish`
@@ -15,7 +16,7 @@ Commands, scripts and systemd call each other. The circle ends at the backup's s
       v
     NAME-backup.service <-- timer
       v
-    node backup -------------------> backup --> script `copy-settings`, restic
+    node backup -------------------> backup --> script `copy-settings`, histories, retention, restic
       v
     data/copies.json <-------------- the node reads it for `status` and the pages (`live/server_copies.py`)
 """

@@ -3,19 +3,22 @@
 import socket
 import subprocess
 import time
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, closing, suppress
 from pathlib import Path
 
 from raclette.chain.archive import HEAD_KEY
 from raclette.deploy.server.backup_service import COPY_SETTINGS
-from raclette.deploy.server.restic import Repository, Snapshot, rivals
+from raclette.deploy.server.giving_up import add_marks, read_marks
+from raclette.deploy.server.histories import Comparison, compare, key_in, not_given_up, overlapping
+from raclette.deploy.server.restic import Repository, Snapshot
+from raclette.deploy.server.retention import surplus
 from raclette.live.addresses import parse_host_port
-from raclette.live.backup import write_backup
+from raclette.live.backup import KIND, write_backup
 from raclette.live.config import NodeConfigFile, load_config
-from raclette.live.folder_metadata import CHAIN_FILE, last_backup
-from raclette.live.replaced_backups import NotContinued, refuse_empty_chain
+from raclette.live.folder_metadata import CHAIN_FILE
+from raclette.live.replaced_backups import NotContinued, extent_of, refuse_empty_chain
 from raclette.live.server_copies import Copies, read_copies, series_of, write_copies
-from raclette.node.consensus.lost_record import WAIVED_KEY
 from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.contract import Table
 from raclette.store.database import open_existing
@@ -47,8 +50,9 @@ def refuse_other_node(folder: Path) -> None:
     for address in settings.wallet_page.listen or rpc:
         if _answers(address) and lock_holder(database) is None:  # the node may have started meanwhile
             raise StoreRefused(
-                f"a node that does not use this folder's database is running at {address}. Stop it, and repeat the "
-                f"command: systemctl --user stop {settings.node.name}"
+                f"another program, or a node that does not use this folder's database, listens at {address}. Stop it, "
+                f"and repeat the command. `ss -ltnp` names it; the former node stops by: "
+                f"systemctl --user stop {settings.node.name}"
             )
 
 
@@ -74,51 +78,89 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
 
     The caller holds `backup_lock`. A `new_repository` replaces the folder's own.
     """
-    copies, now = read_copies(folder / DATA) or Copies(), int(time.time())
+    copies = read_copies(folder / DATA) or Copies()
     try:
         if new_repository is not None:
             new_repository.save(folder)
-            copies = Copies(copies.local)
-        repository = Repository.of(folder)
-        copies = copies._replace(has_repository=repository is not None, problem="")
-        refuse_other_node(folder)
-        chain, height = _copy_chain(folder, now)
-        _copy_files(folder)
-        copies = copies._replace(local=now)
-        if repository is not None:
-            series = series_of(folder / DATA / "db")
-            made, rival = _upload(repository, folder / FOLDER, chain, series, height)
-            copies = copies._replace(rival=rival)
-            # After a failure, every backup tries again: nothing counts or is thinned out until one can be read.
-            if abs(now - copies.read_back) >= _DAY_SECONDS:
-                _read_back(repository, made)
-                copies = copies._replace(read_back=now)
-            # The first day thins out nothing: after a restore, the lost server's lock may remain.
-            copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
-            if abs(now - copies.thinned) >= _DAY_SECONDS:
-                repository.thin_out(chain, series)
-                copies = copies._replace(thinned=now)
-    except (RacletteError, OSError) as error:
+            copies = Copies(copies.local, own=copies.own)  # it may be the former one at a new address
+        for reached in _steps(folder, copies):
+            copies = reached
+            write_copies(folder / DATA, copies)
+    except (RacletteError, OSError, KeyboardInterrupt) as error:
+        problem = "it was stopped, as a hanging upload is" if isinstance(error, KeyboardInterrupt) else str(error)
         with suppress(OSError):  # the disk may be full
-            write_copies(folder / DATA, copies._replace(problem=str(error)))
+            write_copies(folder / DATA, copies._replace(problem=problem))
         raise
+    copies = copies._replace(problem="")
     write_copies(folder / DATA, copies)
     return copies
 
 
-def _upload(repository: Repository, copy: Path, chain: str, series: str, height: int) -> tuple[Snapshot, int]:
-    """Upload a copy. Return its snapshot, and the time of the last one of an overlapping series, or 0."""
-    repository.upload(copy, chain, series, height)
+def _steps(folder: Path, copies: Copies) -> Iterator[Copies]:
+    """Make a backup, and yield its record after each step, since the next may hang or be killed."""
+    repository, now, marks = Repository.of(folder), int(time.time()), read_marks(folder / DATA)
+    copies = copies.with_repository(repository is not None)
+    yield copies
+    refuse_other_node(folder)
+    content = _copy_chain(folder, now, marks)
+    _copy_files(folder)
+    copies = copies._replace(local=now)
+    yield copies
+    if repository is None:
+        return
+
     snapshots = repository.snapshots()
-    own = [one for one in snapshots if (one.chain, one.series, one.height) == (chain, series, height)]
-    if not own:
-        raise StoreRefused(f"repository {repository.name}: does not list the backup that it has just accepted")
-    return own[-1], max((one.time for one in rivals(snapshots, own[-1])), default=0)
+    with closing(open_existing(folder / DATA / "db")[0]) as store:
+        found = compare(not_given_up(snapshots, marks), store, content.key)
+        superseded = _superseded(copies, compare(snapshots, store, content.key), content)
+    copies = _with_findings(copies, found, content)
+    if any(content.mark in one.gives_up for one in snapshots):
+        copies = copies._replace(rival=now)  # another server has replaced this one
+    yield copies
+
+    untold = marks & {one.mark for one in not_given_up(snapshots)}
+    made = repository.upload(folder / FOLDER, content._replace(gives_up=tuple(sorted(untold))))
+    own = [*superseded, made]
+    copies = copies._replace(own=tuple(one.id for one in own))
+    yield copies
+
+    # After a failure, every backup tries again: nothing counts or is thinned out until one can be read.
+    if abs(now - copies.read_back) >= _DAY_SECONDS:
+        _read_back(repository, made)
+        copies = copies._replace(read_back=now)
+    # The first day thins out nothing: after a restore, the lost server's lock may remain.
+    copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
+    yield copies
+    if abs(now - copies.thinned) >= _DAY_SECONDS:
+        repository.forget(surplus(own))
+        yield copies._replace(thinned=now)
+
+
+def _with_findings(copies: Copies, found: Comparison, content: Snapshot) -> Copies:
+    """Note a final block that the chain lacks, and a recent upload of another server that names no final block."""
+    others = overlapping([one for one in found.unknown if one.final is None], content)
+    recent = [one.time for one in others if abs(content.time - one.time) <= _DAY_SECONDS]
+    copies = copies._replace(rival=max(recent, default=0), lacks=0, lacks_hash="")
+    blocks = [(one.final or 0, one.final_hash or "") for one in found.lacking]
+    if not blocks:
+        return copies
+    # The node may yet fetch the blocks above its chain, but none that contradicts it.
+    number, block_hash = max([block for block in blocks if block[0] <= found.height] or blocks)
+    return copies._replace(lacks=number, lacks_hash=block_hash)
+
+
+def _superseded(copies: Copies, found: Comparison, content: Snapshot) -> list[Snapshot]:
+    """Return the server's own snapshots that the new one continues, in the order of their upload."""
+    # Without a comparison, the series shows that no restore has abandoned a snapshot's blocks.
+    continued = [*found.contained, *(one for one in found.unknown if one.series == content.series)]
+    by_id = {one.id: one for one in continued}
+    return [by_id[name] for name in copies.own if name in by_id]
 
 
 def _read_back(repository: Repository, snapshot: Snapshot) -> None:
     try:
-        repository.read_back(snapshot)
+        repository.read_back(snapshot, "/")
+        repository.read_back(snapshot, f"/{DATA}/{KEY}")  # before 0.19, restic skips an unreadable subfolder
     except StoreRefused as error:
         raise StoreRefused(
             f"backup {snapshot.id} cannot be read back: {error}. If that persists, the repository is damaged, and "
@@ -126,23 +168,33 @@ def _read_back(repository: Repository, snapshot: Snapshot) -> None:
         ) from error
 
 
-def _copy_chain(folder: Path, now: int) -> tuple[str, int]:
-    """Write the chain's file, and return the chain's fingerprint and height."""
+def give_up_copy(data_dir: Path) -> None:
+    """Let the next backup replace a server's local copy, even if the chain does not continue it."""
+    with suppress(StoreRefused):  # no backup replaces such a file
+        if copy := extent_of(data_dir.absolute().parent / FOLDER / CHAIN_FILE, KIND):
+            add_marks(data_dir, [copy.last_hash])
+
+
+def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:
+    """Write the chain's file, and describe it as a snapshot without an id."""
     database, file = folder / DATA / "db", folder / FOLDER / CHAIN_FILE
     store, identity = open_existing(database)
     with closing(store):
         if store.get(Table.META, HEAD_KEY) == identity.genesis_hash:
             refuse_empty_chain(folder / DATA, identity.genesis_hash)
-        is_rolled_back = store.get(Table.META, WAIVED_KEY) is not None and not last_backup(database)
     try:
         manifest = write_backup(database, file, lambda done, total: None)
     except NotContinued:
-        if not is_rolled_back:
+        if (copy := extent_of(file, KIND)) is None or copy.last_hash not in marks:
             raise
         # The operator has given up that file's later blocks with `db sign-again`. It stays as their record.
         move_file(file, file.with_name(f"{CHAIN_FILE}.abandoned-{now}"), replaces=False)
         manifest = write_backup(database, file, lambda done, total: None)
-    return identity.genesis_hash.hex(), manifest["head"]
+    key = key_in(folder / DATA / KEY)
+    content = Snapshot(now, "", identity.genesis_hash.hex(), series_of(database), manifest["head"], key)
+    if manifest["head"] and not manifest["final"]:  # no finality
+        return content
+    return content._replace(final=manifest["final"], final_hash=manifest["final_hash"].removeprefix("0x"))
 
 
 def _copy_files(folder: Path) -> None:

@@ -1,4 +1,4 @@
-"""A repository of the program restic, which transfers, encrypts and thins out a server's backups.
+"""A repository of the program restic, which transfers and encrypts a server's backups.
 
 Address and password reach restic by its environment, so they are in no command line.
 """
@@ -9,24 +9,28 @@ import re
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
+from hashlib import sha256
 from operator import itemgetter
 from pathlib import Path
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 from raclette.deploy.local_network import write_toml
-from raclette.live.server_copies import FIRST_SERIES, series_start
+from raclette.live.server_copies import FIRST_SERIES
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.text_files import read_toml
 
 FILE, FORMAT = "repository.toml", 1
-# Counts, not ages: one run with a wrong clock then forgets no more than any other.
-KEPT = ("--keep-last=12", "--keep-hourly=48", "--keep-daily=60", "--keep-monthly=36")
-# Prefixes of a snapshot's tags. Release 0.18 takes every tag with the first for a chain. It thins out only among
-# snapshots with equal tags, so a server that returns with it cannot displace those of another series.
-_TAG, _SERIES, _HEIGHT = "raclette-", "series-", "height-"
-_SHORT_ID = 8
+# Prefixes of a snapshot's tags. Release 0.18 takes every tag with the first for a chain, and thins out only among
+# snapshots with equal tags.
+_CHAIN, _SERIES, _HEIGHT, _KEY, _FINAL, _GIVES_UP = "raclette-", "series-", "height-", "key-", "final-", "gives-up-"
+# Release 0.19 thins out all snapshots with its series' tag. With this ending, ours are another series to it.
+_SERIES_END = ".2"
+_SHORT_ID, _MARK_DIGITS = 8, 16
+# The exit code of a backup that has made a snapshot without some of the files.
+_INCOMPLETE = 3
 # All that a service's restic inherits. A login's other variables, such as its SSH agent, would hide a failure.
 _INHERITED = ("PATH", "HOME", "TMPDIR")
 _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
@@ -36,7 +40,8 @@ _REASON_LINES = 4
 class Snapshot(NamedTuple):
     """A complete copy in a repository: its `time` in seconds since 1970, its short id, and its chain's fingerprint.
 
-    Each restore begins a new `series`. Release 0.18 noted no `height`.
+    Each restore begins a new `series`. Release 0.18 noted no `height`, and 0.19 neither the node's `key` nor the last
+    `final` block, which a chain without finality lacks too. `gives_up` has the marks of other snapshots.
     """
 
     time: int
@@ -44,14 +49,18 @@ class Snapshot(NamedTuple):
     chain: str
     series: str = FIRST_SERIES
     height: int | None = None
+    key: str | None = None
+    final: int | None = None
+    final_hash: str | None = None
+    gives_up: tuple[str, ...] = ()
 
+    @property
+    def mark(self) -> str:
+        """The name under which it is given up.
 
-def rivals(snapshots: Sequence[Snapshot], own: Snapshot) -> list[Snapshot]:
-    """Return the snapshots that other series of its chain have got since the series of `own` began."""
-    same_chain = [one for one in snapshots if one.chain == own.chain]
-    # Thinning removes a series' first snapshots, and the clock may have been ahead at its restore.
-    start = min(series_start(own.series), *(one.time for one in same_chain if one.series == own.series))
-    return [one for one in same_chain if one.series != own.series and one.time > start]
+        A retired server's timer repeats the mark with its blocks. A restore of those blocks gives them a new one.
+        """
+        return sha256(f"{self.key} {self.series} {self.final_hash or self.id}".encode()).hexdigest()[:_MARK_DIGITS]
 
 
 def full_address(text: str) -> str:
@@ -103,42 +112,68 @@ class Repository:
                 raise StoreRefused(f"{unopened}; it exists, so set RESTIC_PASSWORD or name a new one") from None
             self._run("init")
 
-    def upload(self, folder: Path, chain: str, series: str = FIRST_SERIES, height: int | None = None) -> None:
-        """Store the files of `folder` as a snapshot of this chain."""
-        tags = [_TAG + chain, _SERIES + series, *([] if height is None else [f"{_HEIGHT}{height}"])]
+    def upload(self, folder: Path, content: Snapshot) -> Snapshot:
+        """Store the files of `folder` with the tags of `content`, and return that with its id."""
         self._run("unlock")  # only stale locks
-        self._run("backup", *(f"--tag={tag}" for tag in tags), ".", cwd=folder)
+        done = self._execute("backup", "--json", *(f"--tag={tag}" for tag in _tags_of(content)), ".", cwd=folder)
+        found = re.search(rf'"snapshot_id": ?"(\w{{{_SHORT_ID}}})', done.stdout)
+        if found is None:
+            raise self._failure("backup", done)
+        made = content._replace(id=found[1])
+        if done.returncode == _INCOMPLETE:
+            with suppress(StoreRefused):
+                self.forget([made])
+        if done.returncode:
+            raise self._failure("backup", done)
+        return made
 
-    def thin_out(self, chain: str, series: str = FIRST_SERIES) -> None:
-        """Forget the snapshots with this series' tag beyond `KEPT`, and free their space. Other snapshots stay."""
-        self._run("forget", f"--tag={_TAG}{chain},{_SERIES}{series}", "--group-by=", *KEPT, "--prune")
+    def forget(self, snapshots: Sequence[Snapshot]) -> None:
+        """Delete these snapshots, and free their space."""
+        if snapshots:
+            self._run("forget", "--prune", *(one.id for one in snapshots))
 
-    def snapshots(self) -> list[Snapshot]:
-        """Return the snapshots of all chains, oldest first. Reading takes no lock, which a lost server may hold."""
-        listed = json.loads(self._run("snapshots", "--json", "--no-lock")) or []
-        found = []
-        for time, one in sorted(((datetime.fromisoformat(one["time"]), one) for one in listed), key=itemgetter(0)):
-            chain, series, height = (_tagged(one.get("tags") or (), prefix) for prefix in (_TAG, _SERIES, _HEIGHT))
-            if chain:
-                number = int(height) if height.isdecimal() else None
-                found.append(
-                    Snapshot(int(time.timestamp()), one["id"][:_SHORT_ID], chain, series or FIRST_SERIES, number)
-                )
-        return found
+    def snapshots(self, seconds: int | None = None) -> list[Snapshot]:
+        """Return the readable snapshots of all chains, oldest first. Wait for at most so many `seconds`."""
+        dated = [(datetime.fromisoformat(one["time"]), one) for one in self._listed(seconds)]
+        found = [_snapshot(date, one["id"], one.get("tags") or ()) for date, one in sorted(dated, key=itemgetter(0))]
+        return [one for one in found if one.chain]
 
-    def read_back(self, snapshot: Snapshot) -> None:
-        """Fetch and verify every byte of a snapshot as a new machine would, without storing it."""
-        self._run("dump", "--no-cache", "--no-lock", snapshot.id, "/", output=subprocess.DEVNULL)
+    def unreadable(self) -> list[str]:
+        """Return the ids of damaged snapshots, which restic leaves out of its list without failing."""
+        files = set(self._run("list", "snapshots", "--no-lock").split())
+        return sorted(name[:_SHORT_ID] for name in files - {one["id"] for one in self._listed()})
+
+    def read_back(self, snapshot: Snapshot, path: str) -> None:
+        """Fetch and verify every byte of a snapshot's file or folder as a new machine would, without storing it."""
+        self._run("dump", "--no-cache", "--no-lock", snapshot.id, path, output=subprocess.DEVNULL)
 
     def download(self, snapshot: Snapshot, folder: Path) -> None:
         """Write a snapshot's files into `folder`, and verify them."""
         self._run("restore", snapshot.id, "--no-lock", "--verify", f"--target={folder.resolve()}")
 
-    def _run(self, *arguments: str, cwd: Path | None = None, output: int = subprocess.PIPE) -> str:
+    def _listed(self, seconds: int | None = None) -> list[dict[str, Any]]:
+        # Reading takes no lock, which a lost server may hold.
+        return json.loads(self._run("snapshots", "--json", "--no-lock", seconds=seconds)) or []
+
+    def _run(self, *arguments: str, output: int = subprocess.PIPE, seconds: int | None = None) -> str:
+        try:
+            done = self._execute(*arguments, output=output, seconds=seconds)
+        except subprocess.TimeoutExpired:
+            raise StoreRefused(f"repository {self.name}: no answer within {seconds} s") from None
+        if done.returncode:
+            raise self._failure(arguments[0], done)
+        return done.stdout or ""
+
+    def _failure(self, verb: str, done: subprocess.CompletedProcess[str]) -> StoreRefused:
+        return StoreRefused(f"repository {self.name}: restic {verb} failed: {_reason(done.stderr) or done.returncode}")
+
+    def _execute(
+        self, *arguments: str, cwd: Path | None = None, output: int = subprocess.PIPE, seconds: int | None = None
+    ) -> subprocess.CompletedProcess[str]:
         if (program := shutil.which("restic")) is None:
             raise ConfigError("the program restic is missing; install it: sudo apt install restic")
         inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}
-        done = subprocess.run(
+        return subprocess.run(
             [program, "--quiet", *arguments],
             cwd=cwd,
             env={**inherited, **self.variables, "RESTIC_REPOSITORY": self.address, "RESTIC_PASSWORD": self.password},
@@ -148,13 +183,33 @@ class Repository:
             text=True,
             errors="replace",
             check=False,
+            timeout=seconds,
             # Without a terminal, as in the service, SSH fails instead of asking for a password.
             start_new_session=True,
         )
-        if done.returncode:
-            reason = _reason(done.stderr) or done.returncode
-            raise StoreRefused(f"repository {self.name}: restic {arguments[0]} failed: {reason}")
-        return done.stdout or ""
+
+
+def _tags_of(one: Snapshot) -> list[str]:
+    tags = [_CHAIN + one.chain, _SERIES + one.series + _SERIES_END, f"{_HEIGHT}{one.height}", f"{_KEY}{one.key}"]
+    if one.final is not None:
+        tags.append(f"{_FINAL}{one.final}-{one.final_hash}")
+    return tags + [_GIVES_UP + mark for mark in one.gives_up]
+
+
+def _snapshot(date: datetime, name: str, tags: Sequence[str]) -> Snapshot:
+    height = _tagged(tags, _HEIGHT)
+    final, _, final_hash = _tagged(tags, _FINAL).partition("-")
+    return Snapshot(
+        time=int(date.timestamp()),
+        id=name[:_SHORT_ID],
+        chain=_tagged(tags, _CHAIN),
+        series=_tagged(tags, _SERIES).removesuffix(_SERIES_END) or FIRST_SERIES,
+        height=int(height) if height.isdecimal() else None,
+        key=_tagged(tags, _KEY) or None,
+        final=int(final) if final.isdecimal() else None,
+        final_hash=final_hash or None,
+        gives_up=tuple(tag.removeprefix(_GIVES_UP) for tag in tags if tag.startswith(_GIVES_UP)),
+    )
 
 
 def _tagged(tags: Sequence[str], prefix: str) -> str:

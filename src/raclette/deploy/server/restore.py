@@ -10,8 +10,9 @@ from pathlib import Path
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.deploy.server.backup import DATA, KEY, refuse_other_node, server_settings
+from raclette.deploy.server.histories import is_dated_ahead, not_given_up
 from raclette.deploy.server.public_page import node_name
-from raclette.deploy.server.restic import Snapshot, rivals
+from raclette.deploy.server.restic import Snapshot
 from raclette.ledgers.community.treasury.actions import RESERVE, Cancel, encode_action, words_of
 from raclette.ledgers.community.treasury.records import nonce_of, recovery_of
 from raclette.live.folder_metadata import CHAIN_FILE
@@ -23,45 +24,49 @@ from raclette.store.locks import folder_locked
 from raclette.store.times import format_time
 
 _NEEDED = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
-# A snapshot that is dated further ahead was made by a server with a wrong clock, or this one has one.
-_AHEAD_SECONDS = 60 * 60
 _BLOCK_SECONDS, _POLL_SECONDS = 120, 0.05
 
 
 def listed(snapshots: Sequence[Snapshot]) -> list[str]:
     """Return a line for each snapshot."""
-    return [
-        f"  {one.id}  {format_time(one.time)}  chain 0x{one.chain[:12]}"
-        f"  series {one.series}  height {'unknown' if one.height is None else f'{one.height:,}'}"
-        for one in snapshots
-    ]
+    counted, lines = set(not_given_up(snapshots)), []
+    for one in snapshots:
+        parts = [one.id, format_time(one.time), f"chain 0x{one.chain[:8]}", f"series {one.series}"]
+        parts.append("height unknown" if one.height is None else f"height {one.height:,}")
+        if one.key:
+            parts.append(f"key 0x{one.key[:8]}")
+        if one.final_hash:
+            parts.append(f"final {one.final}:0x{one.final_hash[:8]}")
+        if one not in counted:
+            parts.append("given up")
+        lines.append("  " + "  ".join(parts))
+    return lines
 
 
 def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapshot:
-    """Return the `wanted` snapshot, or the newest if that is beyond doubt. Raises ConfigError, StoreRefused."""
+    """Return the `wanted` snapshot, or the one that may have all blocks. Raises ConfigError, StoreRefused.
+
+    Only the latter's chain can show that it has them: see `histories.doubt_about`.
+    """
     if not snapshots:
         raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
     if wanted is not None:
         if chosen := [one for one in snapshots if one.id == wanted]:
             return chosen[0]
-        doubt = f"no snapshot {wanted!r}"
-    elif len({one.chain for one in snapshots}) > 1:
-        doubt = "backups of several chains"
-    elif snapshots[-1].time > time.time() + _AHEAD_SECONDS:
-        doubt = "a backup that is dated in the future"
-    elif others := rivals(snapshots, snapshots[-1]):
-        doubt = f"series that overlap ({others[-1].series} and {snapshots[-1].series}), so two servers have run"
-    elif _has_lost_blocks(snapshots):
-        doubt = "a backup with more blocks than the newest of its series"
-    else:
-        return snapshots[-1]
-    raise ConfigError(f"the repository has {doubt}; show them with --list, and choose one with --snapshot")
+        raise needs_choice(f"no snapshot {wanted!r}")
+    counted = not_given_up(snapshots)
+    if len({one.chain for one in counted}) != 1:
+        raise needs_choice("backups of several chains")
+    if counted[-1].final is None:
+        return counted[-1]
+    # Among equal chains, the newest copy has the newest settings.
+    comparable = [one for one in reversed(counted) if one.final is not None]
+    return max(comparable, key=lambda one: (one.final, one.height, not is_dated_ahead(one)))
 
 
-def _has_lost_blocks(snapshots: Sequence[Snapshot]) -> bool:
-    """Return whether the newest snapshot is not its series' highest, as after a clock or a disk was set back."""
-    newest = snapshots[-1]
-    return any((one.height or 0) > (newest.height or 0) for one in snapshots if one.series == newest.series)
+def needs_choice(doubt: str) -> ConfigError:
+    """Return the refusal of a restore that does not guess."""
+    return ConfigError(f"the repository has {doubt}; show them with --list, and choose one with --snapshot")
 
 
 @contextmanager

@@ -1,0 +1,191 @@
+"""Single lives of servers. The model checks its invariants at each step, and each test the outcome of its story."""
+
+from functools import partial
+
+import pytest
+from programs import program
+from restic_programs import FakeRestic, RealRestic
+from server_lives import DAY, HOUR, Life
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def begin(tmp_path, monkeypatch):
+    return partial(Life, tmp_path, monkeypatch)
+
+
+@pytest.fixture
+def life(begin):
+    return begin()
+
+
+def work(life, machine, blocks=1):
+    life.pay(machine, blocks)
+    life.timer(machine)
+
+
+def idle(life, machine, days):
+    for _ in range(days):
+        life.wait(DAY)
+        life.timer(machine)
+
+
+def rolled_back(life):
+    """Return the founder on an image that lacks its last uploaded block."""
+    image = life.clone(life.founder)
+    work(life, life.founder)
+    life.timer(image)
+    return image
+
+
+def test_timer_of_a_moved_server_spares_the_backups_of_its_successor(life):
+    new = life.move(life.founder)
+    work(life, new)
+    idle(life, life.founder, days=3)
+    assert len(life.snapshots()) == 3
+    assert life.restore().blocks == new.blocks
+
+
+def test_rolled_back_server_names_the_restore_that_saves_its_blocks(life):
+    assert "raclette node restore" in rolled_back(life).warning()
+    assert life.restore().blocks == life.founder.blocks
+
+
+def test_hanging_upload_is_a_failed_attempt(life):
+    life.timer(life.founder, "backup hangs")
+    assert "has failed" in life.founder.warning()
+
+
+def test_lock_of_a_lost_server_fails_no_backup_on_the_first_day(life):
+    for _ in range(3):
+        life.timer(life.founder, "forget is locked out")
+    assert not life.founder.warning()
+    life.wait(DAY)
+    life.timer(life.founder, "forget is locked out")
+    assert "has failed" in life.founder.warning()
+
+
+def test_restored_server_whose_backups_are_killed_warns_after_three_hours(life):
+    new = life.restore(fault="killed after unlock")
+    assert not new.warning()
+    life.wait(3 * HOUR)
+    assert "three hours" in new.warning()
+
+
+def test_restore_refuses_two_histories_until_the_operator_gives_one_up(life):
+    image = rolled_back(life)
+    work(life, image, blocks=2)
+    assert life.restore() is None
+    life.sign_again(image)
+    assert not image.warning()
+    idle(life, image, days=4)
+    assert life.restore().blocks == image.blocks
+
+
+def test_returning_server_does_not_revive_blocks_that_were_given_up(life):
+    work(life, life.founder)
+    new = life.restore(life.snapshots()[0])
+    life.timer(life.founder)
+    life.timer(new)
+    assert "another server" in life.founder.warning()
+    assert not new.warning()
+    assert life.restore().blocks == new.blocks
+
+
+def test_restore_of_a_given_up_snapshot_makes_it_count_again(life):
+    work(life, life.founder)
+    earlier, later = life.snapshots()
+    work(life, life.restore(earlier), blocks=2)
+    life.restore(later)
+    assert life.restore().blocks == life.founder.blocks
+
+
+@pytest.mark.parametrize("prunes", [False, True])
+def test_server_keeps_its_own_snapshot_of_abandoned_blocks(begin, prunes):
+    life = begin(prunes=prunes)
+    work(life, life.founder)
+    earlier, later = life.snapshots()
+    life.restore_database(life.founder, earlier)
+    life.pay(life.founder, blocks=5)
+    idle(life, life.founder, days=3)
+    assert later in life.snapshots()
+
+
+def test_pruned_server_thins_out_the_snapshots_below_its_chain(begin):
+    life = begin(prunes=True)
+    life.pay(life.founder, blocks=5)
+    idle(life, life.founder, days=2)
+    assert life.founder.first > 1
+    assert len(life.snapshots()) == 2
+
+
+def test_clock_that_jumps_neither_loses_nor_hides_the_highest_snapshot(life):
+    life.set_clock(life.founder, 365 * DAY)
+    idle(life, life.founder, days=2)
+    life.set_clock(life.founder, 0)
+    work(life, life.founder)
+    assert life.restore().blocks == life.founder.blocks
+
+
+def test_validator_warns_of_no_block_that_it_is_fetching_or_has_fetched(begin):
+    life = begin(has_peer=True)
+    image = rolled_back(life)
+    assert image.warning()
+    assert not image.warning(fetching_to=len(life.peer.blocks))
+    life.pay(image)
+    assert not image.warning()
+
+
+def test_snapshots_of_another_key_raise_no_alarm_and_need_a_choice(begin):
+    life = begin(has_peer=True)
+    behind = life.clone(life.founder)
+    life.pay(life.founder)
+    life.timer(life.peer)
+    life.timer(behind)
+    assert not behind.warning()
+    assert life.restore() is None
+
+
+def test_returning_server_of_0_19_deletes_nothing_of_its_upgraded_successor(begin):
+    life = begin(is_0_19=True)
+    new = life.move(life.founder)
+    new.is_0_19 = False
+    work(life, new)
+    upgraded = life.snapshots()[-1]
+    idle(life, life.founder, days=3)
+    assert life.restore() is None
+    assert life.restore(upgraded).blocks == life.restore().blocks == new.blocks
+
+
+def test_returning_server_of_0_19_is_reported_despite_an_earlier_wrong_date(begin):
+    life = begin(is_0_19=True)
+    new = life.restore()
+    for ahead in (365 * DAY, 0):
+        life.set_clock(life.founder, ahead)
+        life.timer(life.founder)
+    life.timer(new)
+    assert "another server" in new.warning()
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(
+    ("story", "fixture"),
+    [
+        (test_timer_of_a_moved_server_spares_the_backups_of_its_successor, "life"),
+        (test_restore_refuses_two_histories_until_the_operator_gives_one_up, "life"),
+        (test_returning_server_of_0_19_deletes_nothing_of_its_upgraded_successor, "begin"),
+    ],
+)
+def test_real_restic_keeps_the_same_snapshots_as_the_fake(tmp_path, monkeypatch, story, fixture):
+    program("restic")
+    lives, kept = [], []
+
+    def begin(restic, **kind):
+        lives.append(Life(tmp_path / restic.__name__, monkeypatch, program=restic, **kind))
+        return lives[-1]
+
+    for restic in (FakeRestic, RealRestic):
+        story(begin(restic) if fixture == "life" else partial(begin, restic))
+        kept.append([(one.time, one.height, len(one.gives_up)) for one in lives[-1].repository.snapshots()])
+    assert kept[0] == kept[1]
