@@ -12,6 +12,7 @@ from time import process_time
 from typing import NamedTuple
 
 from raclette import __version__
+from raclette.lab.hunt.outcome import PROBES
 from raclette.lab.hunt.pool import run_seeds
 from score.bugs import EXAMPLES, KNOWN, UNSEEN, Bug
 
@@ -27,6 +28,8 @@ class Result(NamedTuple):
     tactic: str
     seeds: int
     seconds: float
+    # Probes for each CPU second of their tactic.
+    probe_rate: float
 
     @property
     def cells(self) -> str:
@@ -42,9 +45,16 @@ def hunt(bug: Bug, without: Sequence[str] = ()) -> Result:
     with TemporaryDirectory() as folder, chdir(folder):
         bug.write(Path())
         start, limit = process_time(), BUG_SECONDS if bug.edits else CORRECT_SECONDS
-        runs = run_seeds(bug.name, "", count(), 1, without=without)
-        last = next(run for run in runs if run.failed or process_time() - start > limit)
-    result = Result(last.checkers[0] if last.failed else "", last.tactic, last.seed + 1, process_time() - start)
+        now, probes, probing = start, 0, 0.0
+        for last in run_seeds(bug.name, "", count(), 1, without=without):
+            before, now = now, process_time()
+            if last.tactic == PROBES:
+                probes += last.happened.get(PROBES, 0)
+                probing += now - before
+            if last.failed or now - start > limit:
+                break
+    rate = probes / probing if probing else 0
+    result = Result(last.checkers[0] if last.failed else "", last.tactic, last.seed + 1, now - start, rate)
     print(bug.name, result.cells, *last.breaches, file=sys.stderr)
     for breach in last.breaches:
         if "mistake in the lemma" in str(breach):
@@ -77,8 +87,8 @@ def write_results(page: Path, with_lemmas: Results, without: Results) -> None:
         f"ordinary hunt from seed 0 for at most {BUG_SECONDS} CPU seconds, and the same with `--without lemmas`.",
         *table("Bugs on which the tactic was tuned", KNOWN, with_lemmas, without),
         *table("Other bugs in the same examples", UNSEEN, with_lemmas, without),
-        "\n### Correct examples\n\n| example | with lemmas | seeds | CPU s |\n|---|---|---|---|",
-        *(f"| `{example.name}` | {with_lemmas[example].cells} |" for example in CORRECT),
+        "\n### Correct examples\n\n| example | with lemmas | seeds | CPU s | probes a second |\n|---|---|---|---|---|",
+        *(f"| `{one.name}` | {with_lemmas[one].cells} | {with_lemmas[one].probe_rate:.0f} |" for one in CORRECT),
     ]
     page.write_text("\n".join([page.read_text("utf-8").partition(HEADING)[0] + HEADING, *lines, ""]), "utf-8")
 

@@ -146,7 +146,7 @@ KNOWN = (
         edits=(("self.seats_of(votes) >= self.small_quorum", "len(votes) >= self.small_quorum"),),
     ),
 )
-# No draw was changed for these. A change of the hunt for one of them moves it to `KNOWN`.
+# No draw of `forks` was changed for these; such a change moves a bug to `KNOWN`. `probes` was tuned on both lists.
 UNSEEN = (
     Bug(
         "late_precommit",

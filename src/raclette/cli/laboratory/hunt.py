@@ -275,10 +275,11 @@ def _show_votes(coverage: "Coverage") -> None:
 def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, command: str, json: bool) -> None:
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
+    from raclette.lab.hunt.trial import draw_schedule
 
     if replay.isdecimal():
-        tactic = tactic_of(config.protocol, int(replay), config.tactics)
-        schedule = tactic.draw(config.protocol, int(replay))
+        tactic = tactic_of(config.protocol, int(replay), config.tactics, config.without)
+        schedule = draw_schedule(tactic, config.protocol, int(replay), config.mutant, config.without)
         content = Replay(tactic, schedule, config.mutant, without=config.without, tactics=config.tactics)
     elif parse_path(replay).is_file():
         content = read_replay(parse_path(replay), config.protocol)
@@ -291,7 +292,7 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
         raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
     entries: list[Entry] = []
     # Only a logged run has a story.
-    listen = entries.append if config.out is not None or content.tactic.name == "forks" else None
+    listen = entries.append if config.out is not None or content.tactic.name in ("forks", "probes") else None
     if screen is None:
         outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
     else:

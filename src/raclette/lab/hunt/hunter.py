@@ -17,7 +17,7 @@ from raclette.lab.hunt.pool import run_seeds
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactic import Schedule
 from raclette.lab.hunt.tactics import TACTICS, check_tactics
-from raclette.lab.hunt.trial import run_schedule
+from raclette.lab.hunt.trial import draw_schedule, run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
@@ -227,7 +227,7 @@ def _look_closely(config: HuntConfig, findings: list[Finding]) -> None:
 def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     """Shrink a finding's schedule within the config's time limit, and write its three files."""
     tactic = TACTICS[finding.tactic]
-    schedule = tactic.draw(config.protocol, finding.seed)
+    schedule = draw_schedule(tactic, config.protocol, finding.seed, config.mutant, config.without)
     checker = finding.breach.checker
 
     def fails(candidate: Schedule) -> bool:

@@ -14,6 +14,8 @@ EXCUSED = "excused: "
 FORKS_AMONG = "forks sought among "
 # Key in `Outcome.happened`, where the tactic tells final blocks from others.
 FINAL_BLOCKS = "final-blocks"
+# The name of a tactic, and the key in `Outcome.happened` that counts its probes.
+PROBES = "probes"
 
 
 @dataclass(frozen=True)

@@ -46,7 +46,7 @@ def run_seeds(
     with Workers(run, jobs, ahead=BATCH, silence=SILENCE_SECONDS_MAX) as workers:
         for seed, found in workers.run(seeds):
             if isinstance(found, Died):
-                found = Outcome(seed, tactic_of(protocol, seed, tactics).name, (Breach(DIED, str(found)),))
+                found = Outcome(seed, tactic_of(protocol, seed, tactics, without).name, (Breach(DIED, str(found)),))
             yield found
 
 

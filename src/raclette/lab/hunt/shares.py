@@ -45,11 +45,17 @@ SHARES: Mapping[str, Share] = {
     "node-terms": Share(7_000, built_in=1, custom=1, ledger=1),
     "catching-up": Share(16_000, built_in=2, custom=2, ledger=4),
     "long-chain": Share(8_000, built_in=1, ledger=1),
+    # It has no turns of its own: see `yields_to_probes`.
+    "probes": Share(6_000, built_in=0),
 }
 # Events after which the turns repeat.
 CYCLE_EVENTS = 800_000
 # A run of `ledger` with one ledger instead of all.
 _ONE_LEDGER_EVENTS = 3_500
+# Tactics with runs up to this size have so many turns that they can spare some.
+_SHORT_EVENTS = 1_000
+# The first seeds hold a long run of each tactic, so half of their work needs more runs of `probes`.
+_OPENING_SEEDS = 30
 
 
 def _turns(kind: str) -> tuple[str, ...]:
@@ -63,6 +69,11 @@ def _turns(kind: str) -> tuple[str, ...]:
 
 
 TURNS, CUSTOM_TURNS, LEDGER_TURNS = _turns("built_in"), _turns("custom"), _turns("ledger")
+
+
+def yields_to_probes(tactic: str, seed: int) -> bool:
+    """Return whether `probes` takes this turn where it applies, which gives it about half of the work."""
+    return seed % (3 if seed < _OPENING_SEEDS else 9) == 2 and SHARES[tactic].events <= _SHORT_EVENTS
 
 
 def turn_of(tactic: str, seed: int) -> int:

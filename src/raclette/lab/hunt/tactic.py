@@ -112,8 +112,9 @@ class Schedule(ABC):
 class Tactic:
     """One way to hunt.
 
-    `draw(protocol, seed)` is a pure function. `read(protocol, values, path)` reads a schedule from JSON and raises
-    ConfigError. `applies(protocol)` says whether the tactic can hunt that protocol. `spell_out(schedule)` replaces what
+    `draw(protocol, seed)` depends only on its arguments, the protocol's code and the omitted invariants.
+    `read(protocol, values, path)` reads a schedule from JSON and raises ConfigError.
+    `applies(protocol)` says whether the tactic can hunt that protocol. `spell_out(schedule)` replaces what
     a failing schedule draws during its run by steps that a reader can follow.
     """
 

@@ -9,6 +9,7 @@ from raclette.lab.hunt import catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
 from raclette.lab.hunt.catching_up.draw import draw_meetings
+from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
 from raclette.lab.hunt.engines.lasting_faults import with_lasting_faults
@@ -30,11 +31,14 @@ from raclette.lab.hunt.operations.draw import draw_operations
 from raclette.lab.hunt.operations.one_node import draw_one_node
 from raclette.lab.hunt.operations.payments import draw_payments
 from raclette.lab.hunt.operations.routines import draw_routines
-from raclette.lab.hunt.outcome import Outcome
+from raclette.lab.hunt.outcome import PROBES, Outcome
+from raclette.lab.hunt.probes.draw import draw_probes, has_probes
+from raclette.lab.hunt.probes.run_schedule import play_probes
+from raclette.lab.hunt.probes.schedule import ProbeSchedule
 from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
 from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
-from raclette.lab.hunt.shares import CUSTOM_TURNS, LEDGER_TURNS, SHARES
+from raclette.lab.hunt.shares import CUSTOM_TURNS, LEDGER_TURNS, SHARES, yields_to_probes
 from raclette.lab.hunt.shares import TURNS as TURNS
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.term_rules.schedule import RuleSchedule, draw_rules, play_rules
@@ -127,6 +131,8 @@ _ALL = (
     _of_engines("engines", draw_swarm),
     # Engines of a custom protocol on the kit; one decides alone, and the others are led to another block.
     Tactic("forks", draw_forks, play_forks, ForkSchedule.from_json, has_forks, spell_out),
+    # Copies of such engines get forged and late events, and the protocol's lemmas judge what they sign.
+    Tactic(PROBES, draw_probes, play_probes, ProbeSchedule.from_json, has_probes),
     # Engines with twins, and a partition for each round.
     _of_engines("twins", draw_twins),
     # Engines from which single phases of single rounds are withheld.
@@ -157,9 +163,10 @@ _ALL = (
 TACTICS: Mapping[str, Tactic] = {tactic.name: tactic for tactic in _ALL}
 
 
-def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
+def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Sequence[str] = ()) -> Tactic:
     """Return the tactic of this seed. The `chosen` tactics, if any, take equal turns in alphabetical order.
 
+    Probes get no turns if `without` leaves out all lemmas.
     Raises ConfigError for an unknown protocol, or a chosen tactic that the protocol does not have.
     """
     is_custom = find_protocol(protocol).own is not None
@@ -175,6 +182,8 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
         return TACTICS[ledger_turns[seed % SEEDS_PER_LEDGER % len(ledger_turns)]]
     turns = CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
+    if yields_to_probes(tactic.name, seed) and has_probes(protocol) and lemmas_in(protocol, without):
+        return TACTICS[PROBES]
     return tactic if tactic.applies(protocol) else TACTICS["engines"]
 
 

@@ -16,6 +16,7 @@ from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
 from raclette.lab.mutants import find_mutant
 from raclette.lab.mutants.planting import without_self_checks
+from raclette.primitives.errors import ConfigError
 from raclette.sim.harness.checker import omitting
 
 # CPU seconds after which a run times out: six times the slowest correct run, a long absence under `mysticeti`.
@@ -86,13 +87,22 @@ def run_seed(
 
     Raises ConfigError only for an unknown protocol, mutant or tactic.
     """
-    tactic = tactic_of(protocol, seed, tactics)
+    tactic = tactic_of(protocol, seed, tactics, without)
     with planted(protocol, mutant), omitting(without):
         outcome = _guarded(seed, tactic, lambda: tactic.run(tactic.draw(protocol, seed), sink))
     if mutant and outcome.failed and run_seed(protocol, seed, tactics=[outcome.tactic], without=without).failed:
         # The same run also fails without the bug, so the mutant does not count as caught.
         return replace(outcome, breaches=(), happened={**outcome.happened, UNSOUND: 1})
     return outcome
+
+
+def draw_schedule(tactic: Tactic, protocol: str, seed: int, mutant: str, without: Sequence[str]) -> Schedule:
+    """Return the schedule that `run_seed` runs. A draw may run the protocol; raises ConfigError if that never ends."""
+    try:
+        with planted(protocol, mutant), omitting(without), at_most(TRIAL_SECONDS_MAX):
+            return tactic.draw(protocol, seed)
+    except Endless as end:
+        raise ConfigError(f"seed {seed}: its search is {end}; look for an endless loop here:\n{_trace()}") from None
 
 
 def run_schedule(

@@ -1,7 +1,8 @@
 """The record of a run's honest words and blocks, which answers the questions of lemmas and can explain its answers."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from copy import copy
+from typing import Any, Self
 
 from raclette.chain.header import Header
 from raclette.primitives.errors import Misuse
@@ -38,6 +39,13 @@ class RecordedHistory(History):
 
     def __contains__(self, word: Word) -> bool:
         return word.claim in self._order
+
+    def copy(self) -> Self:
+        """Return a history that continues independently."""
+        other = copy(self)
+        other.faulty, other._headers, other._order = self.faulty.copy(), self._headers.copy(), self._order.copy()
+        other._index = {key: words[:] for key, words in self._index.items()}
+        return other
 
     def add(self, word: Word) -> None:
         """Append a new word."""

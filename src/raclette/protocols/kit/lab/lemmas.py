@@ -65,8 +65,19 @@ class Lemmas(Checker):
         # By node id: the record of its last word of each kind.
         self._records: dict[bytes, dict[bytes, bytes]] = {}
 
+    def copy(self) -> "Lemmas":
+        """Return a checker that continues independently."""
+        other = Lemmas(self._lemmas)
+        other._history = None if self._history is None else self._history.copy()
+        other._records = {node_id: records.copy() for node_id, records in self._records.items()}
+        return other
+
+    def broken_by(self, word: Word, history: RecordedHistory) -> list[str]:
+        """Return the names of the lemmas that would fail if an honest replica signed this word next."""
+        return [one.name for one in self._lemmas if not is_omitted(one.name) and _failure(one, word, history)]
+
     def booted(self, replica: Replica, records: Mapping[bytes, bytes]) -> None:
-        history, node_id = self._history_of(replica), replica.engine.node_id
+        history, node_id = self.history_of(replica), replica.engine.node_id
         history.names.setdefault(node_id, replica.name)
         if not self._records.get(node_id, {}).items() <= records.items():
             history.faulty.add(node_id)
@@ -82,7 +93,7 @@ class Lemmas(Checker):
         """Record the blocks and words of an event, and return a violation for each lemma that a word breaks."""
         if not replica.honest or is_omitted(LEMMAS):
             return []
-        history = self._history_of(replica)
+        history = self.history_of(replica)
         if isinstance(event, BlockReceived):
             history.add_header(event.block.header)
         elif isinstance(event, Received) and isinstance(event.message, BlockWord | Decided):
@@ -99,7 +110,8 @@ class Lemmas(Checker):
                     history.add(word)
         return found
 
-    def _history_of(self, replica: Replica) -> RecordedHistory:
+    def history_of(self, replica: Replica) -> RecordedHistory:
+        """Return the history of the replica's world."""
         if self._history is None:
             self._history, world = RecordedHistory(replica.engine), replica.world
             self._history.faulty.update(node_id for number, node_id in enumerate(world.ids) if number in world.liars)

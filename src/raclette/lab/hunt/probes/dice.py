@@ -1,0 +1,33 @@
+"""The kinds of draws that the search needs."""
+
+from bisect import bisect
+from collections.abc import Iterable, Sequence
+from itertools import accumulate
+from typing import TypeVar
+
+from raclette.primitives.randomness import Random
+
+T = TypeVar("T")
+
+
+class Dice(Random):
+    """Seeded draws, in integers only."""
+
+    def percent(self, share: int) -> bool:
+        """Return True in so many of a hundred draws."""
+        return self.below(100) < share
+
+    def weighted(self, items: Sequence[T], weights: Iterable[int]) -> T:
+        """Return an item, with a probability in proportion to its weight."""
+        bounds = list(accumulate(weights))
+        return items[bisect(bounds, self.below(bounds[-1]))]
+
+    def late(self, items: Sequence[T]) -> T:
+        """Return an item, mostly one of the last three."""
+        return self.choice(items[-self.choice((1, 2, 3, len(items))) :])
+
+    def shuffled(self, items: Iterable[T]) -> list[T]:
+        """Return the items in any order."""
+        order = list(items)
+        self.shuffle(order)
+        return order

@@ -1,0 +1,71 @@
+"""The search of one seed: walks with probes, until a replay confirms a suspicion or the work is done."""
+
+from dataclasses import replace
+
+from raclette.lab.hunt.forks.draw import has_forks
+from raclette.lab.hunt.forks.schedule import NODES, NODES_MAX, committee_of
+from raclette.lab.hunt.omitted import drop_omitted
+from raclette.lab.hunt.outcome import PROBES
+from raclette.lab.hunt.probes.dice import Dice
+from raclette.lab.hunt.probes.network import CannotCopy, Network, Suspicion
+from raclette.lab.hunt.probes.prober import Search
+from raclette.lab.hunt.probes.run_schedule import play_probes
+from raclette.lab.hunt.probes.schedule import ProbeSchedule
+from raclette.lab.hunt.probes.walk import Walk, Weather, draw_weather
+from raclette.lab.hunt.shares import SHARES
+from raclette.primitives.errors import ConfigError
+from raclette.protocols.kit.lab.lemmas import lemmas_of
+from raclette.sim.harness.adapter import find_adapter
+
+_STREAM = 143
+# Replicas beyond the fewest that bear a liar. Formulas for a quorum differ most at two more; three may bear two liars.
+_FURTHER_NODES, _FURTHER_WEIGHTS = (0, 1, 2, 3), (18, 1, 4, 1)
+# The start of a walk, or the replay of a suspicion, counts as so many events.
+_WALK_EVENTS = 100
+
+
+def has_probes(protocol: str) -> bool:
+    """Return whether this is a custom protocol on the kit that has lemmas."""
+    return has_forks(protocol) and bool(lemmas_of(protocol))
+
+
+def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
+    """Return the first failing run that the seed's search meets, or else its last walk."""
+    search, lemmas, skipped = Search(Dice(seed, _STREAM)), lemmas_of(protocol), ""
+    sizes = range(NODES, NODES_MAX - max(_FURTHER_NODES) + 1)
+    smallest = ProbeSchedule(protocol, seed, next(filter(find_adapter(protocol).liars_max, sizes), NODES))
+    while True:
+        is_first = not search.work
+        search.work += _WALK_EVENTS
+        try:
+            # The first walk has no faults, and shows the phases of a round.
+            network = Network(smallest if is_first else _varied(smallest, search.dice), lemmas)
+            walk = Walk(search, network, Weather(rounds=3, calm=3) if is_first else draw_weather(search.dice))
+            walk.run(probes=not (is_first or skipped))
+        except CannotCopy:
+            skipped = "probes: a replica holds an object that cannot be copied, so only walks ran"
+        except Suspicion as suspicion:
+            if search.work >= SHARES[PROBES].events or _fails(suspicion.schedule):
+                return replace(suspicion.schedule, probes=search.probes, skipped=skipped)
+        else:
+            search.habits.votes = search.habits.votes or walk.knowledge.votes()
+            search.work += network.events
+            if search.work >= SHARES[PROBES].events:
+                return replace(network.recorded(), probes=search.probes, skipped=skipped)
+
+
+def _fails(schedule: ProbeSchedule) -> bool:
+    try:
+        return drop_omitted(play_probes(schedule, PROBES)).failed
+    except Exception:  # the hunt reports it when it plays the schedule
+        return True
+
+
+def _varied(smallest: ProbeSchedule, dice: Dice) -> ProbeSchedule:
+    nodes = smallest.nodes + dice.weighted(_FURTHER_NODES, _FURTHER_WEIGHTS)
+    weights = tuple(dice.choice((1, 1, 2, 3)) for _ in range(nodes)) if dice.percent(15) else ()
+    try:
+        committee_of(smallest.protocol, nodes, weights)
+    except ConfigError:  # the protocol refuses this size, or weights
+        return smallest
+    return replace(smallest, nodes=nodes, weights=weights)

@@ -1,0 +1,148 @@
+"""What liars learn by listening: the messages of one walk, and the habits of the protocol."""
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, TypeAlias
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.engine.lightchain import LightChain
+from raclette.lab.hunt.probes.shapes import (
+    NO_BLOCK,
+    Fields,
+    Kind,
+    block_of,
+    fields_of,
+    scalars_in,
+    scalars_of,
+    shapes_of,
+)
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.signing import Claim
+from raclette.protocols.kit import BlockWord, Note, Quorum, Replica, Word
+
+# Candidates for a scalar field by their origin, such as "the round of the quorum beside it". A header has its parent's.
+Origins: TypeAlias = dict[str, list[Any]]
+
+
+class Habits:
+    """How honest replicas fill their messages, and who signs which. `votes` are the phases after a proposal."""
+
+    def __init__(self) -> None:
+        self.votes: list[Kind] = []
+        self.of_followers: set[Kind] = set()
+        # Whether blocks are proposed on parents that are not final.
+        self.is_chained = False
+        self._offered: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
+        self._taken: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
+
+    def is_of_leader(self, kind: Kind) -> bool:
+        """Return whether this is a word that nobody but its round's leader has signed."""
+        return issubclass(kind, Word) and kind not in self.of_followers
+
+    def observe(self, kind: Kind, name: str, fields: Fields, origins: Origins, value: object) -> None:
+        """Count the origins that explain an honest value."""
+        case = _case_of(kind, name, fields)
+        for origin, values in origins.items():
+            self._offered[case][origin] += len(values)
+            self._taken[case][origin] += values.count(value)
+
+    def weights(self, kind: Kind, name: str, fields: Fields, origins: Origins) -> list[int]:
+        """Return a weight for each origin, which falls steeply with the honest values that it did not explain."""
+        case = _case_of(kind, name, fields)
+        taken, offered = self._taken[case], self._offered[case]
+        return [1 + ((20 * taken[origin] + 10) // (offered[origin] + 1)) ** 6 for origin in origins]
+
+
+def _case_of(kind: Kind, name: str, fields: Fields) -> Hashable:
+    """Tell messages apart by the proofs that they hold, since an absent one changes the rule for the other fields."""
+    return kind, name, *(bool(fields[other]) for other in shapes_of(kind) if other not in scalars_of(kind))
+
+
+class Knowledge:
+    """The words, notes and blocks that were sent in a walk, oldest first."""
+
+    def __init__(self, blocks: LightChain, habits: Habits) -> None:
+        self.blocks, self.habits = blocks, habits
+        self.proposed = [Block(blocks.genesis)]
+        self.words: defaultdict[Kind, dict[int, list[Word]]] = defaultdict(dict)
+        self.notes: defaultdict[Kind, list[Note]] = defaultdict(list)
+        self._claims: set[Claim] = set()
+
+    def hear(self, value: object, speaker: Replica | None = None) -> None:
+        """Record a message and all that it holds. `speaker` has just sent it, following the protocol."""
+        if isinstance(value, tuple):
+            for item in value:
+                self.hear(item, speaker)
+        elif isinstance(value, Quorum):
+            self.hear(tuple(replace(value.word, claim=vote) for vote in value.votes if vote not in self._claims))
+        elif isinstance(value, Word | Note) and self._add(value):
+            self.hear(tuple(fields_of(value).values()), speaker)
+            if speaker is not None and (isinstance(value, Note) or value.sender == speaker.node_id):
+                self._study(value, speaker)
+
+    def _add(self, message: Word | Note) -> bool:
+        """Store a message, and return whether it is new."""
+        if isinstance(message, Note):
+            if message in self.notes[type(message)]:
+                return False
+            self.notes[type(message)].append(message)
+            return True
+        if message.claim in self._claims:
+            return False
+        self._claims.add(message.claim)
+        self.words[type(message)].setdefault(message.round, []).append(message)
+        if isinstance(message, BlockWord) and message.block is not None:
+            with suppress(PeerFault):  # nobody builds on an invalid block
+                self.blocks.check(message.block)
+                self.proposed.append(message.block)
+        return True
+
+    def _study(self, message: Word | Note, speaker: Replica) -> None:
+        kind, fields, habits = type(message), fields_of(message), self.habits
+        if isinstance(message, BlockWord):
+            habits.is_chained |= message.header.number > speaker.final.number + 1
+        elif isinstance(message, Word) and not speaker.leads(message.round):
+            habits.of_followers.add(kind)
+        for name in reversed(scalars_of(kind)):
+            value = fields.pop(name)
+            origins = self.origins(kind, name, fields, speaker)
+            habits.observe(kind, name, fields, origins, value.parent_hash if isinstance(value, Header) else value)
+
+    def votes(self) -> list[Kind]:
+        """Return the kinds of followers' words that name the block of their round, in the order of their first use."""
+        offers = {(word.round, block_of(word)) for word in self._all_words() if isinstance(word, BlockWord)}
+        votes = (word for word in self._all_words() if (word.round, block_of(word)) in offers)
+        return [kind for kind in dict.fromkeys(map(type, votes)) if kind in self.habits.of_followers]
+
+    def _all_words(self) -> list[Word]:
+        return [word for rounds in self.words.values() for words in rounds.values() for word in words]
+
+    def origins(self, kind: Kind, name: str, fields: Fields, engine: Replica) -> Origins:
+        """Return the candidates for a scalar field beside these other fields, in the view of a replica."""
+        shape, round = shapes_of(kind)[name], fields.get("round") or engine.round
+        scalars = [scalar for other, value in fields.items() for scalar in scalars_in(value, other)]
+        headers = [(path, self.blocks.header(value)) for path, value in scalars if isinstance(value, bytes)]
+        found: list[tuple[str, object]] = [("absent", None)] if shape.is_optional else []
+        if shape.base is int:
+            numbers = [(path, value) for path, value in scalars if isinstance(value, int)]
+            for path, header in headers:
+                if header is not None and path in fields:
+                    parent = self.blocks.header(header.parent_hash) or header
+                    found += [(f"height of {path}", header.number), (f"round of {path}", engine.round_of(header))]
+                    found.append((f"round below {path}", engine.round_of(parent)))
+            for path, number in (*numbers, ("final", engine.final.number), ("nothing", 0)):
+                found += [(path, number), (f"after {path}", number + 1)]
+            found += [("current", engine.round), ("previous", max(0, round - 1))]
+        else:
+            found += [(path, header.hash) for path, header in headers if header]
+            found += [(f"parent of {path}", header.parent_hash) for path, header in headers if header]
+            for block in self.proposed[-4:]:
+                found.append(("current" if engine.round_of(block.header) == round else "previous", block.hash))
+            found += [("final", engine.final.hash), ("genesis", self.blocks.genesis.hash), ("nothing", NO_BLOCK)]
+        origins: Origins = {}
+        for origin, value in found:
+            origins.setdefault(origin, []).append(value)
+        return origins

@@ -1,0 +1,155 @@
+"""The search's world: it records its moves, skips the gate, and can be branched cheaply."""
+
+from collections.abc import Iterable, Sequence
+from copy import copy
+from dataclasses import replace
+from typing import NamedTuple, Self
+
+from raclette.chain.block import Block
+from raclette.engine.effects import Broadcast, Publish, Send
+from raclette.engine.message import Message, carries_block
+from raclette.lab.hunt.probes.schedule import FETCH, RECEIVE, RESTART, SUBMIT, TIMER, ProbeSchedule, Step
+from raclette.lab.hunt.probes.world import Input, Move, SteppedWorld
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.signing import IdealSigner
+from raclette.protocols import kit
+from raclette.protocols.kit.lab.lemmas import Lemmas
+from raclette.protocols.kit.lemmas import Lemma
+from raclette.protocols.kit.replica import REPEAT
+from raclette.sim.harness.invariants import Agreement
+from raclette.sim.harness.world import Replica
+
+# Time between two moves, which keeps them apart in a diagram.
+_MOVE_NS = 100_000
+
+
+class Suspicion(Exception):
+    """The last step of `schedule` broke an invariant or raised an exception in the search."""
+
+    def __init__(self, schedule: ProbeSchedule) -> None:
+        self.schedule = schedule
+
+
+class CannotCopy(Exception):
+    """A replica holds an object that has no copy, such as a lock."""
+
+
+class Letter(NamedTuple):
+    """A message on its way."""
+
+    receiver: int
+    message: Message
+    sender: int
+
+
+class Network(SteppedWorld):
+    """Started replicas. `outbox` collects what they send, and `blocks` holds each block that anyone has made.
+
+    Any replica can become a liar later, since a liar may have followed the protocol so far.
+    """
+
+    def __init__(self, schedule: ProbeSchedule, lemmas: Sequence[Lemma]) -> None:
+        from raclette.lab.explore.copying import Copier  # its package imports the tactics
+
+        self.lemmas, self._agreement = Lemmas(lemmas), Agreement()
+        super().__init__(schedule, [self.lemmas, self._agreement])
+        self.outbox: list[Letter] = []
+        self.blocks = self.new_chain()
+        self._moves: list[Move] = []
+        try:
+            self.start()
+        except Exception as error:
+            raise Suspicion(schedule) from error
+        engine = self.engine(0)
+        self.committee = engine.committee
+        self._tolerated = self.committee.faults if engine.parameters.bears_liars else 0
+        self._copier = Copier((Network, IdealSigner, type(engine.parameters), *engine.messages))
+
+    def engine(self, place: int) -> kit.Replica:
+        """Return a replica's engine, for reading only."""
+        engine: kit.Replica = self[place].engine
+        return engine
+
+    def branch(self) -> Self:
+        """Return a copy, which is valid until this network moves. It copies each replica at its first move."""
+        other = copy(self)
+        other.instances, other._moves, other.liars = self.instances[:], self._moves[:], set(self.liars)
+        other.outbox, other.requests, other.accusations, other._queue = [], [], [], []
+        other.lemmas, other._agreement = self.lemmas.copy(), self._copier.copy(self._agreement)
+        other.checkers = [other.lemmas, other._agreement]
+        return other
+
+    def corrupt(self, places: Iterable[int]) -> None:
+        """Make each of these replicas a liar in turn, if the protocol tolerates it."""
+        for place in places:
+            if self.committee.weigh({*self.liars, place}) <= self._tolerated:
+                self.liars.add(place)
+                self.lemmas.history_of(self[place]).faulty.add(self.ids[place])
+
+    def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        for place, node_id in enumerate(self.ids):
+            if place != sender.place and (not isinstance(effect, Send) or effect.peer == node_id):
+                self.outbox.append(Letter(place, effect.message, sender.place))
+
+    # Moves. Each raises Suspicion or CannotCopy.
+
+    def give(self, place: int, what: Input, sender: int = 0) -> None:
+        """Give a replica an input, and then the blocks that it asks for."""
+        self.requests = []
+        self._move(place, what, sender)
+        for request in self.requests[:]:
+            self._serve(place, request.block_hash)
+
+    def expire(self, place: int) -> None:
+        """Fire the protocol's next timer at a replica, if it has one."""
+        timers = [(due, name) for name, due in self[place].timers.items() if name != REPEAT]
+        if timers:
+            self.give(place, min(timers)[1])
+
+    def restart(self, place: int) -> None:
+        """Restart a replica, whose clients then repeat their transactions."""
+        for what in (None, *self[place].chain.pool):
+            self.give(place, what)
+
+    def _serve(self, place: int, block_hash: bytes) -> None:
+        block = self.blocks.block(block_hash)
+        if block is None or self[place].chain.header(block_hash):
+            return
+        self._serve(place, block.parent_hash)
+        holders = [one.place for one in self.instances if one.place in self.liars or one.chain.header(block_hash)]
+        if holders and self[place].chain.header(block.parent_hash):
+            self._move(place, block, holders[0])
+
+    def _move(self, place: int, what: Input, sender: int) -> None:
+        if self[place].world is not self:
+            try:
+                self.instances[place] = self._copier.copy(self[place])
+            except ConfigError as error:
+                raise CannotCopy from error
+            self[place].world = self
+        self._moves.append(Move(self.now - self.start_time + _MOVE_NS, place, what, sender))
+        try:
+            self.apply(self._moves[-1])
+        except Exception as error:
+            raise Suspicion(self.recorded()) from error
+
+    # The record
+
+    def recorded(self) -> ProbeSchedule:
+        """Return the moves so far as a schedule whose liars are fixed from the start."""
+        steps = tuple(self._step_of(move) for move in self._moves if move.place not in self.liars)
+        return replace(self.schedule, liars=tuple(sorted(self.liars)), steps=steps)
+
+    def _step_of(self, move: Move) -> Step:
+        time, place, what, sender = move
+        match what:
+            case None:
+                return Step(time, place, RESTART)
+            case str():
+                return Step(time, place, TIMER, what)
+            case bytes():
+                return Step(time, place, SUBMIT, data=what.hex())
+            case Block():
+                return Step(time, place, FETCH, sender=sender, block=what.encoded.hex())
+        block = what.block.encoded if carries_block(what) and what.block is not None else b""
+        return Step(time, place, RECEIVE, what.kind, sender, self.engine(place).encode(what).hex(), block.hex())

@@ -1,0 +1,125 @@
+"""Execution of a probe schedule from genesis, with all of the protocol's checkers. An impossible step is left out."""
+
+from raclette.chain.block import Block
+from raclette.engine.effects import Broadcast, Publish, Send
+from raclette.engine.message import Message, carries_block
+from raclette.lab.hunt.forks.story import Story
+from raclette.lab.hunt.outcome import EXCUSED, PROBES, Breach, Outcome
+from raclette.lab.hunt.probes.schedule import FETCH, RECEIVE, SUBMIT, TIMER, ProbeSchedule, Step
+from raclette.lab.hunt.probes.world import Input, Move, SteppedWorld
+from raclette.lab.hunt.tactic import Sink
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.signing import Claim
+from raclette.protocols.kit import Note, Word
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.world import Replica, Violation
+
+_NO_LIVENESS = "liveness: not asked in a run of probes"
+
+
+class _Impossible(Exception):
+    """No network and no liar could cause this step."""
+
+
+def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
+    """Run the schedule. Exceptions other than Violation propagate."""
+    world = _ReplayWorld(schedule, sink)
+    breaches: tuple[Breach, ...] = ()
+    try:
+        world.play()
+    except Violation as violation:
+        breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+    counts = {PROBES: schedule.probes, "liars": len(world.liars), "events": world.events}
+    counts |= {EXCUSED + reason: 1 for reason in (*world.excuses, _NO_LIVENESS, schedule.skipped) if reason}
+    happened = {key: count for key, count in sorted(counts.items()) if count}
+    digest, story = f"{world.digest:016x}", () if sink is None else world.story.lines()
+    return Outcome(schedule.seed, tactic, breaches, happened, digest, story=story, unplayed=tuple(world.unplayed))
+
+
+class _ReplayWorld(SteppedWorld):
+    """Only honest replicas run. Liars read every link, but sign only with their own keys."""
+
+    def __init__(self, schedule: ProbeSchedule, sink: Sink | None) -> None:
+        super().__init__(schedule, find_adapter(schedule.protocol).checkers(), sink)
+        self.story = Story(self.ids)
+        self.unplayed: list[str] = []
+        # When each (sender, receiver, frame) was first sent.
+        self._sent: dict[tuple[int, int, str], int] = {}
+        self._public: set[Claim] = set()
+
+    def play(self) -> None:
+        for replica in self.replicas:
+            replica.start()
+        self.story.rounds_before = self.replicas[0].engine.round - 1
+        for step in self.schedule.steps:
+            try:
+                what = self._input_of(step)
+            except (_Impossible, PeerFault) as why:
+                self.unplayed.append(f"{step}: {why}")
+                continue
+            self._narrate(step, what)
+            sent = self._sent.get((step.sender, step.place, step.data), 0)
+            self.apply(Move(step.time, step.place, what, step.sender), sent)
+
+    def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        self._public.update(effect.message.claims())
+        if isinstance(effect.message, Word):
+            self.story.sign(sender.place, effect.message)
+        super().say(sender, effect)
+
+    def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
+        self._sent.setdefault((sender.place, receiver.place, sender.engine.encode(message).hex()), self.now)
+
+    def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
+        self.story.finalise(
+            replica.engine.round_of(block.header) - self.story.rounds_before, replica.place, block.header
+        )
+        super().on_finalize(replica, block, certificate)
+
+    def _narrate(self, step: Step, what: Input) -> None:
+        round = self[step.place].engine.round - self.story.rounds_before
+        if what is None:
+            self.story.tell(round, "restart", step.place)
+        elif step.sender in self.liars and isinstance(what, Word):
+            self.story.sign(self.ids.index(what.sender), what)
+        elif step.sender in self.liars and isinstance(what, Note):
+            self.story.send(round, step.sender, what)
+
+    def _input_of(self, step: Step) -> Input:
+        if step.action == RECEIVE:
+            return self._message_of(step)
+        if step.action == FETCH:
+            block = self._block_of(step)
+            if step.sender not in self.liars and self[step.sender].chain.block(block.hash) != block:
+                raise _Impossible("the sender lacks the block")
+            if self[step.place].chain.header(block.parent_hash) is None:
+                raise _Impossible("the receiver lacks the block's parent")
+            return block
+        if step.action == TIMER:
+            if step.name not in self[step.place].timers:
+                raise _Impossible("the timer is not set")
+            return step.name
+        return bytes.fromhex(step.data) if step.action == SUBMIT else None
+
+    def _message_of(self, step: Step) -> Message:
+        """Decode and verify a frame, as a node's gate does, and check that its sender could have sent it."""
+        if step.sender not in self.liars and (step.sender, step.place, step.data) not in self._sent:
+            raise _Impossible("the sender is honest and has not sent it")
+        message: Message = self[step.place].engine.decode(bytes.fromhex(step.data))
+        for claim in message.claims():
+            if not self.signatures.holds(claim):
+                raise _Impossible("a signature is invalid")
+            if claim not in self._public and self.ids.index(claim.author) not in self.liars:
+                raise _Impossible("it holds an honest signature that was never sent")
+        if not (step.block and carries_block(message)):
+            return message
+        block = self._block_of(step)
+        if block.header != message.header:
+            raise _Impossible("its block has another header")
+        return message.with_block(block)
+
+    def _block_of(self, step: Step) -> Block:
+        block = Block.decode(bytes.fromhex(step.block))
+        if step.sender in self.liars:  # a liar may be a client too
+            self.submit(*block.transactions, to=())
+        return block

@@ -1,0 +1,90 @@
+"""Schedules of the tactic `probes`: a committee, its liars, and each event of its honest replicas."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from raclette.lab.hunt.forks.schedule import NODES_MAX, committee_of, names
+from raclette.lab.hunt.tactic import Schedule, with_one_removed
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.spelling import accepted_are
+
+RECEIVE, FETCH, TIMER, SUBMIT, RESTART = "receive", "fetch", "timer", "submit", "restart"
+_TEXTS = {
+    RECEIVE: "receives {name} from r{sender}",
+    FETCH: "fetches a block from r{sender}",
+    TIMER: "reaches its timer {name}",
+    SUBMIT: "gets a transaction",
+    RESTART: "restarts",
+}
+# Steps that a description lists: the last ones.
+_LISTED_MAX = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """An event at the replica `place`, no earlier than `time` nanoseconds into the run.
+
+    `name` is that of a timer, or a message's kind. `data`, a message or transaction, and `block` are hexadecimal.
+    """
+
+    time: int
+    place: int
+    action: str
+    name: str = ""
+    sender: int = 0
+    data: str = ""
+    block: str = ""
+
+    def __str__(self) -> str:
+        return f"r{self.place} " + _TEXTS[self.action].format(name=self.name, sender=self.sender)
+
+
+@dataclass(frozen=True)
+class ProbeSchedule(Schedule):
+    """Inputs of a run. `probes` counts those of the search that made it, and `skipped` says why that ended early."""
+
+    protocol: str
+    seed: int
+    nodes: int
+    weights: tuple[int, ...] = ()
+    liars: tuple[int, ...] = ()
+    probes: int = 0
+    skipped: str = ""
+    steps: tuple[Step, ...] = ()
+    parts_field = "steps"
+
+    @property
+    def places(self) -> int:
+        return self.nodes
+
+    @property
+    def lies(self) -> Mapping[int, str]:
+        return dict.fromkeys(self.liars, "liar")
+
+    def simpler(self) -> Iterator["ProbeSchedule"]:
+        return (replace(self, liars=fewer) for fewer in with_one_removed(self.liars))
+
+    def describe(self) -> list[str]:
+        seats = f" with {', '.join(map(str, self.weights))} seats" if self.weights else ""
+        lines = [f"{self.nodes} {self.protocol} engines{seats}; liars: {names(self.liars) or 'none'}"]
+        if len(self.steps) > _LISTED_MAX:
+            lines.append(f"the last {_LISTED_MAX} of {len(self.steps)} steps:")
+        return [*lines, *map(str, self.steps[-_LISTED_MAX:])]
+
+    def check(self, path: str) -> None:
+        if not 2 <= self.nodes <= NODES_MAX:
+            raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 2 to {NODES_MAX}")
+        committee, places = committee_of(self.protocol, self.nodes, self.weights), set(range(self.nodes))
+        if not places.issuperset(self.liars) or committee.weigh(set(self.liars)) > committee.faults:
+            accepted = f"places below {self.nodes} with at most {committee.faults} of the seats"
+            raise ConfigError(f"{path}.liars: {list(self.liars)}; accepted are {accepted}")
+        for number, step in enumerate(self.steps):
+            where = f"{path}.steps.{number}"
+            if step.action not in _TEXTS:
+                raise ConfigError(f"{where}.action: {step.action!r} is unknown; {accepted_are(step.action, _TEXTS)}")
+            if step.place not in places.difference(self.liars) or step.sender not in places:
+                raise ConfigError(f"{where}: {step}; accepted are places below {self.nodes}, and liars only as senders")
+            try:
+                bytes.fromhex(f"{step.data} {step.block}")
+            except ValueError:
+                raise ConfigError(f"{where}: data or block is damaged; accepted are hexadecimal bytes") from None

@@ -1,0 +1,111 @@
+"""The declared fields of kit messages, in the form that the forger reads."""
+
+from collections.abc import Callable, Iterator
+from functools import cache
+from types import NoneType
+from typing import Annotated, Any, NamedTuple, TypeAlias, TypeVar, get_args, get_origin
+
+from raclette.chain.header import Header
+from raclette.protocols.kit import Hash, Note, Quorum, Word
+from raclette.protocols.kit.field_encodings import field_types
+from raclette.protocols.kit.words import told
+
+A = TypeVar("A")
+R = TypeVar("R")
+Fields: TypeAlias = dict[str, Any]
+# A message's class.
+Kind: TypeAlias = type
+NO_BLOCK = bytes(32)
+
+
+def _cached(function: Callable[[A], R]) -> Callable[[A], R]:
+    """Cache a function and keep its signature; mypy does not take a message's class for hashable."""
+    return cache(function)
+
+
+class Shape(NamedTuple):
+    """A field's type: the class of its values, what a tuple or quorum holds, and a declared size or limit."""
+
+    base: type
+    item: Any = None
+    size: int = 0
+    is_optional: bool = False
+
+    @property
+    def is_scalar(self) -> bool:
+        """Whether it is a number, a hash or a header, which mostly follows from the proofs beside it."""
+        return self.base in (int, Header) or (self.base, self.size) == get_args(Hash)
+
+
+@_cached
+def shape_of(annotation: Any) -> Shape:
+    """Return the shape of a type that the kit can encode."""
+    origin, arguments = get_origin(annotation), get_args(annotation)
+    if origin is None:
+        return Shape(annotation)
+    if origin is Annotated:
+        return shape_of(arguments[0])._replace(size=arguments[1])
+    if origin in (tuple, Quorum):
+        return Shape(origin, arguments[0])
+    return shape_of(next(one for one in arguments if one is not NoneType))._replace(is_optional=True)
+
+
+@_cached
+def shapes_of(kind: Kind) -> dict[str, Shape]:
+    """Return a message's fields without a word's round, in the order of drawing: proofs, blocks, numbers."""
+    names = [name for name in told(kind) if name != "round" or issubclass(kind, Note)]
+    shapes = {name: shape_of(field_types(kind)[name]) for name in names}
+    return dict(sorted(shapes.items(), key=lambda field: (field[1].is_scalar, field[1].base is int)))
+
+
+@_cached
+def scalars_of(kind: Kind) -> list[str]:
+    """Return the names of a message's scalar fields, in the order of drawing."""
+    return [name for name, shape in shapes_of(kind).items() if shape.is_scalar]
+
+
+@_cached
+def block_field(kind: Kind) -> str:
+    """Return the field that names the message's block: its first header or hash; empty if it has none."""
+    return next((name for name in scalars_of(kind) if shapes_of(kind)[name].base is not int), "")
+
+
+@_cached
+def breadth(shape: Shape) -> int:
+    """Return roughly in how many ways a value can be false."""
+    if shape.base is tuple:
+        return 3 + breadth(shape_of(shape.item))
+    return 1 + sum(map(breadth, shapes_of(shape.base).values())) if issubclass(shape.base, Word | Note) else 1
+
+
+def block_of(word: Word) -> object:
+    """Return the hash of the block that a word names; None if it names none."""
+    value = getattr(word, block_field(type(word)), None)
+    return value.hash if isinstance(value, Header) else value
+
+
+def fields_of(message: Word | Note) -> Fields:
+    """Return a message's encoded fields."""
+    fields = {name: getattr(message, name) for name in shapes_of(type(message))}
+    return {"round": message.round, **fields} if isinstance(message, Word) else fields
+
+
+def magnitude(value: object) -> int:
+    """Return the sum of a value's numbers. Among reports, those that forbid least mostly have the lowest."""
+    return sum(number for _, number in scalars_in(value) if isinstance(number, int))
+
+
+def scalars_in(value: object, path: str = "") -> Iterator[tuple[str, int | bytes]]:
+    """Yield the numbers and hashes at any depth of a value, each after the names of the fields that lead to it."""
+    if type(value) is int or (type(value) is bytes and len(value) == len(NO_BLOCK)):
+        yield path, value
+    elif isinstance(value, Header):
+        yield path, value.hash
+    elif isinstance(value, Quorum):
+        yield from scalars_in(value.word, path)
+    elif isinstance(value, tuple):
+        for item in value:
+            yield from scalars_in(item, path)
+    elif isinstance(value, Word | Note):
+        for name, field in fields_of(value).items():
+            yield from scalars_in(field, f"{path}.{name}")

@@ -1,0 +1,75 @@
+"""Blocks for which the lemmas forbid a replica's vote, and proposals that ask for that vote."""
+
+from collections.abc import Hashable, Iterator
+from typing import NamedTuple
+
+from raclette.chain.header import Header
+from raclette.lab.hunt.probes.forger import CannotForge, Forger
+from raclette.lab.hunt.probes.shapes import Fields, Kind, block_field, block_of, fields_of, scalars_of, shapes_of
+from raclette.primitives.signing import Claim
+from raclette.protocols.kit import BlockWord, Word
+
+# Earlier blocks that are tried, as parents and to be proposed again.
+_BLOCKS_MAX = 4
+
+
+class Target(NamedTuple):
+    """A forbidden block, the kinds of words that can propose it, and the block that their proofs should name.
+
+    Targets of the same `case` test much the same.
+    """
+
+    header: Header
+    kinds: list[Kind]
+    subject: bytes
+    case: Hashable
+    weight: int
+
+
+def targets_of(forger: Forger, round: int) -> Iterator[Target]:
+    """Yield new and earlier blocks for which the victim's first vote of the round would break a lemma."""
+    victim, habits, final = forger.victim, forger.knowledge.habits, forger.victim.final
+    if not habits.votes or victim.round > round:
+        return
+    vote = habits.votes[0]
+    earlier = [one.header for one in forger.knowledge.proposed if victim.round_of(one.header) < round][-_BLOCKS_MAX:]
+    earlier = [header for header in earlier if header.number > final.number]
+    certified = sum(victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote))
+    for header in (*(forger.block(round, parent.hash).header for parent in (final, *earlier)), *earlier):
+        is_new, is_next = header not in earlier, header.parent_hash == final.hash
+        leading = [kind for kind in victim.messages if habits.is_of_leader(kind)]
+        kinds = [kind for kind in leading if issubclass(kind, BlockWord) == is_new]
+        if kinds and (broken := _broken_by_vote(forger, vote, round, header)):
+            subject = header.parent_hash if is_new else header.hash
+            has_quorum = subject in (final.hash, *(block_of(one.word) for one in forger.quorums(vote)))
+            # A block that is wrong in several ways would need several missing guards.
+            weight = (12 if is_next or habits.is_chained else 1) * (3 if has_quorum else 2) // len(broken)
+            yield Target(header, kinds, subject, (*broken, is_new, is_next, has_quorum, min(certified, 3)), weight)
+
+
+def _broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> list[str]:
+    try:
+        fields = forger.fitted(kind, forger.proofs(kind, round) | _naming(kind, header), likeliest=True)
+    except CannotForge:
+        return []
+    lemmas = forger.network.lemmas.copy()
+    history = lemmas.history_of(forger.network[0])
+    history.add_header(header)
+    return lemmas.broken_by(kind(**fields, claim=Claim(forger.victim.node_id, b"", b"")), history)
+
+
+def _naming(kind: Kind, header: Header) -> Fields:
+    name = block_field(kind)
+    return {name: header if shapes_of(kind)[name].base is Header else header.hash}
+
+
+def aimed_at(target: Target, forger: Forger, word: Word) -> Word:
+    """Return the word with the target as its block, if it has a field for one."""
+    kind, fields = type(word), fields_of(word)
+    if not block_field(kind):
+        return word
+    if forger.dice.percent(50):
+        fields = {other: value for other, value in fields.items() if other not in scalars_of(kind)}
+    fields |= _naming(kind, target.header)
+    aimed: Word = forger.draft(kind, forger.fitted(kind, fields))
+    return aimed
