@@ -133,6 +133,7 @@ def test_correct_example_passes_and_its_walk_is_possible(example):
     outcome = run_seed("own", 0, tactics=["probes"])
     assert (outcome.breaches, outcome.unplayed) == ((), ())
     assert outcome.happened["probes"] > 100
+    assert outcome.excused == ("liveness: not asked in a run of probes",)
 
 
 @pytest.mark.slow
@@ -154,6 +155,15 @@ def test_replica_that_cannot_be_copied_is_named_as_a_gap():
     outcome = run_seed("own", 0, tactics=["probes"])
     assert not outcome.failed
     assert any("cannot be copied" in reason for reason in outcome.excused)
+
+
+@pytest.mark.slow
+def test_error_while_forging_is_a_gap_and_no_finding():
+    field = "    prepared_hash: Hash\n"
+    write("qbft", (field, f"{field}    def __post_init__(self):\n        assert self.prepared_round < self.round\n"))
+    outcome = run_seed("own", 0, tactics=["probes"])
+    assert not outcome.failed
+    assert any("the search raised AssertionError" in reason for reason in outcome.excused)
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ from raclette.sim.harness.adapter import find_adapter
 _STREAM = 143
 # Replicas beyond the fewest that bear a liar. Formulas for a quorum differ most at two more; three may bear two liars.
 _FURTHER_NODES, _FURTHER_WEIGHTS = (0, 1, 2, 3), (18, 1, 4, 1)
-# The start of a walk, or the replay of a suspicion, counts as so many events.
+# The start of a walk counts as so many events.
 _WALK_EVENTS = 100
 
 
@@ -34,24 +34,28 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
     search, lemmas, skipped = Search(Dice(seed, _STREAM)), lemmas_of(protocol), ""
     sizes = range(NODES, NODES_MAX - max(_FURTHER_NODES) + 1)
     smallest = ProbeSchedule(protocol, seed, next(filter(find_adapter(protocol).liars_max, sizes), NODES))
-    while True:
+    schedule, can_copy = smallest, True
+    while search.work < SHARES[PROBES].events:
+        # The first walk has no faults, and shows the phases of a round.
         is_first = not search.work
         search.work += _WALK_EVENTS
         try:
-            # The first walk has no faults, and shows the phases of a round.
             network = Network(smallest if is_first else _varied(smallest, search.dice), lemmas)
             walk = Walk(search, network, Weather(rounds=3, calm=3) if is_first else draw_weather(search.dice))
-            walk.run(probes=not (is_first or skipped))
-        except CannotCopy:
-            skipped = "probes: a replica holds an object that cannot be copied, so only walks ran"
-        except Suspicion as suspicion:
-            if search.work >= SHARES[PROBES].events or _fails(suspicion.schedule):
-                return replace(suspicion.schedule, probes=search.probes, skipped=skipped)
-        else:
+            walk.run(probes=can_copy and not is_first)
             search.habits.votes = search.habits.votes or walk.knowledge.votes()
             search.work += network.events
             if search.work >= SHARES[PROBES].events:
-                return replace(network.recorded(), probes=search.probes, skipped=skipped)
+                schedule = network.recorded()
+        except Suspicion as suspicion:
+            schedule = suspicion.schedule
+            if _fails(schedule):
+                break
+        except CannotCopy:
+            can_copy, skipped = False, "probes: a replica holds an object that cannot be copied, so only walks ran"
+        except Exception as error:  # no replica's event has raised it, so it is a gap and no finding
+            skipped = f"probes: a walk ended early, since the search raised {type(error).__name__}: {error}"
+    return replace(schedule, probes=search.probes, skipped=skipped)
 
 
 def _fails(schedule: ProbeSchedule) -> bool:
@@ -63,7 +67,7 @@ def _fails(schedule: ProbeSchedule) -> bool:
 
 def _varied(smallest: ProbeSchedule, dice: Dice) -> ProbeSchedule:
     nodes = smallest.nodes + dice.weighted(_FURTHER_NODES, _FURTHER_WEIGHTS)
-    weights = tuple(dice.choice((1, 1, 2, 3)) for _ in range(nodes)) if dice.percent(15) else ()
+    weights = tuple(dice.choice((1, 1, 2, 3)) for _ in range(nodes)) if dice.percent(20) else ()
     try:
         committee_of(smallest.protocol, nodes, weights)
     except ConfigError:  # the protocol refuses this size, or weights

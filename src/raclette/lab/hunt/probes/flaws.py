@@ -52,11 +52,13 @@ def _changed_items(forger: Forger, shape: Shape, items: list[object], round: int
     most = max(1, len(items) - 1)
     kept = items[: dice.choice((1, most, dice.between(1, most)))]
     missing = max(0, max(len(items), forger.network.committee.quorum) - len(kept))
-    padding = dice.choice(("none", "repeated", "unrelated"))
+    padding = dice.weighted(("none", "repeated", "unrelated"), (3, 3, 4))
     if padding == "repeated":
         return kept + [dice.choice(kept) for _ in range(missing)]
     if padding == "unrelated" and issubclass(shape.base, Word):
         known = dice.shuffled(word for words in forger.knowledge.words[shape.base].values() for word in words)
+        if dice.percent(50):
+            known.sort(key=magnitude, reverse=True)  # the last word of each author is taken
         authors = {word.sender for word in kept if isinstance(word, Word)}
         others = {word.sender: word for word in known if word.sender not in authors}
         return [*kept, *list(others.values())[:missing]]

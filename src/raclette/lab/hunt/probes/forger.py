@@ -186,6 +186,8 @@ class Forger:
         dice, committee = self.dice, self.network.committee
         round = self.round_with(kind, round, 70)
         honest = dice.shuffled(one for one in self.knowledge.words[kind].get(round, ()) if one.sender not in self.keys)
+        if not committee.equal and dice.percent(60):
+            honest.sort(key=lambda word: self.victim.seats_of([word]))
         if dice.percent(50 if self.subject else 20):
             honest.sort(key=magnitude)
         elif honest and dice.percent(50):  # equal words

@@ -69,7 +69,7 @@ class Prober:
             self._forger.subject = target.subject
             # A message with few fields has few ways to be false.
             ways = min(8, max(breadth(shape_of(kind)) for kind in target.kinds))
-            for _ in range(self._search.effort(target.case, target.weight * ways // 6)):
+            for _ in range(self._search.effort((target.case, self.network.committee.seats), target.weight * ways // 6)):
                 with suppress(CannotForge):
                     self._probe(self._propose(target))
         self._forger.subject = b""
@@ -86,6 +86,10 @@ class Prober:
                 further = 45
             else:  # a vote counts only beside others, but a refused proposal mostly stays so
                 further = 50 if type(lie) in self._search.habits.of_followers else 12
+        elif dice.percent(45):  # what a replica has promised must outlast a restart and a timeout
+            for step in (self._deliver, Network.restart, Network.expire):
+                step(network, place)
+            further = 40
         steps = (self._deliver, Network.expire, Network.restart, self._lie, self._flood)
         for _ in range(_FURTHER_STEPS_MAX):
             if not dice.percent(further):

@@ -41,7 +41,7 @@ class Step:
 
 @dataclass(frozen=True)
 class ProbeSchedule(Schedule):
-    """Inputs of a run. `probes` counts those of the search that made it, and `skipped` says why that ended early."""
+    """Inputs of a run. `probes` counts those of the search that made it, and `skipped` names a gap in that search."""
 
     protocol: str
     seed: int

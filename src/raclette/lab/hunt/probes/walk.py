@@ -152,7 +152,7 @@ class Walk:
 
     def _end_stall(self, stalls: int) -> None:
         """Fire some timers, then all; if that has not helped, release late letters, and let replicas retransmit."""
-        network, share = self._network, 100 if stalls else self._dice.choice((50, 80, 100, 100))
+        network, share = self._network, 100 if stalls else self._dice.choice((45, 60, 80, 100))
         for place in self._places:
             if stalls in (2, 4):
                 self._release(place)
@@ -189,6 +189,8 @@ class Walk:
             victim = dice.choice(network.replicas)
             prober = self._prober(victim.place, victim.engine.round + dice.percent(35))
             prober.probe_freely(count)
+            if dice.percent(15):  # also before an honest leader could propose
+                prober.probe_targets()
             self._keep_lie(prober)
 
     def _is_in(self, place: int, round: int) -> bool:
