@@ -27,6 +27,11 @@ def software() -> str:
     The first call reads the package's files. A long-running process calls it at its start, since an upgrade may
     replace them.
     """
+    return software_on_disk()
+
+
+def software_on_disk() -> str:
+    """Read the package's files again; the result differs from `software()` after an edit or an upgrade."""
     return f"{VERSION}+{fingerprint(files('raclette'))}"
 
 
@@ -49,4 +54,4 @@ def _files_in(folder: Traversable, prefix: str) -> Iterator[tuple[str, Traversab
             yield from _files_in(entry, f"{prefix}{entry.name}/")
 
 
-__all__ = ["MANUAL_FOLDER", "UNIDENTIFIED", "VERSION", "fingerprint", "software"]
+__all__ = ["MANUAL_FOLDER", "UNIDENTIFIED", "VERSION", "fingerprint", "software", "software_on_disk"]

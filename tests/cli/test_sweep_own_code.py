@@ -1,6 +1,7 @@
 """Tests that a sweep never reuses or mixes rows of different versions of the user's code."""
 
 import json
+import multiprocessing
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,10 +9,13 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
-from raclette import run_scenario
+from raclette import SimConfig, run_scenario, simulate
+from raclette.lab import tables
 from raclette.lab.sweep.own_code import own_code
 from raclette.primitives.errors import ConfigError
+from raclette.protocols import PROTOCOLS, Protocol
 from raclette.store import extensions, sources
+from raclette.version import software
 
 pytestmark = pytest.mark.slow
 
@@ -137,14 +141,69 @@ def test_sweep_refuses_a_dask_worker_with_an_old_import_until_it_restarts(shell:
         restart()
         refused = shell(*words)
         assert (refused.code, JOURNAL.read_text()) == (2, "")
-        assert "a worker has other custom code (own_helper.py has changed)" in refused.err
+        assert "a worker has other custom code or data (own_helper.py has changed)" in refused.err
         with distributed.Client(cluster) as client:
             client.restart()
         assert shell(*words).json["agreed"] == 2
 
 
-def test_refuse_changed_names_an_edited_import() -> None:
-    extensions.refuse_changed(extensions.PROTOCOL, "agora")
+@pytest.mark.parametrize(
+    ("chosen", "name"), [({"protocol": "agora"}, "own_helper.py"), ({"ledger": "shop"}, "shop/rules.py")]
+)
+def test_simulate_refuses_an_edited_import(chosen: dict[str, str], name: str) -> None:
+    own_code(["agora"], ["shop"])
+    edit(name)
+    with pytest.raises(ConfigError, match=f"{name} has changed"):
+        simulate(SimConfig(**chosen))
+
+
+def test_own_code_knows_the_imports_that_a_failed_load_left() -> None:
+    Path("agora.py").write_text(PROTOCOL + "mistyped\n")
+    with pytest.raises(ConfigError, match="mistyped"):
+        own_code(["agora"], [])
+    edit("agora.py")
     edit("own_helper.py")
-    with pytest.raises(ConfigError, match=r"own_helper\.py has changed"):
-        extensions.refuse_changed(extensions.PROTOCOL, "agora")
+    assert own_code(["agora"], []).difference() == "own_helper.py has changed"
+
+
+def test_run_scenario_runs_and_draws_the_files_and_not_the_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    checking = """
+def make_engine(setup, make=make_engine):
+    assert not hasattr(own_helper, "ASSIGNED")
+    return make(setup)
+"""
+    Path("agora.py").write_text(PROTOCOL + checking)
+    own_code(["agora"], [])
+    sys.modules["own_helper"].ASSIGNED = True
+    monkeypatch.setattr(tables, "RECORDS_MAX", 0)
+    [row] = run_scenario("mine.toml", jobs=1)
+    assert row["agreed"]
+    assert "<figure>" in row._repr_html_()
+
+
+def agrees() -> bool:
+    return run_scenario("mine.toml")[0]["agreed"]
+
+
+def test_run_scenario_runs_custom_code_from_the_callers_pool() -> None:
+    with multiprocessing.get_context("spawn").Pool(1) as pool:
+        assert pool.apply(agrees)
+
+
+def test_run_scenario_runs_a_protocol_that_the_program_registered(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(PROTOCOLS, "added", Protocol("added", own=PROTOCOLS["pbft"].module))
+    assert run_scenario("mine.toml", 2, {"protocol.name": "added"}, jobs=2)[0]["agreed"]
+
+
+def test_run_scenario_refuses_an_edit_of_raclette(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tables, "software_on_disk", lambda: "0.19.0+edited")
+    with pytest.raises(ConfigError, match="Raclette's own code has changed"):
+        run_scenario("quiet-pbft")
+
+
+def test_sweep_warns_of_a_complete_folder_of_another_raclette(shell: Shell) -> None:
+    assert "has changed" not in shell(*HERE).err
+    PLAN.write_text(PLAN.read_text().replace(software(), "0.19.0+earlier"))
+    again = shell(*HERE)
+    assert again.code == 0
+    assert f"has changed from 0.19.0+earlier to {software()}" in again.err

@@ -205,6 +205,24 @@ def test_sweep_uses_workers_that_join_during_a_run(
     assert [row["error"] for row in kept.rows.values()] == [""] * 4
 
 
+@pytest.mark.slow
+def test_sweeps_of_the_same_cell_share_no_task(tmp_path: Path) -> None:
+    distributed = pytest.importorskip("distributed")
+    one = make_plan({}, [], [1], "1.0")
+    with (
+        distributed.LocalCluster(n_workers=1, processes=False, dashboard_address=None, silence_logs=50) as cluster,
+        journal(tmp_path / "old", one) as old,
+        journal(tmp_path / "new", one) as new,
+    ):
+        address = cluster.scheduler_address
+
+        def start_another(row: dict[str, Any]) -> None:
+            run_sweep(one, new, lambda *_: {"code": "new"}, scheduler=address)
+
+        run_sweep(one, old, lambda *_: {"code": "old"}, scheduler=address, progress=start_another)
+    assert [row["code"] for row in new.rows.values()] == ["new"]
+
+
 def other_code_on_workers() -> str:
     return software() if threading.current_thread() is threading.main_thread() else "0.2.0+other"
 

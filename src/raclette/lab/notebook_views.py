@@ -22,11 +22,11 @@ from raclette.store.installation import install_command
 ROWS_SHOWN = 10
 
 
-def of_run(title: str, scenario: Scenario, outcome: Outcome) -> str:
-    """Render one run: its summary, figures and metrics."""
+def of_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence[str] = ()) -> str:
+    """Render one run: its summary, `notes`, figures and metrics."""
     figures = main_figures(Run(outcome.report, outcome.record)) if outcome.record is not None else []
     metrics = rows_html(("metric", "value"), list(outcome.metrics.items()))
-    sentences = answer([outcome.report], [outcome.course], scenario)
+    sentences = [*answer([outcome.report], [outcome.course], scenario), *notes]
     return _page(
         f"{title}, seed {outcome.seed}", sentences, figures, f"<details><summary>Metrics</summary>{metrics}</details>"
     )

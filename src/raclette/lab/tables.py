@@ -4,12 +4,14 @@ import multiprocessing
 import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from os import PathLike
 from typing import Any, NamedTuple
 
 from raclette.lab import notebook_views
 from raclette.lab.python_values import read_axes, read_overrides, read_seeds, read_source, whole_number
-from raclette.lab.scenario import Outcome, Scenario, ScenarioFile, open_scenario, read_scenario
+from raclette.lab.scenario import Outcome, Scenario, ScenarioFile, open_scenario, read_scenario, with_values
+from raclette.lab.scenario.named_files import named_files
 from raclette.lab.scenario.run import Job, outcome_of, run_job
 from raclette.lab.sweep.axes import Axis
 from raclette.lab.sweep.own_code import OwnCode, own_code
@@ -18,6 +20,8 @@ from raclette.lab.sweep.scenario import check_axes, row_of
 from raclette.lab.workers import Workers
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
+from raclette.protocols import PROTOCOLS
+from raclette.version import software, software_on_disk
 
 # Most runs of a call that keep their records. A run without one is repeated when it is drawn.
 RECORDS_MAX = 5
@@ -26,6 +30,7 @@ PARALLEL_FROM_S = 4.0
 # Seconds between two updates of the progress line.
 PROGRESS_S = 0.2
 SWEEP_SEEDS = 10
+_RESTART = "restart Python or the notebook's kernel"
 
 
 class Run(dict[str, Any]):
@@ -34,15 +39,28 @@ class Run(dict[str, Any]):
     `report` is the run's entry in `runs` of `raclette sim --json`. A notebook shows the run's figures.
     """
 
-    def __init__(self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome) -> None:
+    def __init__(
+        self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: OwnCode | None = None
+    ) -> None:
         super().__init__({**values, "seed": job.seed} | row_of(job.scenario, outcome.report, outcome.metrics))
         self.report: dict[str, Any] = outcome.report | {"metrics": outcome.metrics}
         self._title, self._job, self._outcome = title, job, outcome
+        self._code = code or OwnCode()
 
     def _repr_html_(self) -> str:
+        notes = []
         if self._outcome.record is None and self.report["digest"]:
-            self._outcome = run_job(self._job._replace(record=True))
-        return notebook_views.of_run(self._title, self._job.scenario, self._outcome)
+            try:
+                self._outcome = self._repeat_with_record()
+            except ConfigError as error:
+                notes.append(f"The run cannot be repeated for its figures: {error}.")
+        return notebook_views.of_run(self._title, self._job.scenario, self._outcome, notes)
+
+    def _repeat_with_record(self) -> Outcome:
+        [(_, outcome)] = _execute([self._job._replace(record=True)], self._code, 1)
+        if outcome.report["digest"] != self.report["digest"]:
+            raise ConfigError("it now gives another result")
+        return outcome
 
 
 class Table(list[Run]):
@@ -85,7 +103,7 @@ def run_scenario(
         if "seeds" in values:
             raise ConfigError("seeds: also given in overrides; use only one of them")
         values["seeds"] = read_seeds(seeds, read_scenario(file, values, beyond=beyond).seeds[0])
-    return _run(file, (), [_Point({}, read_scenario(file, values, beyond=beyond))], jobs, progress)
+    return _run(file, values, (), [_Point({}, read_scenario(file, values, beyond=beyond))], jobs, progress)
 
 
 def run_sweep(
@@ -123,7 +141,7 @@ def run_sweep(
         if str(error).startswith("--over"):
             raise ConfigError(str(error).removeprefix("--").partition("; the seeds are")[0]) from None
         raise
-    return _run(file, axes, points, jobs, progress)
+    return _run(file, values, axes, points, jobs, progress)
 
 
 class _Point(NamedTuple):
@@ -131,44 +149,74 @@ class _Point(NamedTuple):
     scenario: Scenario
 
 
-def _run(file: ScenarioFile, axes: Sequence[Axis], points: Sequence[_Point], jobs: int | None, progress: bool) -> Table:
+def _run(
+    file: ScenarioFile,
+    overrides: Mapping[str, Any],
+    axes: Sequence[Axis],
+    points: Sequence[_Point],
+    jobs: int | None,
+    progress: bool,
+) -> Table:
     processes = 0 if jobs is None else whole_number("jobs", jobs)
-    code = own_code({point.scenario.protocol.name for point in points}, {point.scenario.ledger for point in points})
-    _refuse_changed(code)
+    files = {
+        path
+        for point in points
+        for path in named_files(with_values(file.raw, {**overrides, **point.values}), point.scenario, file.folder)
+    }
+    protocols = {point.scenario.protocol.name for point in points}
+    code = own_code(protocols, {point.scenario.ledger for point in points}, files)
     cells = [(point, seed) for point in points for seed in point.scenario.seeds]
     folder = file.folder.absolute()
     work = [Job(point.scenario, seed, folder, len(cells) <= RECORDS_MAX) for point, seed in cells]
-    finished = _execute(work, processes)
+    finished = _execute(work, code, processes)
     outcomes = dict(_counted(finished, file.name, len(work)) if progress else finished)
-    _refuse_changed(code)
     title = points[0].scenario.title or file.name
-    return Table(title, axes, (Run(title, point.values, work[i], outcomes[i]) for i, (point, _) in enumerate(cells)))
+    runs = (Run(title, point.values, work[i], outcomes[i], code) for i, (point, _) in enumerate(cells))
+    return Table(title, axes, runs)
 
 
-def _refuse_changed(code: OwnCode) -> None:
-    """Raise ConfigError after an edit: this process runs the old code, and new workers would load the new."""
+def _refuse_changed(code: OwnCode, version: str) -> None:
+    """Raise ConfigError unless this process has these files of the user and this version of Raclette."""
+    if version != software():
+        raise ConfigError(f"Raclette's own code has changed since it was loaded; {_RESTART}")
     if difference := code.difference():
-        raise ConfigError(f"{difference} since this process loaded the code; restart Python or the notebook's kernel")
+        advice = _RESTART if code.extensions else "repeat the call"
+        raise ConfigError(f"{difference} since it was loaded; {advice}")
 
 
-def _run_numbered(item: tuple[int, Job]) -> Outcome:
-    return run_job(item[1])
+def _run_numbered(code: OwnCode, version: str, item: tuple[int, Job]) -> Outcome:
+    _refuse_changed(code, version)
+    outcome = run_job(item[1])
+    _refuse_changed(code, version)
+    return outcome
 
 
-def _execute(work: Sequence[Job], jobs: int) -> Iterator[tuple[int, Outcome]]:
-    """Yield each job's number and outcome. With `jobs` 0, begin in this process and use all cores once that pays."""
+def _execute(work: Sequence[Job], code: OwnCode, jobs: int) -> Iterator[tuple[int, Outcome]]:
+    """Yield each job's number and outcome. Raises ConfigError after an edit.
+
+    Custom code runs in new interpreters, since this one may hold modules that differ from their files. With `jobs` 0,
+    other work begins in this process and uses all cores once that pays.
+    """
+    _refuse_changed(code, software_on_disk())
+    run = partial(_run_numbered, code, software())
     count = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
+    is_portable = not any(_is_registered_here(job.scenario) for job in work)
     waiting, began = enumerate(work), time.monotonic()
     for done in range(len(work)):
         left = len(work) - done
         pays = jobs or (done and (time.monotonic() - began) / done * left > PARALLEL_FROM_S)
-        if pays and min(count, left) > 1:
-            with Workers(_run_numbered, min(count, left), embedded=True) as workers:
+        if is_portable and (code.extensions or (pays and min(count, left) > 1)):
+            with Workers(run, min(count, left), embedded=True) as workers:
                 for (number, job), found in workers.run(waiting):
                     yield number, outcome_of(job, found)
             return
-        number, job = next(waiting)
-        yield number, run_job(job)
+        yield done, run(next(waiting))
+
+
+def _is_registered_here(scenario: Scenario) -> bool:
+    """Return whether the program has added the protocol to `PROTOCOLS`, so that no other process knows it."""
+    protocol = PROTOCOLS.get(scenario.protocol.name)
+    return protocol is not None and protocol.own is not None
 
 
 def _counted(finished: Iterator[tuple[int, Outcome]], name: str, total: int) -> Iterator[tuple[int, Outcome]]:

@@ -14,6 +14,7 @@ import os
 import re
 import sys
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import cache
 from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
@@ -130,7 +131,8 @@ def _installed(kind: Kind) -> tuple["EntryPoint", ...]:
 
 def _of_package(entry: "EntryPoint", kind: Kind) -> ModuleType:
     try:
-        module: ModuleType = entry.load()
+        with _recording_leftovers():
+            module: ModuleType = entry.load()
     except Exception as error:
         raise ConfigError(f"{entry.value} (an installed {kind.word}): {type(error).__name__}: {error}") from error
     if not hasattr(module, kind.maker):
@@ -225,12 +227,26 @@ def _run(file: Path, name: str) -> ModuleType:
     if beside not in sys.path:
         sys.path.append(beside)
     try:
-        spec.loader.exec_module(module)
+        with _recording_leftovers():
+            spec.loader.exec_module(module)
     except (Exception, SystemExit) as error:
         del sys.modules[called]
         raise ConfigError(_said(file, error)) from error
     _record_sources(module)
     return module
+
+
+@contextmanager
+def _recording_leftovers() -> Iterator[None]:
+    """Hash the modules that a failed load leaves imported, since the next attempt does not read them again."""
+    from raclette.store.sources import record_modules
+
+    before = set(sys.modules)
+    try:
+        yield
+    except BaseException:
+        record_modules(name for name in set(sys.modules) - before if not name.startswith(_PREFIX))
+        raise
 
 
 def _record_sources(module: ModuleType) -> None:

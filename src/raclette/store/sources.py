@@ -6,7 +6,7 @@ files. A package counts as a whole, without its tests. Raclette, Python's librar
 
 import ast
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from hashlib import sha256
 from importlib.util import find_spec
@@ -55,6 +55,13 @@ def sources_of(module: ModuleType) -> tuple[Source, ...]:
                 imported = (each for name in _imported_by(file) for each in _places(name))
                 waiting += [each for each in imported if each.parent.name not in _LIBRARY_FOLDERS]
     return tuple(sorted(found.values()))
+
+
+def record_modules(names: Iterable[str]) -> None:
+    """Hash the files of these imported modules now, in case a later `sources_of` reaches them."""
+    for name in names:
+        if file := getattr(sys.modules.get(name), "__file__", None):
+            _first_digest(Path(file))
 
 
 @cache

@@ -1,7 +1,7 @@
 """Runs of a scenario over a grid of values and seeds, shared by `raclette sweep` and `lab testbed --over`."""
 
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,6 +13,7 @@ from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.summaries import tell_summary
 from raclette.cli.values import read_values
 from raclette.primitives.errors import ConfigError
+from raclette.version import software_on_disk
 
 if TYPE_CHECKING:
     from raclette.lab.scenario import Scenario, ScenarioFile
@@ -81,6 +82,7 @@ def read_grid(
     """
     from raclette.lab.scenario import open_scenario, scenario_from, with_values
     from raclette.lab.scenario.metrics import METRICS
+    from raclette.lab.scenario.named_files import named_files
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
     from raclette.lab.sweep.own_code import own_code
@@ -103,16 +105,18 @@ def read_grid(
         return scenario_from(with_values(raw, values), beyond=beyond, folder=opened.folder)
 
     protocols, ledgers, fidelities = set(), set(), set()
+    files: set[Path] = set()
     for values in combinations(axes):
         scenario = scenario_of(dict(values))
         check_columns(metrics, scenario)
         protocols.add(scenario.protocol.name)
         ledgers.add(scenario.ledger)
+        files |= named_files(with_values(raw, dict(values)), scenario, opened.folder)
         if where is None:  # simulated: a testbed has no fidelity
             fidelities.add(scenario.fidelity)
     check_axes(axes, scenario_of)
     revisions = revisions_of([*protocols, *fidelities])
-    plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=own_code(protocols, ledgers))
+    plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=own_code(protocols, ledgers, files))
     return Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former, bool(revisions))
 
 
@@ -128,7 +132,7 @@ def run_grid(
 
     Runs that did not finish count as missing. `command` reproduces the rows. Exits with VERDICT_FAILED if a run failed
     or broke a property unexpectedly. A folder with other defaults or unrecorded custom code is only reported; if it
-    lacks runs, the exit code is USAGE. Raises ConfigError for a folder with rows of other custom code.
+    lacks runs, the exit code is USAGE. Raises ConfigError for a folder with rows of other custom code or data.
     """
     from raclette.lab.report.sweep import write_sweep_report
     from raclette.lab.scenario.notes import default_notes
@@ -140,11 +144,11 @@ def run_grid(
     plan, is_earlier = _plan_for(directory, grid)
     header = {"plan": plan.name, "command": command, "cells": len(plan.cells)}
     caveat = _EARLIER if is_earlier else _check_own_code(directory, header, plan)
-    if not caveat:
-        _tell_tables(grid, plan)
     with Journal(directory, header) as journal:
         if not caveat:
             journal.forget_failures()
+            if journal.files:
+                _tell_tables(grid, plan)
         before = len(journal.rows)
         try:
             if not caveat:
@@ -161,9 +165,9 @@ def run_grid(
         notes = [f"These {len(rows)} of {len(plan.cells)} runs were {caveat}."]
         errors.print(notes[0], markup=False, soft_wrap=True)
 
-    if len(journal.software) > 1:
-        notes.append(f"These runs were made by different code: Raclette {', '.join(journal.software)}.")
-        errors.print(notes[-1], markup=False, soft_wrap=True)
+    for warning in _origin_warnings(journal, plan):
+        notes.append(warning)
+        errors.print(warning, markup=False, soft_wrap=True)
 
     def write() -> None:
         write_parquet(rows, directory / TABLE)
@@ -201,27 +205,39 @@ def run_grid(
 
 
 def _check_own_code(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
-    """Compare the user's code with that of the folder's finished runs, or record it if there are none.
+    """Compare the user's files with those of the folder's finished runs, or record them if there are none.
 
-    Returns why the folder takes no further rows, or "". Raises ConfigError if the code differs.
+    Returns why the folder takes no further rows, or "". Raises ConfigError if a file differs.
     """
     from raclette.lab.sweep import Journal
     from raclette.lab.sweep.own_code import changes
 
-    if not plan.code.digests:
-        return ""
     with Journal(directory, header) as journal:
         journal.forget_failures()
         if not journal.rows:
             journal.set_sources(plan.code.digests)
-    if not journal.sources:
+            journal.set_files(plan.code.files)
+    if plan.code.digests and not journal.sources:
         return _UNRECORDED
-    if changed := changes(journal.sources, plan.code.digests):
+    files = plan.code.files if journal.files is None else journal.files
+    if changed := changes({**journal.sources, **files}, {**plan.code.digests, **plan.code.files}):
         raise ConfigError(
-            f"--out {directory}: {changed} since its runs were made; give another --out to measure the new code, or "
-            "undo the edit"
+            f"--out {directory}: {changed} since its runs were made; give another --out to measure the new version, "
+            "or undo the edit"
         )
     return ""
+
+
+def _origin_warnings(journal: "Journal", plan: "Plan") -> Iterator[str]:
+    """Yield a warning for each reason why a new sweep could give other rows than the journal's."""
+    advice = "Give another --out to repeat all runs."
+    if len(journal.software) > 1:
+        yield f"These runs were made by different code: Raclette {', '.join(journal.software)}. {advice}"
+    if journal.software and (installed := software_on_disk()) not in journal.software:
+        yield f"Raclette's code has changed from {journal.software[-1]} to {installed} since these runs began. {advice}"
+    if plan.code.files and journal.files is None:
+        names = ", ".join(Path(path).name for path in plan.code.files)
+        yield f"This folder has no hash of {names}, which may have changed since its first run. {advice}"
 
 
 def _tell_tables(grid: Grid, plan: "Plan") -> None:

@@ -1,21 +1,26 @@
-"""The user's code that the rows of a sweep depend on: custom protocols, mining rules and ledgers."""
+"""The user's files that rows depend on: custom protocols, mining rules and ledgers, and a scenario's data files."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from raclette.ledgers import LEDGERS
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import MINING_RULES, PROTOCOLS
 from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find
-from raclette.store.sources import Source, sources_of
+from raclette.store.sources import Source, digest_of, sources_of
 
 
 @dataclass(frozen=True)
 class OwnCode:
-    """Custom extensions by kind and name, and the hashes of their source files by name. It travels to the workers."""
+    """Custom extensions by kind and name, and the hashes of their source files by name. It travels to the workers.
+
+    `files` has the hashes of the data files by absolute path.
+    """
 
     extensions: tuple[tuple[Kind, str], ...] = ()
     digests: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str] = field(default_factory=dict)
 
     def difference(self) -> str:
         """Say how this process's code differs, in memory or on disk; return "" if it is the same.
@@ -28,16 +33,18 @@ class OwnCode:
             return str(error)
         loaded = {source.name: source.digest for source in sources}
         edited = {source.name: "" for source in sources if source.is_edited()}
-        return changes(self.digests, loaded | edited)
+        files = {path: digest_of(Path(path)) for path in self.files}
+        return changes({**self.digests, **self.files}, loaded | edited | files)
 
 
-def own_code(protocols: Iterable[str], ledgers: Iterable[str]) -> OwnCode:
-    """Return the custom ones among these protocols and ledgers, as this process loaded them. Raises ConfigError."""
+def own_code(protocols: Iterable[str], ledgers: Iterable[str], files: Iterable[Path] = ()) -> OwnCode:
+    """Hash the custom protocols and ledgers as this process loaded them, and the data files. Raises ConfigError."""
     extensions = (
         *((PROTOCOL, name) for name in sorted(set(protocols).difference(PROTOCOLS, MINING_RULES))),
         *((LEDGER, name) for name in sorted(set(ledgers).difference(LEDGERS))),
     )
-    return OwnCode(extensions, {source.name: source.digest for source in _load(extensions)})
+    digests = {source.name: source.digest for source in _load(extensions)}
+    return OwnCode(extensions, digests, {str(path): digest_of(path) for path in sorted(files)})
 
 
 def changes(before: Mapping[str, str], after: Mapping[str, str]) -> str:

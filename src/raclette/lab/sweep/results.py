@@ -66,6 +66,16 @@ class Journal:
         """Record the user's source files. Call it only while there are no rows."""
         self._save("sources", dict(digests))
 
+    @property
+    def files(self) -> Mapping[str, str] | None:
+        """The hashes of the data files that made the rows; None in a folder of release 0.19 or earlier."""
+        found = self._plan.get("files")
+        return found if isinstance(found, dict) else None
+
+    def set_files(self, digests: Mapping[str, str]) -> None:
+        """Record the data files that the scenario names. Call it only while there are no rows."""
+        self._save("files", dict(digests))
+
     def _save(self, key: str, value: object) -> None:
         self._plan[key] = value
         write_file(self.directory / PLAN, (json.dumps(self._plan, indent=1) + "\n").encode())
@@ -81,6 +91,8 @@ class Journal:
             for name, row in self.rows.items()
             if not row.get("error") and (row.get("as_expected") or not row.get("violated", "").startswith("exception:"))
         }
+        if not self.rows:
+            self.software = []
 
     def __enter__(self) -> "Journal":
         return self

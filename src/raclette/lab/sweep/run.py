@@ -142,7 +142,8 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
         # One cell waits even without workers, so that an adaptive cluster starts one.
         for cell in islice(waiting, max(0, max(threads, 1) - len(running))):
             call = _pickled_call(_run_if_same_code, software(), plan.code, run, scenario, cell)
-            future = client.submit(pickle.loads, call, key=f"cell-{cell.name}", retries=0, pure=False)
+            # Dask draws a new key: under a known one, it would answer with the task of another sweep.
+            future = client.submit(pickle.loads, call, retries=0, pure=False)
             running[future] = cell
             future.add_done_callback(finished.put)
         if not running:
@@ -205,13 +206,13 @@ def _run_with_own_code(code: OwnCode, run: RunCell, scenario: Mapping[str, Any],
 def _own_code_refusal(code: OwnCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
     if on_cluster and not code.difference():
         return ConfigError(
-            f"--scheduler: a worker has other custom code ({answer.difference}); expected the same files as here, in "
-            "its working directory or $RACLETTE_PATH. Restart the workers with them; the same command then resumes "
-            "the sweep"
+            f"--scheduler: a worker has other custom code or data ({answer.difference}); expected the same files as "
+            "here: code in its working directory or $RACLETTE_PATH, data at the same path. Restart the workers with "
+            "them; the same command then resumes the sweep"
         )
     return ConfigError(
-        f"the custom code was edited during the sweep ({answer.difference}); undo the edit and repeat the command to "
-        "resume, or give another --out to measure the new code"
+        f"a file was edited during the sweep ({answer.difference}); undo the edit and repeat the command to resume, "
+        "or give another --out to measure the new version"
     )
 
 

@@ -56,6 +56,11 @@ def interface_in(what: str, folder: Path = _HERE) -> Compiled:
     return Compiled(chosen.name, code, _interface(chosen, file))
 
 
+def file_of(what: str, folder: Path) -> Path:
+    """Return the file that `compiled_in` reads; it does not exist for a bundled contract."""
+    return folder / _split(what, folder)[0]
+
+
 def _split(what: str, folder: Path) -> tuple[str, str]:
     """Return the file, and the contract's name, which may have colons itself: FILE:src/a.sol:Token."""
     parts = what.split(":")

@@ -1,0 +1,25 @@
+"""The files that a scenario names: latencies, links, mining policies and contracts."""
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from raclette.lab.scenario.model import Scenario
+from raclette.lab.scenario.text import fill_in
+from raclette.ledgers.evm.compiled import file_of
+from raclette.store.paths import parse_path
+
+
+def named_files(raw: Mapping[str, Any], scenario: Scenario, folder: Path) -> set[Path]:
+    """Return the absolute paths of the regular files that `scenario`, which was read from `raw`, depends on."""
+    filled, folder = fill_in(raw), folder.resolve()
+    places = [
+        (filled.get("network"), "latencies"),
+        (filled.get("topology"), "file"),
+        (filled.get("attacker"), "policy"),
+        *((liar, "file") for liar in filled.get("liars", ())),
+    ]
+    names = [table.get(key) for table, key in places if isinstance(table, Mapping)]
+    paths = [folder / parse_path(name, folder) for name in names if name and isinstance(name, str)]
+    paths += [file_of(contract.code, folder) for contract in scenario.workload.contracts.values()]
+    return {path for path in paths if path.is_file()}
