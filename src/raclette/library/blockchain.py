@@ -1,6 +1,7 @@
 """`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe."""
 
 import time
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from threading import RLock
 from typing import Any, overload
@@ -81,6 +82,8 @@ class Blockchain:
         self._lock = RLock()
         self._seal: Seal | None = None
         self._timers: dict[str, int] = {}
+        # Blocks of `mine_block(data)` that were not added yet. Two threads can mine the same block for equal data.
+        self._mined = Counter[bytes]()
         self._now = 0
         self._carry(self._node.handle(NodeStarted(self._clock())))
 
@@ -198,7 +201,10 @@ class Blockchain:
                 if refusal.reason != "duplicate" or parent is None or "rule" in self.genesis.ledger_parameters:
                     raise
                 draft = self._draft(as_repeat(encoded, parent.number + 1), parent_hash)
-        return self._known(miner.seal(draft))
+        block = miner.seal(draft)
+        with self._lock:
+            self._mined[block.hash] += 1
+        return self._known(block)
 
     def _draft(self, data: bytes, parent_hash: bytes) -> chain_block.Block:
         entry = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=data)
@@ -219,21 +225,31 @@ class Blockchain:
     def add_block(self, block: chain_block.Block | None, certificate: bytes = b"") -> Answer:
         """Verify a block and add it; the protocol decides whether it becomes the head.
 
+        A block of a side branch is ACCEPTED, but `get_data` shows only the head's branch.
         RETRY: its parent is unknown, or it is early. INVALID also for None, which `mine_block` may return.
         """
         if block is None:
             return Answer(Status.INVALID, "no-block: there is no block to add")
         plain = chain_block.Block(block.header, block.transactions)
         with self._lock:
-            return validation.offer(self._node, plain, certificate, self._clock(), self._carry)
+            answer = validation.offer(self._node, plain, certificate, self._clock(), self._carry)
+            if answer and (count := self._mined.pop(plain.hash, 0)) > 1:
+                self._mined[plain.hash] = count - 1
+            return answer
 
     # Verifying
 
     def verify_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
-        """Check everything about a block on its parent, and change nothing."""
+        """Check everything about a block on its parent, and change nothing.
+
+        RETRY also for a new block of this chain's own `mine_block` that would not become the head: mine it again.
+        """
         plain = chain_block.Block(block.header, block.transactions)
         with self._lock:
-            return validation.verify(self._node, plain, certificate, self._clock())
+            answer = validation.verify(self._node, plain, certificate, self._clock())
+            if answer and plain.hash in self._mined and not miner.would_lead(self._node, self.genesis, plain.header):
+                return Answer(Status.RETRY, "stale: the chain has moved on; mine again on its last hash", plain.hash)
+            return answer
 
     def verify_chain(self) -> Answer:
         """Check the store's consistency, then replay all blocks on a new node."""

@@ -40,6 +40,25 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
     return block
 
 
+def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
+    """Return whether a new, valid block is sure to become the head. Only the rule of most work is foreseen."""
+    if header.parent_hash == node.chain.head.hash:
+        return True
+    if genesis.protocol != "nakamoto" or genesis.protocol_parameters.get("fork_choice") == "ghost":
+        return False
+    old: Header | None = node.chain.head
+    new: Header | None = header
+    lead = 0
+    while old is not None and new is not None:
+        if old.hash == new.hash:
+            return lead > 0 and old.number >= node.chain.finalized.number
+        if new.number >= old.number:
+            lead, new = lead + node.engine.weight(new), node.chain.header(new.parent_hash)
+        else:
+            lead, old = lead - node.engine.weight(old), node.chain.header(old.parent_hash)
+    return False
+
+
 def seal(block: Block) -> Block:
     """Return the block with a nonce that its difficulty asks for."""
     return Block(search(block.header, target_of(block.header.difficulty)), block.transactions)
