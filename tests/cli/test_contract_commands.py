@@ -44,6 +44,21 @@ def test_token_is_deployed_minted_and_transferred(shell: Shell, people: Wallet, 
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("needed", "fee"), [(16_500_000, 1), (900_000, BALANCE // 1_000_000)], ids=["cap", "balance"])
+def test_margin_of_gas_leaves_a_valid_transaction_valid(shell, people, evm, tmp_path, needed, fee):
+    # A constructor that reverts unless more than `needed` gas is left.
+    code = f"0x63{needed:08x}5a11600d575f5ffd5b"
+    (file := tmp_path / "Hungry.json").write_text(json.dumps({"abi": [], "bytecode": code}))
+    assert shell("deploy", str(file), f"--fee={fee}", "--json").json["succeeded"]
+
+
+@pytest.mark.slow
+def test_given_gas_replaces_the_estimate(shell, people, evm):
+    assert "intrinsic gas" in shell.refusal(5, "deploy", "Token", "Emmental", "EMM", "--gas=21000")
+    assert "intrinsic gas" in shell.refusal(5, "call", "bob", "ping()", "--send", "--gas=100")
+
+
+@pytest.mark.slow
 def test_deploy_reads_hardhat_foundry_and_solc_output(shell: Shell, people: Wallet, evm: World, tmp_path: Path) -> None:
     vault = contract_called("Vault")
     code, file = "0x" + vault.code.hex(), tmp_path / "out.json"

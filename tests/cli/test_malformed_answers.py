@@ -151,3 +151,17 @@ def test_fault_names_a_node_only_after_its_answer_to_this_command(node, capsys):
     for work in (None, ask_nothing):
         with pytest.raises(KeyError):
             command(work)
+
+
+@pytest.mark.slow
+def test_error_after_a_payment_names_its_hash(shell, people, node, monkeypatch):
+    awaited = []
+
+    async def malformed_receipt(client, sent, raw):
+        awaited.append(sent)
+        return {}
+
+    monkeypatch.setattr("raclette.cli.sending.included", malformed_receipt)
+    first, second = shell("console", typed="send bob 1\nsend nobody 1\n").err.splitlines()
+    assert f"{awaited[0]} was sent" in first
+    assert "was sent" not in second

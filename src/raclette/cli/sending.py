@@ -19,6 +19,7 @@ from raclette.cli.output import (
     fail,
     print_json,
 )
+from raclette.cli.sent_transactions import note_sent
 from raclette.cli.verified import warn
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, Refused
@@ -101,6 +102,9 @@ class Sender:
                 if len(steps) > 1 and (count := len(record.transactions)):
                     warn(f"{count} of {len(steps)} transactions are sent; the same command continues")
                 raise
+            finally:
+                note_sent(one["hash"] for one in record.transactions.values())
+        note_sent(one["hash"] for one in results if "hash" in one)
         if results:
             remember()  # also if none needed a wait
         unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))

@@ -28,12 +28,15 @@ from raclette.wallet.sending import Keeper
 
 # Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
 SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000
+# EIP-7825. Chains before Osaka take more, so only the margin is held to it.
+TRANSACTION_GAS_MAX = 2**24
 
 Arguments = Annotated[
     list[str] | None,
     typer.Argument(metavar="ARG", help="Numbers, amounts such as 2gwei, names or addresses, 0x-bytes, lists in JSON."),
 ]
 Value = Annotated[str, typer.Option("--value", help="Coins to send with the transaction.")]
+Gas = Annotated[int | None, typer.Option(min=1, max=2**63, help="Gas limit (default: the estimate, with a margin).")]
 
 
 async def _require_contracts(client: RpcClient) -> None:
@@ -47,6 +50,18 @@ def _finder(client: RpcClient, user_wallet: Wallet) -> Find:
     return find
 
 
+async def _gas_with_margin(client: RpcClient, asked: dict[str, str], fee: int) -> int:
+    """Return the estimate and as much of the margin as the chain's limits and the sender's balance allow."""
+    gas = int(await client.call("eth_estimateGas", asked), 16)
+    head = await client.call("eth_getBlockByNumber", "latest", False)
+    in_block = int(head["gasLimit"], 16) * 63 // 64  # the limit may be falling towards a target
+    limits = [gas + gas // SPARE_PART, gas + SPARE_GAS_MAX, in_block, TRANSACTION_GAS_MAX]
+    if fee:
+        balance = int(await client.call("eth_getBalance", asked["from"], "pending"), 16)
+        limits.append((balance - int(asked["value"], 16)) // fee)
+    return max(gas, min(limits))
+
+
 async def _transact(
     client: RpcClient,
     key: AccountKey,
@@ -55,8 +70,9 @@ async def _transact(
     wei: int,
     bid: Callable[[RpcClient], Awaitable[int]],
     sending: Sender,
+    given_gas: int | None,
 ) -> dict[str, Any]:
-    """Sign and submit a transaction with estimated gas. Raises as `Sender.send`."""
+    """Sign and submit a transaction with the given gas, or an estimate. Raises as `Sender.send`."""
     who = checksum_address(key.address)
     chain = await operations.chain_id(client)
     asked = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
@@ -65,8 +81,7 @@ async def _transact(
 
     async def send(keep: Keeper) -> Sent:
         fee = await bid(client)
-        gas = int(await client.call("eth_estimateGas", asked), 16)
-        gas += min(gas // SPARE_PART, SPARE_GAS_MAX)
+        gas = given_gas or await _gas_with_margin(client, asked, fee)
 
         def sign(nonce: int) -> bytes:
             return sign_transaction(key, chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee)
@@ -98,6 +113,7 @@ def deploy(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    gas: Gas = None,
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
     contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
@@ -109,7 +125,7 @@ def deploy(
         await _require_contracts(client)
         values = await values_of(constructor, arguments or [], _finder(client, user_wallet))
         data = contract.interface.creation(contract.code, *values)
-        result = await _transact(client, key, None, data, wei, bid, sending)
+        result = await _transact(client, key, None, data, wei, bid, sending, gas)
         return result | {"address": checksum_address(created_address(key.address, result["nonce"]))}
 
     result = sending.run(rpc, work)
@@ -148,6 +164,7 @@ def call(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    gas: Gas = None,
 ) -> None:
     """Call a contract function: read-only, or as a transaction with --send."""
     interface = None if abi is None else interface_in(abi).interface
@@ -172,8 +189,10 @@ def call(
         data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)
         try:
             if key is not None:
-                return await _transact(client, key, to, data, wei, bid, sending)
+                return await _transact(client, key, to, data, wei, bid, sending, gas)
             asked = {"to": checksum_address(to), "input": "0x" + data.hex(), "value": hex(wei)}
+            if gas:
+                asked["gas"] = hex(gas)
             if sender:
                 asked["from"] = checksum_address(await find(sender))
             return bytes.fromhex((await client.call("eth_call", asked))[2:])
