@@ -116,6 +116,12 @@ def test_design_e_lists_committees_and_handovers(terminal, options):
     assert len(set(members)) >= 3
 
 
+def test_committees_come_before_the_metrics_and_fit_into_a_hundred_columns(terminal):
+    point = terminal("env -u COLUMNS raclette sim hybrid-rotation --seed 1 > out; cat out").partition("Throughput")[0]
+    assert "handed over" in point
+    assert max(map(len, point.splitlines())) <= 100
+
+
 def test_effect_of_the_attack_stays_on_the_screen(terminal):
     (command,) = re.findall(r"\$ (.+)  # .*a miner takes back confirmed payments", README)
     assert re.search(r"the attacker reverted [1-9]", last_screen(terminal(command)))

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from raclette.cli.app import load
 from raclette.cli.commands import below, find
+from raclette.cli.design_options import with_own_options
 
 ROOT = Path(__file__).parents[2]
 PAGES = (ROOT / "README.md", *sorted(page for page in (ROOT / "docs").rglob("*.md") if "decisions" not in page.parts))
@@ -135,4 +136,4 @@ def parse(words: list[str]) -> tuple[tuple[str, ...], dict[str, Any]]:
     command = load(path)
     if below(path) and rest and not rest[0].startswith("-"):
         raise LookupError(f"no command {rest[0]}")
-    return path, command.make_context(" ".join(path), rest).params
+    return path, command.make_context(" ".join(path), with_own_options(path, rest)).params

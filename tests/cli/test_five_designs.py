@@ -16,6 +16,7 @@ from cli.reader import Reader
 from cli.shell import PASSPHRASE, Shell
 from raclette import Block, Blockchain, Peer, Tracker
 from raclette.cli import prompts
+from raclette.cli.design_options import with_own_options
 from raclette.cli.nodes import up
 from raclette.deploy import network_folders
 from raclette.deploy.kept_network import PersistentNetwork
@@ -30,9 +31,9 @@ FILE = ROOT / "docs" / "project" / "five-designs.md"
 PAGE = FILE.read_text("utf-8")
 SECTIONS = {text.split()[0].rstrip("."): text for text in PAGE.split("\n## ")[1:]}
 SPAN = re.compile("`([^`]+)`")
-# The recipient, amount and message for the prompts of `send`.
-ANSWERS = "ben\n2.5\nfor the cheese\n"
-CONSOLE_ANSWERS = "ben\n3\nfor the wine\n"
+# The recipient, message and amount for the prompts of `send`, which asks again after a wrong amount.
+ANSWERS = "ben\nfor the cheese\nplenty\n2.5\n"
+CONSOLE_ANSWERS = "ben\nfor the wine\n3\n"
 # The start of commands that need more machines or much time, and the test that runs them.
 ELSEWHERE = {
     "raclette node --profile": "tests/cli/test_testbed_run.py::test_",
@@ -47,8 +48,7 @@ ELSEWHERE = {
 # Patterns for what the commands of each section print on its network.
 SHOWN = {
     "A": {
-        "raclette console": r"in block",
-        "raclette send bob 1": r"1 to bob: in block",
+        "raclette console": r"(?s)2 to bob: in block.*alice",
         "raclette chain peers": r"node-\d",
         "raclette chain votes": r"node-\d +elected +\d+% +node-\d \d+%",
     },
@@ -63,7 +63,7 @@ SHOWN = {
     "D": {
         "raclette chain leader": r"node-\d leads the vote",
         "raclette chain votes": r"(?s)Senate of block.*stake.*seats.*node-0 +\S+ +32\.0% +3[23]\d.* 16\.0% +16\d",
-        "raclette join HOST:PORT": r"senate, ledger coins",
+        "raclette join --discovery HOST:PORT": r"senate, ledger coins",
     },
     "E": {
         "raclette chain leader": r"(?s)node-\d leads the vote.*the next election is due at 128",
@@ -139,8 +139,8 @@ class Student:
             case ["raclette", "up", *_] if self._tracker:  # later rows still need the section's network
                 self._write_network(words[1:])
                 self.variants.append(code)
-            case ["raclette", "join", "HOST:PORT"]:
-                self._answer(code, ["join", self._tracker, "--no-start"])
+            case ["raclette", "join", "--discovery", "HOST:PORT"]:
+                self._answer(code, ["join", "--discovery", self._tracker, "--no-start"])
             case ["raclette", "send"]:
                 self._answer(code, ["send"], ANSWERS)
             case _:
@@ -186,6 +186,31 @@ def test_rows_of_a_design_run_on_its_network(
                 student.type(code)
     finally:
         student.reader.leave()
+
+
+@pytest.mark.parametrize(
+    ("name", "design"),
+    {
+        "hybrid-vote": "A",
+        "tracker and peers": "B",
+        "distributed_voting": "C",
+        "LPOS": "D",
+        "trueconsensus": "E",
+    }.items(),
+)
+def test_docs_find_a_design_by_its_own_name(shell: Shell, name: str, design: str) -> None:
+    assert shell("docs", name).out.startswith(f"## {design}. ")
+
+
+def test_options_of_design_d_stand_for_those_of_the_help() -> None:
+    words = ["--fan-out", "10", "--chain=genic", "--chain-id", "7"]
+    assert with_own_options(("up",), words) == ["--neighbours=fanout:10", "--start=genic", "--chain-id", "7"]
+    assert with_own_options(("join",), ["--discovery", "babylon1"]) == ["babylon1:7044"]
+
+
+@pytest.mark.parametrize("option", ["--chain", "--discovery=here", "--ignore-promoter"])
+def test_misplaced_option_of_design_d_leads_to_its_page(shell: Shell, option: str) -> None:
+    assert "raclette docs lpos" in shell.refusal(2, "up", option)
 
 
 def test_names_of_design_c_exist() -> None:

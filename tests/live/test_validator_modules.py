@@ -28,6 +28,7 @@ LISTED = {file for files in PARTS.values() for file in files}
 # What a listed module imports only if an option, a protocol or a ledger needs it.
 ON_USE = (
     "cli/sample_network.py",
+    "deploy/network_folders.py",
     "explorer/",
     "live/faucet/coin_payments.py",
     "live/miner/",

@@ -47,17 +47,17 @@ def test_send_needs_a_sender_before_it_prompts(
 
 
 @pytest.mark.slow
-def test_send_prompts_for_recipient_amount_and_message(
+def test_send_prompts_for_recipient_and_message_and_until_the_amount_is_right(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")
     assert "the amount is missing" in shell.refusal(2, "send", "bob")
     monkeypatch.setattr(prompts, "is_terminal", lambda: True)
-    asked = shell("send", typed="bob\n2.5\nfor the cheese\n")
+    asked = shell("send", typed="bob\nfor the cheese\nplenty\n2.5\n")
     assert ["ann", checksum_address(ANN.address), "peer"] in [line.split()[1:] for line in asked.out.splitlines()]
     assert "2.5 to bob: in block 1" in asked.out
     assert "for the cheese" in shell("inbox", "--from", "bob").out
-    assert "1 to bob: in block 2" in shell("send", typed="2\n1\n\n").out, "by its number in the list"
+    assert "1 to bob: in block 2" in shell("send", typed="2\n\n1\n").out, "by its number in the list"
 
 
 @pytest.mark.slow

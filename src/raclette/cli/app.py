@@ -14,6 +14,7 @@ from typer.main import get_command
 from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
 from raclette.cli.commands import ENTRIES, HABITS, INSTEAD, LISTING, OLD, Words, below, examples, find
+from raclette.cli.design_options import with_own_options
 from raclette.cli.help_text import help_of
 from raclette.primitives.errors import Misuse
 from raclette.primitives.gc_tuning import imported
@@ -93,6 +94,7 @@ class Group(TyperGroup):
             _refuse_unknown(path, rest[0])
         name, command = " ".join(path[len(self.path) :]), load(path)
         if ENTRIES[path].function and not ctx.resilient_parsing:
+            rest = with_own_options(path, rest)
             check_arguments(ctx, name, command, rest)
         return name, command, rest
 

@@ -32,11 +32,20 @@ _EXCERPT_CHARACTERS = 160
 # Former topics and other names that work, and their pages.
 _RENAMED = {
     "ballots": "belenios",
+    "distributed_voting.py": "voting.py",
     "election-pages": "secret-elections",
     "evm-tests": "testing",
     "keep-a-server": "server-backups",
     "slow-networks-and-outages": "compare-protocols",
     "systems": "five-designs",
+}
+# The sections of the page five-designs, and the designs' own names.
+_DESIGNS = {
+    "a-hybrid-vote": ("hybrid-vote",),
+    "b-tracker-and-peers": ("tracker-and-peers", "raclettecheese"),
+    "c-a-chain-with-distributed-voting": ("chain-with-voting", "distributed-voting", "cs60"),
+    "d-leader-selection-in-proof-of-stake": ("lpos", "leader-selection", "leader-selection-in-proof-of-stake"),
+    "e-true-consensus": ("true-consensus", "trueconsensus", "py-trueconsensus"),
 }
 # Sections that have left a page, and the topics that have them now.
 _MOVED = {
@@ -120,7 +129,9 @@ def sections(text: str) -> list[Section]:
 
 def read(name: str) -> tuple[Path, str]:
     """Return the file and the text of `TOPIC` or `TOPIC#ANCHOR`. Raises Misuse with similar names."""
-    topic, _, anchor = name.lower().partition("#")
+    spelled = re.sub("[ _]", "-", name.lower())
+    design = next((section for section, names in _DESIGNS.items() if spelled in (section, *names)), None)
+    topic, _, anchor = (f"five-designs#{design}" if design else name.lower()).partition("#")
     *folders, stem = topic.removesuffix(".md").split("/")
     stem = _RENAMED.get(stem, stem)
     stem = _MOVED.get(f"{stem}#{anchor}", stem)

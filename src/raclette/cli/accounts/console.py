@@ -40,6 +40,8 @@ HISTORY_LINES_MAX = 1_000
 
 # Words that only the console has, with the commands that they stand for.
 SHORTCUTS = {"accounts": "wallet list", "new": "wallet new", "use": "wallet use"}
+# The words of design A (docs/project/five-designs.md), which `help` does not list.
+_OF_DESIGN_A: dict[Words, str] = {("get", "balance"): "balance", ("transfer",): "send"}
 # Besides the commands of accounts and applications, `help` lists these, which need only a running node.
 _LISTED = ("status", "chain", "node enroll", "help")
 # The capability of a ledger without which `help` omits a command.
@@ -140,6 +142,9 @@ class Prompt:
 
 def _expanded(words: list[str]) -> list[str]:
     """Replace a shortcut by its command. `new ledger` creates an account, `new ledger NAME` a ledger."""
+    for own, command in _OF_DESIGN_A.items():
+        if tuple(words[: len(own)]) == own:
+            return [command, *words[len(own) :]]
     path, rest = find(words)
     if words[0] not in SHORTCUTS or (len(path) > 1 and rest and not rest[0].startswith("-")):
         return words

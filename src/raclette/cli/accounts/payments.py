@@ -80,15 +80,18 @@ def send(
         prompts.require_terminal()
         acting_account(user_wallet, sender)  # fail on an ambiguous sender before prompting
         name = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
-        own = at_node(rpc, currency_of)
-        amount, message = [prompts.ask_amount(own.symbol if own else "coins")], message or prompts.ask_message()
+        message = message or prompts.ask_message()
+        wei = _ask_amount(rpc)
     elif not amount:
         raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
-    try:
-        wei = _read_amount(" ".join(amount), rpc)
-    except ConfigError:
-        _check_order([name, *amount])
-        raise
+    else:
+        try:
+            wei = _read_amount(" ".join(amount), rpc)
+        except ConfigError as error:
+            _check_order([name, *amount])
+            if message and len(amount) > 1:
+                raise ConfigError(f'{error}. A message of several words needs quotes: --message "…"') from None
+            raise
     bid = bidding(fee)
     key = signing_key(user_wallet, sender, rpc)
 
@@ -103,6 +106,16 @@ def send(
 
     what, result = sending.run(rpc, work)
     tell(result, what, json)
+
+
+def _ask_amount(rpc: str) -> int:
+    """Ask until the answer is an amount."""
+    own = at_node(rpc, currency_of)
+    while True:
+        try:
+            return _read_amount(prompts.ask_amount(own.symbol if own else "coins"), rpc)
+        except ConfigError as error:
+            errors.print(str(error), markup=False, soft_wrap=True)
 
 
 def _check_order(words: list[str]) -> None:

@@ -35,8 +35,11 @@ from raclette.cli.values import read_values
 from raclette.primitives.gc_tuning import importing
 
 if TYPE_CHECKING:
+    from raclette.lab.report.committees import Table
     from raclette.lab.scenario import Outcome, Scenario, ScenarioFile
 
+# The width of the committees' tables, also in a pipe.
+POINT_COLUMNS = 100
 SHOWN_FAILURES_MAX = 20
 # Rows below a run's results: the verdict, the path of a page or report, and the shell's prompt.
 CLOSING_ROWS = 4
@@ -293,7 +296,6 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
 
     tell(found["cautions"])
     _show_results(found)
-    _show_committees(found["runs"][0])
     if found["beyond"]:
         remark("beyond:", found["beyond_why"], "yellow")
     show_violations(found["violations"])
@@ -315,13 +317,16 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
 
 
 def _show_results(found: Mapping[str, Any]) -> None:
-    """Print the conclusion, metrics and settings. Repeat the conclusion if these scroll it out of the terminal."""
+    """Print conclusion and committees, then metrics and settings. Repeat the former if they leave the terminal."""
+    from raclette.lab.report.committees import committee_tables
     from raclette.lab.report.names import counted
 
+    tables = list(committee_tables(found["runs"][0], found["runs"][0]["seed"]))
     conclusion = Text("".join(f"{sentence}\n" for sentence in found["answer"]))
     with console.capture() as results:
         console.print(Text(found["title"] or found["scenario"], style="bold"))
-        console.print(conclusion)
+        console.print(conclusion, width=POINT_COLUMNS if tables else None)
+        _show_committees(tables)
         _show_metrics(found, counted(len(found["seeds"]), "run"))
         for note in found["notes"]:
             console.print(Text(note, style="dim"), soft_wrap=not console.is_terminal)
@@ -330,17 +335,17 @@ def _show_results(found: Mapping[str, Any]) -> None:
     print(results.get(), end="", file=console.file, flush=True)
     if console.is_terminal and results.get().count("\n") + CLOSING_ROWS > console.height:
         console.print()
-        console.print(conclusion, end="")
+        console.print(conclusion, end="\n" if tables else "")
+        _show_committees(tables)
 
 
-def _show_committees(run: Mapping[str, Any]) -> None:
+def _show_committees(tables: "Sequence[Table]") -> None:
     """Print a run's committees, where stake draws or mining elects them."""
-    from raclette.lab.report.committees import NUMBERS, committee_tables
+    from raclette.lab.report.committees import NUMBERS
 
-    for table in committee_tables(run, run["seed"]):
-        console.print()
-        print_table(table.title, table.head, table.rows, numbers=NUMBERS)
-        console.print(Text(table.note, style="dim"))
+    for table in tables:
+        print_table(table.title, table.head, table.rows, numbers=NUMBERS, width_max=POINT_COLUMNS)
+        console.print(Text(table.note, style="dim"), width=POINT_COLUMNS)
         console.print()
 
 

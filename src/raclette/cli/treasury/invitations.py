@@ -1,5 +1,6 @@
 """Commands `raclette treasury invite`, `treasury invitations` and `treasury uninvite`."""
 
+import os
 import re
 import time
 from collections.abc import Sequence
@@ -16,7 +17,7 @@ from raclette.cli.listing import print_rows, write_rows
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.results import file_for
 from raclette.cli.sending import Sender, tell
-from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Id, Rpc, Wait
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, From, Id, Rpc, Wait
 from raclette.cli.summaries import tell_summary
 from raclette.cli.treasury.acting import Yes, explained, preview, send_actions
 from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Invite
@@ -62,6 +63,7 @@ def invite(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    decimal_comma: DecimalComma = False,
 ) -> None:
     """Make links that each admit one new member, as an administrator.
 
@@ -103,7 +105,8 @@ def invite(
             return
         found = at_node(rpc, made)
     if csv is not None:
-        write_rows(csv, _COLUMNS, [_cells(one, treasury.currency) for one in found], is_secret=True)
+        rows = [_cells(one, treasury.currency) for one in found]
+        write_rows(csv, _COLUMNS, rows, is_secret=True, decimal_comma=decimal_comma)
     if json:
         print_json(result | {"invitations": found})
     elif csv is None:
@@ -122,6 +125,8 @@ def _labels(words: Sequence[str]) -> list[str]:
     for label in labels:
         if not any(map(str.isalpha, label)):
             raise ConfigError(f"{label!r} is no name; accepted: names or one count, and the money after --amount")
+        if "." in label and os.path.isfile(label):
+            raise ConfigError(f"{label!r} is a file, which this command does not read; accepted: names or one count")
         if labels.count(label) > 1:
             raise ConfigError(f"{label!r} is given twice; accepted: distinct names, in quotes if they have spaces")
     return labels
@@ -154,6 +159,7 @@ def invitations(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    decimal_comma: DecimalComma = False,
 ) -> None:
     """List the invitations that were made with this wallet: open, used, expired or withdrawn."""
 
@@ -165,7 +171,7 @@ def invitations(
     currency, found = at_node(rpc, work)
     rows = [_cells(one, currency) for one in found]
     if csv is not None:
-        write_rows(csv, _COLUMNS, rows, is_secret=links)
+        write_rows(csv, _COLUMNS, rows, is_secret=links, decimal_comma=decimal_comma)
     if json:
         print_json(found)
     elif not found:
