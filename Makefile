@@ -232,7 +232,7 @@ belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpack
 arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's cases on emulated 64-bit Arm (needs Debian 12)
 	.ci/arm
 
-newest: ## Install into a separate environment with the newest supported Python, and run the demo
+newest: ## Install into a separate environment with the newest supported Python; run the demo and the quick tests
 	.ci/newest
 
 lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
@@ -323,7 +323,7 @@ crowd: $(VENV)/dev.stamp ## Play a crowd of voters or wallets behind Caddy (need
 docs: $(VENV)/dev.stamp ## Regenerate the reference pages
 	PYTHONPATH=tools $(BIN)/python -m references
 
-released-names: setup ## For a release, add its commands, options, RPC methods and settings to the list that the gate checks
+released-names: setup ## For a release, add its commands, methods, keys and Python names to the list that the gate checks
 	$(BIN)/python tools/released_names.py
 
 site: $(SITE_VENV)/site.stamp ## Build the manual as a static site in build/site; a broken link or anchor fails it

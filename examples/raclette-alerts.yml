@@ -37,95 +37,95 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a corrupt database"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteFailed
         expr: raclette_condition{name="failed"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is stopping after a full disk or a bug"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteTwin
         expr: raclette_condition{name="twin"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} shares its key with another process"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteReplaced
         expr: raclette_condition{name="replaced"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} still runs, although another database has its seat"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteUpgradeNeeded
         expr: raclette_condition{name="upgrade-needed"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has stopped at rules that it does not know"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteWrongGenesis
         expr: raclette_condition{name="wrong-genesis"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has another genesis than its peers"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteOtherVersion
         expr: raclette_condition{name="other-version"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a version that its peers cannot use"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteIsolated
         expr: raclette_condition{name="isolated"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no peers, or none that brings it blocks"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteResetMissing
         expr: raclette_condition{name="reset-missing"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} lacks a reset that its peers have"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteLostRecord
         expr: raclette_condition{name="lost-record"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has lost its voting record and does not sign; `raclette status` there names the command to run"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteNoQuorum
         expr: raclette_condition{name="no-quorum"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports a stalled chain: a quorum is missing, or a due block does not come"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteDiskLow
         expr: raclette_condition{name="disk-low"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is low on disk space"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteClockOff
         expr: raclette_condition{name="clock-off"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has a clock that differs from its peers' or its chain's"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteLostBlocks
         expr: raclette_condition{name="lost-blocks"} == 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} lacks blocks that were final on it"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteForked
         expr: raclette_condition{name="forked"} == 1
         for: 1m
@@ -146,73 +146,73 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} needs blocks that its peers have pruned"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteUnproven
         expr: raclette_condition{name="unproven"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot prove its trusted block"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteBehind
         expr: raclette_condition{name="behind"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is behind its peers"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteJoining
         expr: raclette_condition{name="joining"} == 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is still in its first sync"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteNewKey
         expr: raclette_condition{name="new-key"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has lost its key"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteNotVoting
         expr: raclette_condition{name="not-voting"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not vote"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteClonedValidator
         expr: raclette_condition{name="cloned-validator"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees two processes with one validator's key"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteSilentValidator
         expr: raclette_condition{name="silent-validator"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is linked to a validator that does not sign"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteSlow
         expr: raclette_condition{name="slow"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has a stalling event loop"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteMissingLinks
         expr: raclette_condition{name="missing-links"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks a link to a validator"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteNoTracker
         expr: raclette_condition{name="no-tracker"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach its tracker"
-          description: "See `raclette docs troubleshooting#health-states`."
+          description: "See `raclette docs health-rules#health-states`."

@@ -40,8 +40,6 @@ def test_topics_are_unique():
 
 def test_contents_list_every_page_and_example_once():
     listed = [entry.topic for entries in manual.contents().values() for entry in entries]
-    overview = manual.topics()["decisions"]
-    listed += [manual.topic_of(file) for file, _ in manual.links(overview, text_of(overview))]
     assert sorted([*listed, "index"]) == sorted(manual.topics()), "edit docs/index.md"
 
 

@@ -1,5 +1,6 @@
 """Tests that supported systems, Python versions and requirements are stated alike, and that `make` keeps to them."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -26,6 +27,7 @@ def test_python_versions_agree_everywhere() -> None:
     assert [f"3.{minor}" for minor in range(100) if f"3.{minor}.1" in accepted] == VERSIONS
     for page in ("README.md", "CONTRIBUTING.md", "docs/start/install.md"):
         assert set(re.findall(r"Python 3\.\d+ (?:to 3\.\d+|or newer)", (ROOT / page).read_text())) == {RANGE}
+    assert f"python: {json.dumps(VERSIONS)}" in (ROOT / ".github/workflows/ci.yml").read_text()
     assert f"--python-version {VERSIONS[0]}\n" in (ROOT / "Makefile").read_text()
     assert subprocess.check_output([ROOT / ".ci/python", "versions"], text=True).split() == VERSIONS
 

@@ -17,7 +17,8 @@ from raclette.version import VERSION, fingerprint, software
 
 ROOT = Path(__file__).parents[1]
 CHAIN = ChainIdentity(1, bytes(32))
-_CHANGELOG = "".join((ROOT / name).read_text("utf-8") for name in ("CHANGELOG.md", "docs/project/older-releases.md"))
+_CHANGELOG, _, _OLDER = (ROOT / "CHANGELOG.md").read_text("utf-8").partition("## Older releases")
+OLDER_COMMITS = re.findall(r"(?m)^\| (\S+) \| \S+ \| `([0-9a-f]{40})` \|", _OLDER)
 _, *_PARTS = re.split(r"^## (.*)\n", _CHANGELOG, flags=re.MULTILINE)
 _SECTIONS = list(zip(_PARTS[::2], _PARTS[1::2], strict=True))
 RELEASES = _SECTIONS[1:] if _SECTIONS[0][0] == "Unreleased" else _SECTIONS
@@ -31,7 +32,8 @@ def test_package_metadata_and_citation_have_the_version_of_the_code():
 
 def test_changelog_begins_with_this_version_and_descends():
     assert RELEASES[0][0] == VERSION
-    numbers = [tuple(map(int, version.split("."))) for version, _ in RELEASES]
+    numbers = [tuple(map(int, version.split("."))) for version, _ in RELEASES + OLDER_COMMITS]
+    assert (len(RELEASES), numbers[-1]) == (3, (0, 1, 0)), "see Releases in CONTRIBUTING.md"
     assert numbers == sorted(set(numbers), reverse=True)
 
 
@@ -107,7 +109,9 @@ def test_changelog_names_the_commit_of_each_release_but_one_that_is_being_made()
     assert [version for version, text in _SECTIONS[1:] if not commit_of(text)] == []
 
 
-@pytest.mark.parametrize(("version", "commit"), [(name, commit_of(text)) for name, text in RELEASES if commit_of(text)])
+@pytest.mark.parametrize(
+    ("version", "commit"), [(name, commit_of(text)) for name, text in RELEASES if commit_of(text)] + OLDER_COMMITS
+)
 def test_commit_of_a_release_has_its_version(version, commit):
     if not (ROOT / ".git").exists() or not shutil.which("git"):
         pytest.skip("needs a clone")
@@ -124,5 +128,6 @@ def test_extra_locked_has_the_versions_of_the_lock_file():
 
 def test_guides_for_servers_pin_the_release_and_its_libraries():
     guides = [*ROOT.glob("docs/use/*.md"), *ROOT.glob("docs/operate/*.md")]
-    sources = {one for guide in guides for one in re.findall(r"'[^'\n]*git\+.*|git\+.*", guide.read_text("utf-8"))}
+    texts = [guide.read_text("utf-8").split("## Upgrade a network")[-1] for guide in guides]
+    sources = {one for text in texts for one in re.findall(r"'[^'\n]*git\+.*|git\+.*", text)}
     assert {source.removesuffix('"') for source in sources} == {"'raclette[locked] @ git+ADDRESS@RELEASE'"}

@@ -1,19 +1,22 @@
-"""The commands, options, RPC methods and settings of all releases. Running this adds those of the installed code.
+"""The names that any release has offered to programs. Running this adds those of the installed code.
 
 `released_names.txt` has the last release in its first line, and then a line for each name. Lines are never deleted.
 """
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
 from pydantic import BaseModel
 
 from raclette import __version__
+from raclette.cli import manual
 from raclette.cli.app import load
 from raclette.cli.commands import ENTRIES, OLD, Words
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.rpc_table import Plan, make_genesis, methods_of
+from raclette.explorer.routes import _PAGES
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.rpc.methods import method_table
 from raclette.webapp.methods import page_methods
@@ -26,6 +29,9 @@ def offered() -> set[str]:
     return {
         *_commands(),
         *_methods(),
+        *(f"route /explorer/{name} {parts}" for name, parts in _PAGES),
+        *_scenario_keys(),
+        *_python_names(),
         *_settings("node.toml", NodeConfigFile),
         *_settings("tracker.toml", TrackerConfigFile),
     }
@@ -58,6 +64,26 @@ def _methods() -> Iterator[str]:
     dev = methods_of(DevBackend(DevChain(make_genesis(Plan()))))
     for server, table in {"node": method_table(), "pages": page_methods(bytes(32)), "dev": dev}.items():
         yield from (f"rpc {server} {name}" for name in table.methods)
+
+
+def _scenario_keys() -> Iterator[str]:
+    """Yield the keys and kinds in the generated reference, which the gate compares with the code."""
+    for section in manual.sections(manual.read("scenario-keys")[1]):
+        for row in re.findall(r"(?m)^\| `.*", section.text):
+            yield from (f"scenario {section.anchor} {key}" for key in re.findall("`(.+?)`", row.split("|")[1]))
+
+
+def _python_names() -> Iterator[str]:
+    """Yield the public modules, and the names and members in the generated reference."""
+    yield from (f"python {name}" for name in re.findall(r"`(raclette[\w.]*)`", manual.read("public-modules")[1]))
+    module = ""
+    for section in manual.sections(manual.read("python-api")[1]):
+        if section.level == 2:
+            module = section.title.removeprefix("Module ")
+        elif section.level == 3:
+            name = f"python {module} {section.title}"
+            yield name
+            yield from (f"{name}.{member}" for member in re.findall(r"(?m)^- `(?:async )?(\w+)", section.text))
 
 
 def _settings(prefix: str, model: type[BaseModel]) -> Iterator[str]:

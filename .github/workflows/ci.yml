@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends python3-venv python3-dev
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # tests compare with earlier releases
           persist-credentials: false
@@ -29,15 +29,19 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [ubuntu-24.04-arm, macos-15]
+        system: [ubuntu-24.04]
+        python: ["3.11", "3.12", "3.13", "3.14"]
+        include:
+          - { system: ubuntu-24.04-arm, python: "3.13" }
+          - { system: macos-15, python: "3.13" }
     runs-on: ${{ matrix.system }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: ${{ matrix.python }}
       - run: make demo
       - run: make test

@@ -16,7 +16,7 @@ from raclette.cli.commands import below, find
 from raclette.cli.design_options import with_own_options
 
 ROOT = Path(__file__).parents[2]
-PAGES = (ROOT / "README.md", *sorted(page for page in (ROOT / "docs").rglob("*.md") if "decisions" not in page.parts))
+PAGES = (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md")))
 BLOCK = re.compile(r"^```.*\n((?:.*\n)*?)```$", re.MULTILINE)
 # Words at which a shell ends a simple command.
 OPERATORS = frozenset({"|", ">", ">>", "<", "&&"})
@@ -26,8 +26,8 @@ SECONDS = {"second": 1, "minute": 60, "hour": 3600}
 NOT_RUN = {
     r"[\w-]+: (pip|pipx|uv tool|python3 -m venv|source) ": "changes the installation under test",
     r"[\w-]+: make ": "needs a clone; test_pages.py checks the target",
-    r"backup-and-upgrade: (?!ssh )": "needs a node's folder; test_backup.py runs it in one",
-    r"(create-a-network|backup-and-upgrade): |join-and-tracker: raclette join 10\.": (
+    r"backup-and-upgrade: ": "needs a node's folder; test_backup.py runs it in one",
+    r"create-a-network: |upgrade: ssh |join-and-tracker: raclette join 10\.": (
         "needs several machines; test_new_network.py runs it with folders for machines"
     ),
     r"change-validators: ": "needs several machines; test_validators_page.py runs it with folders for machines",
@@ -36,7 +36,7 @@ NOT_RUN = {
     r"development-chain: (read -rs|raclette dev --fork)": "needs a node of a public chain; tests/dev forks a local one",
     r"(secret-elections|election-commands): ": "needs several people; a long test of test_secret_elections.py runs it",
     r"own-currency: ": "needs a server; test_currency_recipe.py runs its recipes on loopback",
-    r"server-backups: ": "needs a server; test_server_backups.py runs its recipes on loopback",
+    r"server-backups: |upgrade: (~|systemctl)": "needs a server; test_server_backups.py and `make server` run it",
     r"invitations-by-mail: ": "needs a mail server; test_election_mail.py runs the command with its own",
     r"five-designs: ": "starts the network for a table; test_five_designs.py runs both",
     r"explorer: docker ": "needs Docker",

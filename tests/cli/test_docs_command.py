@@ -10,6 +10,7 @@ import pytest
 from rich.console import Console
 
 from raclette.cli import docs, manual
+from raclette.cli.manual_names import OTHER_NAMES
 from raclette.cli.markdown import Markdown
 
 PAGE = """# Cheese
@@ -96,7 +97,7 @@ def test_docs_explains_a_refusal(shell, small, words, code, said):
     assert said in shell.refusal(code, "docs", *words)
 
 
-@pytest.mark.parametrize("name", ["README.md", "../README.md", "spec/README.md", "docs/decisions/README.md"])
+@pytest.mark.parametrize("name", ["README.md", "../README.md", "spec/README.md"])
 def test_path_of_a_readme_names_that_of_its_folder(name):
     assert manual.read(name)[0] == manual.ROOT / name.removeprefix("../")
 
@@ -109,6 +110,11 @@ def test_docs_shows_a_moved_section_under_its_former_topic():
     assert manual.read("monitoring#reports-of-peers") == manual.read("health-rules#reports-of-peers")
     for anchor in ("open-the-election", "make-the-key", "vote", "during-the-vote", "count"):
         assert manual.read(f"secret-elections#{anchor}") == manual.read(f"election-commands#{anchor}")
+
+
+def test_each_other_name_leads_to_its_subject_and_hides_no_topic():
+    assert not OTHER_NAMES.keys() & manual.topics().keys()
+    assert [name for name, place in OTHER_NAMES.items() if manual.read(name) != manual.read(place)] == []
 
 
 def test_docs_reports_an_installation_without_manual(shell, small):

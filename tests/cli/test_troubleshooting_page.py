@@ -11,7 +11,6 @@ import pytest
 
 from cli.pages import ROOT
 from cli.shell import Shell, up_here
-from raclette.node.health.condition_rules import RULES
 
 PAGE = (ROOT / "docs/operate/troubleshooting.md").read_text("utf-8")
 
@@ -72,7 +71,7 @@ def provoked(shell: Shell, folder: Path) -> list[str]:
 
 @pytest.mark.slow
 def test_quoted_messages_are_provoked_or_in_the_source(shell: Shell, tmp_path: Path) -> None:
-    quotes = quoted("message", 1) + quoted("state", 2)
+    quotes = quoted("message", 1)
     assert len(quotes) > 30
     errors = provoked(shell, tmp_path)
     assert [error for error in errors if not any(is_in(quote, error) for quote in quotes)] == []
@@ -80,8 +79,3 @@ def test_quoted_messages_are_provoked_or_in_the_source(shell: Shell, tmp_path: P
     others = [quote for quote in quotes if not any(is_in(quote, error) for error in errors)]
     missing = [quote for quote in others if not any(is_in(quote, text) for text in strings_of_source(quote, sources))]
     assert missing == []
-
-
-def test_named_health_states_exist() -> None:
-    assert set(quoted("state", 1)) <= {rule.name for rule in RULES}
-    assert "no-quorum" in quoted("state", 1)

@@ -1,4 +1,4 @@
-"""Tests that every released command, option, RPC method and setting still exists."""
+"""Tests that every released command, option, RPC method, setting, scenario key, route and Python name still exists."""
 
 import pytest
 from released_names import offered, released

@@ -269,7 +269,7 @@ def test_network_page_starts_a_chain_on_four_machines(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     joining = next(typed(PAGE.with_name("join-and-tracker.md")))
-    upgrade = PAGE.with_name("backup-and-upgrade.md").read_text().partition("## Upgrade")[2]
+    upgrade = PAGE.with_name("upgrade.md").read_text().split("\n## ")[1]
     lines = [*commands(PAGE.read_text()), joining.text, *commands(upgrade)]
     starts = [line for line in lines if line.startswith("tar ")]
     follower = Follower(tmp_path, shell)

@@ -23,7 +23,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import ETHER, MINUTE, SECOND
 from raclette.store.memory import MemoryStore
 
-PAGE = Path(__file__).parents[2] / "docs" / "operate" / "monitoring.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "health-rules.md"
 IDS = tuple(bytes([number]) * 32 for number in range(1, 5))
 # One of four validators, healthy.
 HEALTHY = Facts(
@@ -142,8 +142,9 @@ def test_services_page_lists_every_condition_in_order_with_an_existing_metric(
     names |= {"raclette_links_refused_total", "raclette_links_lost_total"}  # they appear with the first such link
     section = PAGE.read_text().partition("## Health states")[2]
     rows = [line.split("|") for line in section.splitlines() if line.startswith("| `")]
-    assert [row[1].strip(" `") for row in rows] == [rule.name for rule in RULES]
-    assert {row[3].strip(" `") for row in rows} - {""} <= names
+    assert [row[1].strip(" `") for row in rows] == [rule.name for rule in RULES], f"edit the table of {PAGE.name}"
+    assert [row[1] for row in rows if not row[3].strip()] == [], "each state needs a remedy"
+    assert {row[4].strip(" `") for row in rows} - {""} <= names
 
 
 def test_monitor_names_a_forked_follower_until_the_fork_ends() -> None:

@@ -1,5 +1,12 @@
 """Play a crowd of voters or wallets against one node behind Caddy, on loopback.
 
+It reports dead pages, refusals, acknowledged transactions that the chain lacks, waiting times and CPU seconds; --json
+also counts the calls of each method. For each screen a visitor waits a minute, or 0.1 s per visitor if that is more.
+
+Voters vote after five seconds, and leave the page open; a tenth go on to the public page, and Chromium votes among
+them. Their waiting time runs from "Cast my vote" to the receipt. Wallets pay requests, and theirs runs from "Pay" until
+the payee's home screen lists the payment.
+
 Exit code 1: a page of the measured code has failed, or a ballot or payment is missing.
 """
 

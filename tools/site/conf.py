@@ -35,14 +35,12 @@ html_theme_options = {
 
 
 def _add_navigation(app, name, source):
-    """Turn the front page's lists into the sidebar, and put the decisions below their overview."""
+    """Turn the front page's lists into the sidebar."""
     if name == _FRONT_PAGE:
         for part in source[0].split("\n## ")[1:]:
             pages = [f"{title} <{path}>" for title, path in re.findall(r"^- \[(.+?)\]\((\S+)\.md\)", part, re.M)]
             if pages:
                 source[0] += _toctree(f":caption: {part.splitlines()[0]}", *pages)
-    elif name == "docs/decisions/README":
-        source[0] += _toctree(":glob:", "0*")
 
 
 def _toctree(option, *entries):

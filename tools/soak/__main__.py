@@ -25,6 +25,22 @@ PARAMETERS = {
     "hybrid": WORK,
 }
 MINED = ("nakamoto", "ballot")
+CHECKS = """\
+`make soak` takes these as PROTOCOL (pbft), EVENTS, MINUTES, SEED and RATE. The processes' timing varies despite a seed.
+
+The run fails, and keeps its folder of logs and databases, if:
+
+- an acknowledged transfer is lost, a transfer is in two blocks, or a balance is wrong;
+- a final block has changed, or the nodes end in different blocks;
+- a log has a ban, evidence or an error, or `raclette db check` fails;
+- a node with `keep_blocks` deletes nothing, or a new node takes no snapshot;
+- an old machine does not become `replaced` and leave the network, or its successor does not vote;
+- the replay of a recording has other effects than the real node had, or a recording is empty;
+- a command fails, a node exits, or the network does not recover within three minutes.
+
+For each event it reports the longest time in which no transfer became final, and the slowest transfer, to about 0.1 s.
+Times fail no run.
+"""
 
 
 def schedule(soak: Soak, names: Sequence[str], minutes: float) -> Iterator[str]:
@@ -53,7 +69,9 @@ def _causes(error: BaseException) -> list[BaseException]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m soak", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m soak", description=__doc__, epilog=CHECKS, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("protocol", choices=PROTOCOLS)
     parser.add_argument("events", nargs="*", help=f"default: all that the protocol has, of {', '.join(EVENTS)}")
     parser.add_argument("--minutes", type=float, default=0, help="repeat events in random order (default: each once)")

@@ -16,6 +16,24 @@ from speed.installation import Installation
 from speed.jobs import JOBS, Job
 
 HEAD = ("row", "unit", "FROM", "now", "speed", "range", "best", "by calls", "pairs", "verdict")
+METHOD = """\
+`make speed FROM=COMMIT` takes ONLY and PAIRS. The rows are in `tools/speed/jobs.py`; `single` selects `single-cpu`
+and `single-latency`.
+
+`build/speed-from.json` has every run. Both commits' nodes get the present load generator; other rows run each
+commit's own command. With `anvil` on the PATH, the contract suite runs on it too. `lab bench hostile` is not
+compared: `make nightly` checks it against its own limits.
+
+`up-warm` and `up-cold` add up the CPU time of `up`, its descendants and one `send`, with a full and an empty cache
+of machine code. `up-memory` is the network's proportional set size after that payment. For a new row, add a job to
+`JOBS`: `whole` measures a command that exits, and `tools/speed/starts.py` has those that keep running.
+
+Equal runs can differ by a factor of two, so no loss is declared from fewer than five pairs, and a row is repeated,
+up to nine pairs, while its pairs lie on both sides of 0.8; with fewer than three pairs it passes only above 0.92.
+Commands with a fixed amount of work also have their function calls counted, which other load does not change. If
+nine pairs still disagree, the row fails if the ratio of the calls is below 0.8, or the geometric mean of the median
+and the best ratio is.
+"""
 LEGEND = """FROM, now: medians. speed: the median pair's ratio; above 1 is faster. range: of all pairs.
 best: the ratio of each side's best run. by calls: FROM's function calls over today's."""
 
@@ -45,7 +63,9 @@ def cells(row: dict[str, Any]) -> list[Any]:
 
 
 def main(arguments: list[str]) -> int:
-    parser = argparse.ArgumentParser(prog="speed", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="speed", description=__doc__, epilog=METHOD, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("venv", type=Path, help="environment of the earlier commit")
     parser.add_argument("--only", default="", help='rows, such as "single hunt" (default: all)')
     parser.add_argument("--pairs", type=int, choices=range(1, 100), metavar="N", help="least pairs (default: 1 to 3)")

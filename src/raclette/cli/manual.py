@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from raclette.cli.manual_names import OTHER_NAMES
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.version import MANUAL_FOLDER
 
@@ -29,33 +30,6 @@ _LINK = re.compile(
 )
 _ENTRY = re.compile(r"- \[.+?\]\((\S+)\): (.+)")
 _EXCERPT_CHARACTERS = 160
-# Former topics and other names that work, and their pages.
-_RENAMED = {
-    "ballots": "belenios",
-    "distributed_voting.py": "voting.py",
-    "election-pages": "secret-elections",
-    "evm-tests": "testing",
-    "keep-a-server": "server-backups",
-    "slow-networks-and-outages": "compare-protocols",
-    "systems": "five-designs",
-}
-# The sections of the page five-designs, and the designs' own names.
-_DESIGNS = {
-    "a-hybrid-vote": ("hybrid-vote",),
-    "b-tracker-and-peers": ("tracker-and-peers", "raclettecheese"),
-    "c-a-chain-with-distributed-voting": ("chain-with-voting", "distributed-voting", "cs60"),
-    "d-leader-selection-in-proof-of-stake": ("lpos", "leader-selection", "leader-selection-in-proof-of-stake"),
-    "e-true-consensus": ("true-consensus", "trueconsensus", "py-trueconsensus"),
-}
-# Sections that have left a page, and the topics that have them now.
-_MOVED = {
-    "monitoring#reports-of-peers": "health-rules",
-    "secret-elections#count": "election-commands",
-    "secret-elections#during-the-vote": "election-commands",
-    "secret-elections#make-the-key": "election-commands",
-    "secret-elections#open-the-election": "election-commands",
-    "secret-elections#vote": "election-commands",
-}
 
 
 class Entry(NamedTuple):
@@ -129,12 +103,11 @@ def sections(text: str) -> list[Section]:
 
 def read(name: str) -> tuple[Path, str]:
     """Return the file and the text of `TOPIC` or `TOPIC#ANCHOR`. Raises Misuse with similar names."""
-    spelled = re.sub("[ _]", "-", name.lower())
-    design = next((section for section, names in _DESIGNS.items() if spelled in (section, *names)), None)
-    topic, _, anchor = (f"five-designs#{design}" if design else name.lower()).partition("#")
+    topic, _, anchor = name.lower().partition("#")
     *folders, stem = topic.removesuffix(".md").split("/")
-    stem = _RENAMED.get(stem, stem)
-    stem = _MOVED.get(f"{stem}#{anchor}", stem)
+    stem, _, section = OTHER_NAMES.get(re.sub("[ _]", "-", stem), stem).partition("#")
+    place = f"{stem}#{section or anchor}"
+    stem, _, anchor = OTHER_NAMES.get(place, place).partition("#")
     file = topics().get(folders[-1] if stem == "readme" and folders and folders[-1] in topics() else stem)
     if file is None:
         raise Misuse(

@@ -9,7 +9,7 @@ from raclette.live.miner.kernel import NONCE_SPAN, Kernel, make_kernel
 from raclette.node.node import Node
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.units import SECOND
-from raclette.protocols import declaration_of
+from raclette.protocols import declaration_of, has_mining_rule
 from raclette.protocols.nakamoto.seal import target_of
 
 # Hashes per kernel call: it must return regularly so that Ctrl-C is handled.
@@ -44,7 +44,7 @@ def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
     """Return whether a new, valid block is sure to become the head. Only the rule of most work is foreseen."""
     if header.parent_hash == node.chain.head.hash:
         return True
-    if genesis.protocol != "nakamoto" or genesis.protocol_parameters.get("fork_choice") == "ghost":
+    if has_mining_rule(genesis.protocol) or genesis.protocol_parameters.get("fork_choice") == "ghost":
         return False
     old: Header | None = node.chain.head
     new: Header | None = header

@@ -247,7 +247,7 @@ DRILLS = (
     ("Move a node", move, 4, PROTOCOLS),
     ("Replace a machine", replace_a_machine, 4, PROTOCOLS),
     ("Keep a standby machine", fail_over_and_back, 4, WITH_TERMS),
-    ("Upgrade", restart_in_turn, 4, PROTOCOLS),
+    ("Upgrade a network", restart_in_turn, 4, PROTOCOLS),
     ("Add a validator", add, 4, WITH_TERMS),
     ("Withdraw an approval", withdraw, 4, WITH_TERMS),
     ("Replace a key or remove a validator", replace_a_key, 4, WITH_TERMS),
@@ -261,13 +261,14 @@ DRILLS = (
 # Every drill takes a backup. The other sections change no node, or need another release (`make upgrade`).
 WITHOUT_DRILL = {
     *("Backup and restore", "Back up the chain", "Back up keys and settings", "List the validators"),
-    *("Mixed releases", "Upgrades and new rules"),
+    *("Steps by release", "Upgrade a server", "Upgrades and new rules"),
 }
 CASES = [(recipe, size, protocol) for _, recipe, size, protocols in DRILLS for protocol in protocols]
 
 
 def test_each_section_of_the_guides_has_a_drill():
-    text = "".join((GUIDES / name).read_text() for name in ("backup-and-upgrade.md", "change-validators.md"))
+    guides = ("backup-and-upgrade.md", "change-validators.md", "upgrade.md")
+    text = "".join((GUIDES / name).read_text() for name in guides)
     assert set(re.findall(r"^##+ (.+)", text, re.MULTILINE)) == WITHOUT_DRILL | {heading for heading, *_ in DRILLS}
 
 
