@@ -4,12 +4,14 @@ import asyncio
 import gc
 from collections.abc import Awaitable, Callable
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import orjson
 import pytest
 from websockets.exceptions import ConnectionClosed
 
 from raclette.primitives.hashing import keccak256
+from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, RpcError, RpcSocket, Unreachable, as_url
 
 RAW = "0x02aa"
@@ -52,7 +54,7 @@ def test_rpc_client_retries_a_query_after_a_closed_connection() -> None:
     assert len(heard) == 3
 
 
-@pytest.mark.parametrize("why", ["already known", "nonce too low: next nonce 1, tx nonce 0"])
+@pytest.mark.parametrize("why", ["already known", "nonce too low: next nonce 1, tx nonce 0", "the invitation was used"])
 def test_a_repeated_transaction_that_had_arrived_is_a_success(why: str) -> None:
     refusal = {"code": -32000, "message": why}
     answers = {
@@ -67,6 +69,27 @@ def test_a_repeated_transaction_that_had_arrived_is_a_success(why: str) -> None:
     answers["eth_getTransactionByHash"] = {"result": None}
     unknown, _ = told(lambda client: client.call("eth_sendRawTransaction", RAW), answers, broken=1)
     assert isinstance(unknown, RpcError), "refused for a reason of its own"
+
+
+BUSY = {"id": None, "error": {"code": -32005, "message": "too many requests"}}
+REFUSALS = {
+    "busy": BUSY,
+    "nonce": {"error": {"code": -32000, "message": "nonce too low", "data": {"reason": "nonce-too-low"}}},
+    "older-node": {"error": {"code": -32000, "message": "may not send", "data": {"reason": "not-permitted"}}},
+}
+
+
+@pytest.mark.parametrize("refusal", REFUSALS)
+@pytest.mark.parametrize("look_up", [{"result": None}, BUSY, {}], ids=["unknown", "busy", "unanswered"])
+def test_wallet_keeps_its_record_and_signs_nothing_new_after_a_refused_repetition(
+    refusal: str, look_up: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(operations, "next_nonce", AsyncMock(return_value=0))
+    keep, sign = Mock(), Mock(return_value=bytes.fromhex(RAW[2:]))
+    answers = {"eth_sendRawTransaction": REFUSALS[refusal], "eth_getTransactionByHash": look_up}
+    error, _ = told(lambda client: operations.send_next(client, bytes(20), sign, keep=keep), answers, broken=1)
+    assert (sign.call_count, keep.drop.call_count) == (1, 0)
+    assert f"may still be executed: look up {HASH}" in str(error)
 
 
 def test_rpc_client_does_not_retry_a_faucet_request() -> None:

@@ -17,7 +17,7 @@ import orjson
 from raclette.primitives.spelling import bare
 from raclette.wallet.local_http import ExchangeFailed, LocalConnections, loopback_of
 from raclette.wallet.rpc_errors import RpcError, Unreachable
-from raclette.wallet.rpc_retries import accept, may_repeat, refused_copies
+from raclette.wallet.rpc_retries import accept, leave_open, may_repeat, refused_copies
 from raclette.wallet.verification import verify
 
 # httpx and websockets are imported lazily: many commands import this module, and few connect.
@@ -125,9 +125,18 @@ class RpcClient:
         if tries > 1:
             refused = refused_copies(requests, answer if isinstance(answer, list) else [answer])
             for transaction_hash, place in refused.items():
-                if await self.call("eth_getTransactionByHash", transaction_hash) is not None:
+                if await self._confirms(transaction_hash):
                     accept(transaction_hash, place)
+                else:
+                    leave_open(transaction_hash, place)
         return answer
+
+    async def _confirms(self, transaction_hash: str) -> bool:
+        """Return whether the node says that it has a transaction. An error here must not pass for the submission's."""
+        try:
+            return await self.call("eth_getTransactionByHash", transaction_hash) is not None
+        except (RpcError, Unreachable):
+            return False
 
     async def _exchange(self, body: Any, tries_max: int) -> tuple[Any, int]:
         """Return the parsed response and the number of attempts. Raises Unreachable."""

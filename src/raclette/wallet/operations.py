@@ -125,7 +125,7 @@ async def send_next(
         try:
             return await hand_over(client, sign(nonce), nonce, keep)
         except RpcError as error:
-            if not tries_left or not is_nonce_used(error):
+            if not tries_left or error.is_of_repetition or not is_nonce_used(error):
                 raise
     raise AssertionError("unreachable: the last try returns or raises")
 

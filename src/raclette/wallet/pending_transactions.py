@@ -117,7 +117,8 @@ async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") ->
         if first := await first_block(client):
             said = f"no block from {first:,} on contains {transaction_hash}, and {why}; older ones are pruned"
             raise Refused("dropped", f"{said}, so {LOOK_FIRST}")
-        raise Refused("dropped", f"no block contains {transaction_hash}, and {why}")
+        said = f"no block contains {transaction_hash}, and {why}; another node may have it"
+        raise Refused("dropped", f"{said}, so {LOOK_FIRST}")
     if found["blockNumber"] is not None:
         return None
     if halted := await why_halted(client):

@@ -29,6 +29,11 @@ class RpcError(RacletteError):
         return self.code == -32601 and "rpc.methods" not in str(self)
 
     @property
+    def is_of_repetition(self) -> bool:
+        """Whether it refuses the second copy of a transaction, whose first copy has an unknown outcome."""
+        return isinstance(self.data, dict) and "repeated" in self.data
+
+    @property
     def is_unknown_query(self) -> bool:
         """Whether the ledger lacks the query. Older nodes send no reason, so their text decides."""
         return self.data == {"reason": UnknownQuery.reason} or "no query" in str(self)

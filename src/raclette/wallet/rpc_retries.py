@@ -1,8 +1,8 @@
 """Safe retries of RPC requests after a broken connection.
 
 The node may or may not have received the request; usually it had just closed the idle connection. Reads can be
-repeated, and so can transactions, which nonce and hash protect: the node refuses the second copy ("already known", or
-"nonce too low" once it is in a block).
+repeated, and so can transactions, which nonce and hash protect: the node refuses the second copy. That refusal says
+nothing about the first copy, whatever its reason: the node may be an older release, restarted, or one of several.
 """
 
 from collections.abc import Iterator, Sequence
@@ -31,16 +31,19 @@ def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
 
 def is_refusal(error: RpcError) -> bool:
     """Return whether this answer to a transaction proves that the node has not taken it, as a timeout does not."""
+    if error.is_of_repetition:
+        return False
     reason = error.data.get("reason") if isinstance(error.data, dict) else None
     return error.code in _UNREAD or (error.code == REFUSAL and reason is not None and reason not in _UNDECIDED)
 
 
 def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[str, Any]]) -> dict[str, _Place]:
-    """Return the refused transactions by hash. Pass those that the node knows to `accept`."""
+    """Return the refused transactions by hash. Pass those that the node knows to `accept`, others to `leave_open`."""
     by_id = {answer.get("id"): answer for answer in answers}
     refused: dict[str, _Place] = {}
     for request in requests:
-        answer = by_id.get(request["id"], {})
+        # The refusal of a request that the node has not read has no id.
+        answer = answers[0] if len(requests) == len(answers) == 1 else by_id.get(request["id"], {})
         for raw, place in _refusals(request, answer):
             refused["0x" + keccak256(bytes.fromhex(raw[2:])).hex()] = place
     return refused
@@ -53,6 +56,18 @@ def accept(transaction_hash: str, place: _Place) -> None:
         del holder["error"]
         key = "result"
     holder[key] = transaction_hash
+
+
+def leave_open(transaction_hash: str, place: _Place) -> None:
+    """Add to the refusal of a second copy that the outcome of the first is unknown: `RpcError.is_of_repetition`."""
+    holder, key = place
+    error = holder[key]
+    data = error.get("data")
+    error["data"] = (data if isinstance(data, dict) else {}) | {"repeated": True}
+    error["message"] = (
+        f"{error.get('message')}; this refuses a second copy, sent after a broken connection. "
+        f"The first may still be executed: look up {transaction_hash} before you send a new transaction"
+    )
 
 
 def _refusals(request: dict[str, Any], answer: dict[str, Any]) -> Iterator[tuple[str, _Place]]:
