@@ -117,6 +117,17 @@ def test_send_follows_grant_and_revocation_from_the_next_block(name):
 
 @pytest.mark.slow
 @each_ledger
+def test_admission_reports_a_repetition_before_a_revocation(name):
+    world = World(name)
+    raw = world.act(BOB, 0)
+    world.block(raw, world.change(ALICE, 0, f"revoke send {B}"))
+    with pytest.raises(Refused) as refused:
+        world.ledger.admit(world.ledger.decode(raw), world.state)
+    assert refused.value.reason == ("duplicate" if name == "data" else "nonce-too-low")
+
+
+@pytest.mark.slow
+@each_ledger
 def test_ledger_exam_passes_with_permissions(name):
     world = World(name)
     valid = [world.act(BOB, 0), world.change(ALICE, 0, f"grant send {D}"), world.act(ALICE, 1), world.act(BOB, 1)]

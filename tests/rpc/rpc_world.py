@@ -30,6 +30,7 @@ from raclette.engine.contract import Draft
 from raclette.ledgers import ledger_of
 from raclette.live.faucet import Faucet
 from raclette.node.host import Accepted, NewHead, Notice
+from raclette.node.pool.transactions import refusal_of_repetition
 from raclette.node.view import Located, PeerInfo, SyncProgress
 from raclette.primitives.errors import Refused
 from raclette.primitives.units import ETHER
@@ -134,7 +135,10 @@ class FakeBackend:
         return time.time_ns()
 
     def _take(self, transaction: Transaction) -> bytes:
-        self.pool.add(transaction, self.chain.state(self.head.hash))
+        try:
+            self.pool.add(transaction, self.chain.state(self.head.hash))
+        except Refused as refusal:
+            raise refusal_of_repetition(self.chain, transaction) or refusal from None
         self._tell(Accepted(transaction))
         return transaction.hash
 

@@ -160,7 +160,10 @@ class Ledger(Protocol):
         """Decode a transaction and verify its sender. Pure, thread-safe and stateless. Raises Refused."""
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Check that a transaction is valid on `state`, now or after earlier nonces. Raises Refused, Early."""
+        """Check that a transaction is valid on `state`, now or after earlier nonces. Raises Refused, Early.
+
+        Check for a used nonce first: clients take another reason to mean that the transaction was not executed.
+        """
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool

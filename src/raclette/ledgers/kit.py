@@ -223,9 +223,9 @@ class OwnLedger(Accounts):
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check the nonce and, if it is the next one, try the action without keeping changes. Raises Refused."""
+        nonce = self.next_nonce(transaction, state)
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
-        nonce = self.next_nonce(transaction, state)
         if transaction.nonce != nonce:
             return Standing(nonce, 0, 0)
         steps = Steps(self.steps_max, is_local=True)

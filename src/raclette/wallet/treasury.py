@@ -128,7 +128,7 @@ async def why_failed(client: RpcClient, transaction_hash: str) -> str:
     """Return why an action failed in its block (TRE-9).
 
     Receipts have no reason, so the node gets the same bytes again. Their nonce is used, so they can have no effect, and
-    the ledger checks the action's conditions before the nonce.
+    the refusal's message names the broken rule (REP-8).
     """
     general = "another transaction of that block has changed its conditions, or it came too early or too late"
     try:

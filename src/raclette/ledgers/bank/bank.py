@@ -147,14 +147,14 @@ class Bank:
         yield Mention(MET, transaction.detail.to)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Check permission, nonce, fee cap and the funds for this transaction alone. Raises Refused."""
-        if self.permission_rules is not None:
-            self.permission_rules.check(transaction, state)
+        """Check nonce, permission, fee cap and the funds for this transaction alone. Raises Refused."""
         detail: EthereumTransaction = transaction.detail
         sender = transaction.sender
         next_nonce, balance = decode_account(state.get(sender))
         if detail.nonce < next_nonce:
             raise Refused("nonce-too-low", f"nonce too low: next nonce {next_nonce}, tx nonce {detail.nonce}")
+        if self.permission_rules is not None:
+            self.permission_rules.check(transaction, state)
         if detail.max_fee < self.base_fee:
             raise Refused(
                 "fee-below-base",

@@ -149,6 +149,8 @@ class Data:
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check an entry against the state and the rule. Raises Refused ("duplicate", "too-deep", "rule")."""
+        if transaction.detail in Past(state):
+            raise Refused(*DUPLICATE)
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
         objection = self._objection(transaction, state, Steps(self._steps_max, is_local=True))

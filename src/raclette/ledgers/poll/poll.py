@@ -216,10 +216,10 @@ class Poll(Accounts):
 
         With `keepFailed`, a failing action of an authorised sender is admitted and marked as futile.
         """
-        if self.permission_rules is not None:
-            self.permission_rules.check(transaction, state)
         detail: EthereumTransaction = transaction.detail
         next_nonce = self.next_nonce(transaction, state)
+        if self.permission_rules is not None:
+            self.permission_rules.check(transaction, state)
         obstacle = self._obstacle(transaction, state, read_height(state) + 1)
         if obstacle is None:
             return Standing(next_nonce, 0, 0)

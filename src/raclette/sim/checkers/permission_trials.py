@@ -13,6 +13,7 @@ from typing import Any
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction, optional_members
 from raclette.chain.state import StateJournal
+from raclette.ledgers.data import Past
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.randomness import Random
@@ -47,6 +48,13 @@ def _lines(name: str, own: str, other: str) -> Iterator[str]:
     for names in (f"{name},{name}", f"{name},", f"{name},connect", f"admin,{name}", f"{name},deploy", "revoked"):
         yield from (f"revoke {names} {subject}" for subject in (own, other))
     yield f"allow {name} {other}"
+
+
+def repetition_reason(ledger: Ledger, state: StateReader, transaction: Transaction) -> str:
+    """Return the refusal of a used nonce or entry, which precedes those of permissions (REP-8), or ""."""
+    if transaction.nonce is None:
+        return "duplicate" if transaction.detail in Past(state) else ""
+    return "nonce-too-low" if transaction.nonce < ledger.query("nonce", [transaction.sender], state) else ""
 
 
 class Trials:
@@ -92,6 +100,8 @@ class Trials:
         """Offer each transaction to `admit`, and to the rules alone, by which a pool drops what a change forbids."""
         for transaction, check in product(transactions, (self._ledger.admit, self._rules.check)):
             answer, expected = "", self._model.refusal(self._lists, transaction)
+            if check == self._ledger.admit and repetition_reason(self._ledger, self._state, transaction):
+                expected = ""
             try:
                 check(transaction, self._state)
             except Refused as refusal:

@@ -14,7 +14,7 @@ from raclette.primitives.units import MINUTE
 from raclette.sim.checkers.answers import Judge, OnAnswers
 from raclette.sim.checkers.contract import Subject
 from raclette.sim.checkers.permission_model import NOT_PERMITTED, REASONS, Lists, PermissionModel, line_of
-from raclette.sim.checkers.permission_trials import Trials, wrong_lists
+from raclette.sim.checkers.permission_trials import Trials, repetition_reason, wrong_lists
 from raclette.sim.host import Host
 from raclette.sim.usage.election import script_of
 from raclette.sim.world import World
@@ -97,6 +97,8 @@ class PermissionRules(OnAnswers):
     def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
         self._submitted[transaction.hash.hex()] = transaction
         expected = self._model.refusal(self._lists_after(node, self.view_of(host).head), transaction)
+        if expected:
+            expected = repetition_reason(node.ledger, node.chain.state(node.chain.head.hash), transaction) or expected
 
         def judge(answer: str) -> str:
             is_right = answer == expected or answer in _EARLIER or (not expected and answer not in REASONS)
