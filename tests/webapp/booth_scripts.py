@@ -16,7 +16,8 @@ MODULES = (
     "belenios/group belenios/ballots belenios/ceremony audit links roster standings trustee ../lib/bytes ../lib/csv"
     " belenios/shares motions runoff voterlist lists/sheets lists/layout lists/entries lists/review"
 )
-FIXED_ANSWERS = {"page_isSample": False, "page_electorate": None}
+CHAIN = {"genesisHash": "0x", "finalized": {"number": 0, "hash": "0x"}, "hasBlock": True}
+FIXED_ANSWERS = {"page_chain": CHAIN, "page_isSample": False, "page_electorate": None}
 
 
 class _Files(BaseHTTPRequestHandler):

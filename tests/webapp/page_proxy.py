@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
+from waiting import PATIENCE_S
 
 
 class Proxy(ThreadingHTTPServer):
@@ -13,7 +14,7 @@ class Proxy(ThreadingHTTPServer):
 
     `blocked` methods do not reach the node either. `sent` lists the transactions that the page has submitted,
     and `asked` all methods. `queries` lists the ledger's queries. Each entry of `busy` refuses one call of that method,
-    or one path with that end. `headers` are added to the answers of calls. `failing` methods return an error.
+    or one path with that end. `headers` are added to the answers of calls. `failing` methods return `error`.
     """
 
     request_queue_size = 128  # a browser opens more connections at once than the default holds
@@ -26,10 +27,21 @@ class Proxy(ThreadingHTTPServer):
     def reset(self, target):
         self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
         self.asked, self.queries, self.busy, self.headers = [], [], [], {}
-        self.failing = set()
+        self.failing, self.error = set(), {"code": -32000, "message": "try again"}
         self.requests = []  # the methods of each request
         self.max_batch = 1000
         self.statuses = []  # of the next refusals; further ones have 503
+
+    def hold(self, method):
+        """Delay a method's answers until the returned event is set."""
+        released = threading.Event()
+
+        def delayed(result):
+            released.wait(PATIENCE_S)
+            return result
+
+        self.changes[method] = delayed
+        return released
 
     def handle_error(self, *_):
         """Ignore a browser that has left, and a node that has stopped."""
@@ -62,7 +74,7 @@ class _Forward(BaseHTTPRequestHandler):
 
     def altered(self, method, answer):
         if method in self.server.failing:
-            return {"id": answer["id"], "error": {"code": -32000, "message": "try again"}}
+            return {"id": answer["id"], "error": self.server.error}
         if method in self.server.changes and "result" in answer:
             return answer | {"result": self.server.changes[method](answer["result"])}
         return answer

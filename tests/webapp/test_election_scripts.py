@@ -72,7 +72,7 @@ def _decrypt(page, change=lambda queries: None, before=""):
     problem = page.run(body, world["trustees"][0]["secret"])
     blocks = {one["params"][2] for one in page.node.asked if "secret_ballots" in one["params"]}
     assert blocks <= {hex(world["queries"]["secret_election"]["height"])}
-    return problem, any(one["method"] == "page_chain" for one in page.node.asked)
+    return problem, any(one["method"] == "eth_getTransactionCount" for one in page.node.asked)
 
 
 def _swap(values):

@@ -1,34 +1,22 @@
 """The requests from a confirmation until the page shows its outcome."""
 
 from itertools import groupby
-from threading import Event
 
 import pytest
 from electors import Elector, read_table
 from members import Member, network_up
 from page_proxy import proxy_to
-from waiting import PATIENCE_S, eventually
+from waiting import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 LOOK_UP = ["page_chain", "eth_getTransactionCount", "eth_getTransactionReceipt", "eth_getTransactionByHash"]
+POLL = [["raclette_query", "page_chain"], ["raclette_query"]]
 SENDING = [LOOK_UP, ["eth_sendRawTransaction"], LOOK_UP]
 
 
 def requests_of(proxy, without):
     """Return the methods of each request. A look-up is repeated while its block is late, and then counts once."""
-    return [methods for methods, _ in groupby(one for one in proxy.requests if one != [without])]
-
-
-def hold(proxy, method):
-    """Delay a method's answers until the returned event is set."""
-    released = Event()
-
-    def delayed(result):
-        released.wait(PATIENCE_S)
-        return result
-
-    proxy.changes[method] = delayed
-    return released
+    return [methods for methods, _ in groupby(one for one in proxy.requests if one not in without)]
 
 
 def test_payment_takes_six_requests_and_needs_no_batches(tmp_path):
@@ -48,7 +36,7 @@ def test_payment_takes_six_requests_and_needs_no_batches(tmp_path):
             member.use(f"Pay {amount}", "Paid")
             member.use("Done")
             assert len(proxy.sent) == 1
-        requests = requests_of(proxy, without="page_digest")
+        requests = requests_of(proxy, without=[["page_digest"]])
         assert (requests[:3], len(requests)) == (SENDING, 6), requests
 
 
@@ -67,14 +55,14 @@ def test_ballot_takes_six_requests_and_is_sent_once_beside_a_late_poll(tmp_path)
         voter.tick("Yes")
         proxy.reset(network.page)
         voter.use("Cast my vote", "Your vote is recorded")
-        assert requests_of(proxy, without="raclette_query") == [LOOK_UP[:2], *SENDING]
+        assert requests_of(proxy, without=POLL) == [LOOK_UP[:2], *SENDING]
         assert set(proxy.queries) == {"secret_election", "secret_voter"}  # those of one poll
         assert len(proxy.sent) == 1
 
         voter.use("Vote again", "Cast my vote")
         voter.tick("Yes")
         proxy.reset(network.page)
-        poll, look_up = hold(proxy, "raclette_query"), hold(proxy, LOOK_UP[-1])
+        poll, look_up = proxy.hold("raclette_query"), proxy.hold(LOOK_UP[-1])
         voter.ask("dispatchEvent(new Event('online'))")
         eventually(lambda: proxy.queries, "a poll")
         voter.use("Cast my vote")
@@ -82,7 +70,7 @@ def test_ballot_takes_six_requests_and_is_sent_once_beside_a_late_poll(tmp_path)
         voter.ask("performance.clearResourceTimings()")
         poll.set()
         eventually(lambda: voter.ask("performance.getEntriesByType('resource').length"), "the poll's answer")
-        assert "Your ballot is on its way" not in voter.text()
+        assert "Your ballot is on its way" in voter.text()
         look_up.set()
         voter.sees("Your vote is recorded")
         assert len(proxy.sent) == 1

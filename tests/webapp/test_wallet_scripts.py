@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import threading
 from contextlib import suppress
 
 import httpx
@@ -392,17 +391,15 @@ def test_payment_that_may_have_left_is_cancelled_only_by_the_chain(payer, proxy,
     assert balance(network, to) == 9 * ETHER * is_late
 
 
-def test_cancellation_after_the_block_says_that_the_payment_went_through(payer, proxy):
-    """The sheet keeps its button until the page has read the account again, which a slow connection delays."""
+def test_sheet_offers_no_cancellation_after_the_block_while_it_reads_the_account(payer, proxy):
     payer.preview(new_address(), "9")
     payer.sees("Balance after")
-    answered = threading.Event()
-    proxy.changes["page_digest"] = lambda digest: answered.wait(60) and digest
+    answered = proxy.hold("page_digest")
     payer.use("Pay 9 coins", "never sends twice")
     eventually(lambda: proxy.sent and "/outbox/" not in payer.ask("Object.keys(localStorage).join()"), "the block")
-    payer.use("Cancel")
+    assert "Cancel" not in payer.text()
     answered.set()
-    payer.sees("went through before it could be cancelled")
+    payer.sees("Paid")
 
 
 def store_record(member, **changes):
@@ -411,7 +408,7 @@ def store_record(member, **changes):
         const key = m.accountKey(), chain = await (await import("/lib/rpc.js")).chainInfo();
         const fields = {chainId: chain.chainId, nonce: 0, to: m.POLL, gas: 21000, maxFee: 10n ** 11n, value: 1n};
         window.record = {...m.signTransaction(key, fields), from: key.address, to: m.POLL, nonce: 0, value: "1",
-            genesisHash: chain.genesisHash, anchor: chain.finalized, state: "waiting", ...changes};
+            genesisHash: chain.genesisHash, anchor: chain.finalized, input: "0x", state: "waiting", ...changes};
         localStorage[`raclette/1/outbox/${record.from}/${record.hash}`] = JSON.stringify(record);
     }"""
     run(member, script, changes)
@@ -427,13 +424,18 @@ def test_refused_repetition_says_that_the_payment_can_still_go_through(member, i
 def test_election_page_asks_about_an_old_action_and_reports_its_true_outcome(member, proxy):
     def outcome(button, meanwhile=None, **changes):
         store_record(member, **changes)
-        resumed = "import('/booth/chain.js').then(m => m.resume(record.from)).then(() => 'final', String)"
-        member.ask(f"void (window.outcome = {resumed})")
+        resume = "import('/booth/sending.js').then(m => m.resume(record.from, done))"
+        member.ask(f"void (window.outcome = new Promise(done => {resume}).then(error => String(error ?? 'final')))")
         member.sees("Do you still want to send it?")
-        proxy.changes = meanwhile or {}
-        member.use(button)
+        member.focus(button)
+        looked_up = proxy.hold("page_chain")  # so that the question stays until it is answered
+        member.press("Enter")
+        proxy.changes |= meanwhile or {}
+        looked_up.set()
         return member.ask("outcome")
 
+    member.sees("Create account")
+    member.ask("import('/booth/parts.js').then(m => document.body.replaceChildren(m.root))")
     assert outcome("Discard", isUnsent=True) == "Error: It was discarded."
     assert proxy.sent == []
     assert "The node refused" in outcome("Send now")

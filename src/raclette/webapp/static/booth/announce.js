@@ -9,13 +9,14 @@ import { rich, t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { sizeOf } from "./belenios/ballots.js";
 import { demand } from "./belenios/group.js";
-import { LATEST, ask, submit } from "./chain.js";
+import { LATEST, ask } from "./chain.js";
 import { committeeFields, readCommittee, readLines, readNumber } from "./committee.js";
 import { endField } from "./corrections.js";
 import { OFFERED, abstentionNote } from "./motions.js";
 import { manage } from "./organiser.js";
 import { button, card, frame, labelled, linesOf, markSample, show, textButton, tick, title, when } from "./parts.js";
 import { runoffQuestions } from "./runoff.js";
+import { resume, submit } from "./sending.js";
 import { signIn } from "./signin.js";
 import { questionPart } from "./voter.js";
 
@@ -64,6 +65,7 @@ export async function start() {
   frame(t("Organiser"));
   const key = await signIn(), list = h(".stack"), end = new Date(Date.now() + WEEK_MS);
   await markSample(key.address);
+  await resume(key.address);
   const followed = new URLSearchParams(location.search).get("new"), earlier = isName(followed) ? await ask(LATEST, "election", followed) : null;
   let editors = [], lastId = 0;
   const arrange = () => editors.forEach(({ element }, i) => {

@@ -5,7 +5,7 @@ import { checkCeremony, isShared, trusteeFingerprint } from "./belenios/ceremony
 import { ZERO, compact, demand, fingerprint, sum, textOf, timesPublic } from "./belenios/group.js";
 import { checkDecryption, plainPoints } from "./belenios/tally.js";
 import { FINAL, ask, askAt, ceremonyAt, pagesAt, rest } from "./chain.js";
-import { followElection } from "./polling.js";
+import { followChain, followElection } from "./polling.js";
 
 const failure = error => new Error(t("The check failed: {problem}. Do not rely on this node, and tell the trustees and the organiser.", { problem: error.message }));
 const expect = (what, stated, found) => demand(compact(stated) === compact(found), `the node's ${what} differs from the one computed here`);
@@ -21,7 +21,7 @@ function checkSetup(status, ceremony) {
 let checked;
 /** Return the {status, ceremony} of the last final block. Throws if its texts, key or fingerprints do not fit the ceremony. */
 export async function checkedStatus(name) {
-  const status = await ask(FINAL, "election", name);
+  const [status] = await Promise.all([ask(FINAL, "election", name), followChain()]);
   followElection(status);
   const { uuid, title, description, questions, threshold, attempt, election } = status;
   const claims = compact([uuid, title, description, questions, threshold, attempt, election, status.fingerprint, status.trustees.map(one => [one.rounds, one.fingerprint])]);

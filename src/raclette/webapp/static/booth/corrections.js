@@ -4,8 +4,8 @@ import { h } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { demand } from "./belenios/group.js";
-import { submit } from "./chain.js";
 import { button, isOpen, tick, when } from "./parts.js";
+import { submit } from "./sending.js";
 
 export const NO_CORRECTIONS = t(
   "This chain cannot remove voters, extend or cancel: its genesis lacks “corrections”, which new chains have.",

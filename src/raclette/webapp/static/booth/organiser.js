@@ -11,9 +11,10 @@ import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
 import { demand } from "./belenios/group.js";
-import { FINAL, ask, isDecrypted, publish, rest, submit } from "./chain.js";
+import { FINAL, ask, isDecrypted, rest } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
 import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
+import { publish } from "./counting.js";
 import { detailsForm } from "./details-form.js";
 import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
@@ -23,10 +24,11 @@ import {
   button, card, caution, frame, heading, isOpen, isWeighted, minorForm, number, publicLink, record, show, textButton, tick, title,
   trusteeList, turnout, voidNotice, when,
 } from "./parts.js";
-import { epoch, poll, stageOf } from "./polling.js";
+import { epoch, stageOf } from "./polling.js";
 import { pinOf } from "./pins.js";
 import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";
+import { pollAsSender, resume, submit } from "./sending.js";
 import { signIn } from "./signin.js";
 import { openVoterList } from "./voterlist.js";
 
@@ -56,7 +58,9 @@ function addressField(onChange) {
 
 export async function start(name) {
   frame(t("Organiser"));
-  manage(name, await signIn((await ask(FINAL, "election", name)).organiser));
+  const { organiser } = await ask(FINAL, "election", name);
+  await resume(organiser);
+  manage(name, await signIn(organiser));
 }
 
 export function manage(name, key) {
@@ -68,7 +72,7 @@ export function manage(name, key) {
   let status, roster, enrolled, read, pin, mayCorrect, readAt = 0, isPrinting = false, listed = ROWS;
   let address; // the field for the links' address in the open sheet
 
-  const refresh = poll(async () => {
+  const refresh = pollAsSender(async () => {
     const { status: found } = await checkedStatus(name), age = Date.now() - readAt;
     const isOutdated = epoch !== read?.epoch || found.voters !== read.voters || found.replaced !== read.replaced || found.removed !== read.removed;
     await readServerBackup();
@@ -77,7 +81,7 @@ export function manage(name, key) {
     if (isOutdated || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) [enrolled, read, readAt] = [await enrolledAt(found), { ...found, epoch }, Date.now()];
     [status, roster] = [await withElectorate(found), loadRoster(found)];
     draw();
-  });
+  }, { accounts: () => [key.address] });
 
   /** Open a sheet that runs `work(values, say)` on confirmation. */
   function confirm(headline, label, work, ...content) {

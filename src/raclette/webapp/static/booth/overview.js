@@ -5,7 +5,7 @@ import { icon } from "../lib/icons.js";
 import { t } from "../lib/texts.js";
 import { FINAL, ask } from "./chain.js";
 import { number, pathOf, phasePill, show, textButton, title } from "./parts.js";
-import { PACE, epoch, poll } from "./polling.js";
+import { PACE, epoch, followChain, poll } from "./polling.js";
 
 const PAGE = 20;
 
@@ -28,6 +28,8 @@ export function start() {
     }
     const latest = names.slice(-wanted).reverse();
     for (const name of latest) if (!["counted", "void", "cancelled"].includes(known.get(name)?.phase)) known.set(name, await ask(FINAL, "election", name));
+    await followChain();
+    if (readIn !== epoch) return void refresh();
     const entry = status => row({
       href: pathOf(status), key: status.id, picture: h(".badge", icon("vote")), title: h("bdi", status.title),
       detail: t("{voted} of {voters} voted", { voted: number(status.voted), voters: number(status.voters) }), end: phasePill(status),

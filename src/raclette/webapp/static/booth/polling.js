@@ -1,5 +1,6 @@
 // The pace at which open pages ask the node. A hall has a thousand voters' pages, and few of organiser and trustees.
 import { banner } from "../lib/components.js";
+import { chainSince } from "../lib/continuity.js";
 import { fill, h } from "../lib/dom.js";
 import { Unreachable } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
@@ -9,21 +10,28 @@ export const PACE = { working: 1000, watching: 3000, resting: 10_000, done: 30_0
 const HIDDEN_FACTOR = 4;
 // Pauses are shorter by up to this share, so that pages that were opened together drift apart.
 const JITTER = 0.2;
-// A poll that is this late shows that the device has slept.
-const SLEEP_MS = 30_000;
 
 /**
  * @typedef {{id: string, uuid: string, phase: string, attempt: number, fingerprint: string | null, result: unknown,
  *   height: number, ballots: number, voted: number, closes_at: number}} Status
  */
 
-/** A number that rises whenever the server may have been restored. An answer is kept only within its epoch. */
+/** A number that rises whenever the chain has gone back. An answer is kept only within its epoch. */
 export let epoch = 0;
 /** @type {Status | undefined} */
 let previous;
+/** @type {import("../lib/continuity.js").Seen | null} */
+let seen = null;
+
+/** Begin a new epoch unless the node still has the final block of the last call. Call it after the reads to be kept. */
+export async function followChain() {
+  const chain = await chainSince(seen);
+  if (chain.hasGoneBack !== false) epoch += 1;
+  seen = chain;
+}
 
 /**
- * Begin a new epoch if the election has gone back. If it is gone or replaced, throw and reload: the start explains.
+ * If the election is gone or replaced, throw and reload: the start explains.
  * @param {Status | null} status
  */
 export function followElection(status) {
@@ -31,7 +39,6 @@ export function followElection(status) {
     location.reload();
     throw new Error(t("Unknown election"));
   }
-  if (previous && (status.height < previous.height || status.ballots < previous.ballots)) epoch += 1;
   previous = status;
 }
 
@@ -71,23 +78,19 @@ function showTrouble(error) {
 export function poll(step, pace = () => PACE.working) {
   let running = Promise.resolve();
   let timer = 0;
-  let dueAt = Infinity;
 
   async function run() {
     clearTimeout(timer);
-    if (Date.now() > dueAt + SLEEP_MS) epoch += 1;
     let pause;
     try {
       await step();
       fill(trouble);
       pause = pace();
     } catch (error) {
-      epoch += 1;
       showTrouble(/** @type {Error} */ (error));
       pause = Math.min(pace(), PACE.watching);
     }
     pause *= (document.hidden ? HIDDEN_FACTOR : 1) * (1 - JITTER * Math.random());
-    dueAt = Date.now() + pause;
     timer = setTimeout(refresh, pause);
   }
 

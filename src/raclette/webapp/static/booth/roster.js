@@ -3,9 +3,10 @@
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
-import { LATEST, ask, pagesAt, rest, resume, submit } from "./chain.js";
+import { LATEST, ask, pagesAt, rest } from "./chain.js";
 import { bySecret, identity, mergeByLink, setDetails } from "./details.js";
 import { linkKey, linkUrl, newLink } from "./links.js";
+import { submit } from "./sending.js";
 import { formatTable } from "../lib/csv.js";
 
 const keyOf = status => `election/${status.uuid}/roster`;
@@ -52,7 +53,6 @@ export async function addVoters(status, voters, say) {
 
 /** Enrol the stored links that the chain lacks. They are sorted by account, so the chain does not show the order of the list. */
 export async function enrol(key, name, say) {
-  await resume(key.address);
   const status = await ask(LATEST, "election", name), enrolled = await enrolledAt(status), waiting = [];
   for (const [place, voter] of loadRoster(status).entries()) {
     if (!isWaiting(voter, enrolled)) continue;

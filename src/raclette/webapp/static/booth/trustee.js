@@ -1,7 +1,6 @@
 // The trustee's page: the secret, the rounds of the ceremony, and the decryption (SEC-24).
 import { banner, copyable, field, form } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
-import { unsettled } from "../lib/outbox.js";
 import * as storage from "../lib/storage.js";
 import { rich, t } from "../lib/texts.js";
 import * as actions from "./actions.js";
@@ -11,14 +10,16 @@ import { roundOf } from "./belenios/ceremony.js";
 import { fingerprint, textOf } from "./belenios/group.js";
 import { decryptionKey, makeMessage, trusteeWith } from "./belenios/shares.js";
 import { decrypt } from "./belenios/tally.js";
-import { FINAL, LATEST, ask, isDecrypted, publish, resume, submit, submitUnlessCounted, weightedVoters } from "./chain.js";
+import { FINAL, LATEST, ask, isDecrypted, weightedVoters } from "./chain.js";
+import { publish, submitUnlessCounted } from "./counting.js";
 import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret, trusteeKey } from "./links.js";
 import { abstentionNote } from "./motions.js";
 import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
-import { poll, stageOf } from "./polling.js";
+import { stageOf } from "./polling.js";
 import { linkedPin, linkedSecret } from "./pins.js";
+import { pollAsSender, submit } from "./sending.js";
 
 const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to decrypt, and ask the organiser to cancel the election.");
 
@@ -51,7 +52,7 @@ export function start(name) {
     own = value;
   };
 
-  const refresh = poll(async () => {
+  const refresh = pollAsSender(async () => {
     if (isBusy) return;
     ({ status, ceremony } = await checkedStatus(name));
     fill(top, heading(status));
@@ -73,13 +74,12 @@ export function start(name) {
     if (link) storage.remove(slot());
     screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);
     if (isDecrypted(status)) await publish(trusteeKey(own.seed), status);
-  });
+  }, { accounts: () => [link?.address, own && trusteeKey(own.seed).address].filter(Boolean) });
 
   async function advance() {
     screen("rounds", () => [outcome(null, t("Making the election's key"), t("Leave this page open. It continues by itself when all trustees are here.")), card(t("Trustees"), others)]);
     const round = roundOf(ceremony), account = trusteeKey(own.seed), sender = round === 1 ? link : account;
     if (ceremony.messages[round - 1][place - 1]) return;
-    if (unsettled(sender.address).length) return resume(sender.address);
     await submit(sender, () => actions.contribute(name, status.attempt, place, round, makeMessage(ceremony, place, own.seed), account.address));
   }
 

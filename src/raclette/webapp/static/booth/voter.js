@@ -2,20 +2,20 @@
 import { banner, copyable, field, form } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
-import { unsettled } from "../lib/outbox.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
 import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.js";
 import { textOf, times } from "./belenios/group.js";
-import { LATEST, ask, askAt, pause, resume, submit } from "./chain.js";
+import { LATEST, ask, askAt } from "./chain.js";
 import { exposureFor } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
 import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
-import { paceOfVoter, poll, stageOf } from "./polling.js";
+import { paceOfVoter, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
+import { pollAsSender, submit } from "./sending.js";
 
 const BALLOTS_MAX = 10;
 
@@ -30,41 +30,35 @@ export function start(name) {
   }
   const key = linkKey(secret);
   // `changing` is the receipt that the voter wants to replace.
-  let status, voter, changing, isSending = false, problem, exposure, loss = "";
+  let status, voter, changing, failure, exposure, loss = "";
+  // After a casting in this tab, the receipt that counts unless another tab or device has cast a ballot too.
+  let expected;
   const slot = () => `election/${status.uuid}/credential/${key.address}`;
   const fits = credential => textOf(times(credentialSecret(status.uuid, credential))) === voter.credential;
   // These change beside a form, which must keep its input.
-  const top = h("div"), weight = h("p");
+  const top = h("div"), lost = h(".stack", { role: "status" }), weight = h("p");
   const screen = (id, build) => {
     fill(top, heading(status));
     show(`${id} ${stageOf(status)} ${voter?.receipt} ${loss}`, () => [top, loss && banner("bad", h("b", loss)), build()]);
   };
 
-  const refresh = poll(async () => {
-    if (isSending) return;
+  const report = error => {
+    failure = error;
+    if (!error) forgetBallot(name, key.address);
+  };
+
+  const refresh = pollAsSender(async () => {
     ({ status } = await checkedStatus(name));
-    if (isSending) return; // begun meanwhile: resuming it would send its bytes a second time
-    if (unsettled(key.address).length) {
-      screen("resume", () => outcome(null, t("Your ballot is on its way"), t("It is not recorded yet. Keep this page open.")));
-      try {
-        await resume(key.address);
-        forgetBallot(name, key.address);
-      } catch (error) {
-        problem = error.message;
-      }
-      ({ status } = await checkedStatus(name));
-    }
     const found = await askAt(status, "voter", key.address), isComing = !found && await ask(LATEST, "voter", name, key.address);
     if (found && status.phase === "voting") exposure = await exposureFor(status, found.weight);
     loss = await lossOf(name, key.address, found);
-    if (isSending) return;
     voter = found;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
-  }, () => paceOfVoter(status, voter));
+  }, { accounts: () => [key.address], pace: () => paceOfVoter(status, voter), report });
 
   function draw() {
-    const lost = problem && banner("bad", t("Your last ballot was not recorded. {problem}", { problem }));
+    fill(lost, failure && banner("bad", t("Your last ballot was not recorded. {problem}", { problem: failure.message })));
     const notice = (picture, headline, text) => screen(headline, () => [lost, outcome(picture, headline, text, publicLink(status))]);
     if (!voter) return notice("alert.bad", t("This link is no invitation"), t("It is not on this election's list. Check that it is complete, or ask the organiser for a new one."));
     if (voter.removed) return notice("alert.bad", t("This link was removed"), t("The organiser has taken it off the list of voters. If you may vote, report that to the trustees."));
@@ -73,7 +67,7 @@ export function start(name) {
     const credential = storage.load(slot());
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
     if (voter.ballots) noteBallot(name, key.address, voter);
-    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at}`, () => [lost, counted(credential)]);
+    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure}`, () => [lost, counted(credential)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
     weight.hidden = !isWeighted(status);
@@ -103,14 +97,18 @@ export function start(name) {
       forgetBallot(name, key.address);
       location.replace(page);
     };
-    const [isCounted, isRecorded] = problem || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
+    const [isCounted, isRecorded] = failure || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
+    const isFromElsewhere = !loss && (expected === undefined ? failure?.reason === "overtaken" : voter.receipt !== expected);
+    const verdict = isFromElsewhere
+      ? ["alert", t("The ballot of another tab or device counts"), t("If you are not sure of its choice, vote again while you can.")]
+      : ["check.good", status.result ? isCounted : isRecorded, t("Your encrypted ballot is in a final block. Its receipt does not show your choice.")];
     return [
-      outcome("check.good", status.result ? isCounted : isRecorded, t("Your encrypted ballot is in a final block. Its receipt does not show your choice."),
+      outcome(...verdict,
         copyable(voter.receipt, t("Copy the receipt")), h("button.primary", { onclick: save }, icon("save"), t("Save receipt")),
         h("a.secondary", { href: page }, status.result ? t("See the result") : t("Find it on the election's page"))),
       mayChange && card(t("Changed your mind?"), h("p.muted", t("You can vote again until {time}; only your last ballot counts. On another device you need your link and this voting code.", { time: when(status.closes_at) })),
         h(".stack.tight", h("b", t("Voting code: keep it secret")), copyable(credential, t("Copy the voting code"))),
-        button(t("Vote again"), () => [changing = voter.receipt, problem = null, draw()])),
+        button(t("Vote again"), () => [changing = voter.receipt, failure = null, draw()])),
       status.phase === "voting" && !mayChange && banner("info", t("You have cast {max} ballots, which is the limit. The last one counts.", { max: BALLOTS_MAX })),
       textButton(t("Remove my code from this device"), forget)];
   }
@@ -118,28 +116,26 @@ export function start(name) {
   function ballot() {
     const election = parametersOf(status.election), parts = election.questions.map(questionPart);
     setTimeout(() => [times(2n), times(2n, election.key)], 100); // builds their tables while the voter reads
-    const cast = async (_, say) => {
+    const cast = async () => {
       const selected = parts.map(part => part.selected());
       // Stored first: without it, a ballot that arrives after a reload could not be changed.
       if (!storage.load(slot())) storage.save(slot(), grouped(newSecret()));
-      const exponent = credentialSecret(election.uuid, storage.load(slot()));
-      isSending = true;
+      const credential = storage.load(slot()), exponent = credentialSecret(election.uuid, credential);
+      let made;
+      expected = voter.receipt;
       try {
-        say(t("Encrypting…"));
-        await pause(20);
         await submit(key, nonce => {
-          const made = makeBallot(election, exponent, selected, key.address, nonce);
-          say(t("Not recorded yet. Keep this page open…"));
+          made = makeBallot(election, exponent, selected, key.address, nonce);
           return actions.cast(name, nonce, made);
         });
-        problem = null;
-        forgetBallot(name, key.address);
+        expected = made.receipt;
+        storage.trySave(slot(), credential); // another tab may have drawn one at the same moment
+        report(null);
       } catch (error) {
-        problem = error.message;
-        throw new Error(t("Your ballot was not recorded. {problem}", { problem }));
+        report(error);
+        throw new Error(t("Your ballot was not recorded. {problem}", { problem: error.message }));
       } finally {
-        isSending = false;
-        await refresh();
+        refresh();
       }
     };
     return [

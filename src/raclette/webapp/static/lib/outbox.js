@@ -1,10 +1,12 @@
 // Sending a transaction at most once, and only while its sender consents.
 //
-// `prepare` fixes the nonce and signs. `send` stores the signed bytes before the node gets them, and `settle` repeats
+// `prepare` fixes the nonce and signs. `store` keeps the signed bytes before the node gets them, and `settle` repeats
 // only those bytes. No payment is signed again without a new `prepare`, which fails while an earlier transaction of the
 // account waits. Tabs that prepare at the same time get the same nonce, so the chain executes only one of them.
+// Their signatures differ even for equal payments, so a receipt belongs to one confirmation.
 import { quantity, toHex } from "./bytes.js";
 import { consentAt, isCurrent } from "./consent.js";
+import { chainSince } from "./continuity.js";
 import { call, chainInfo, NodeError } from "./rpc.js";
 import * as storage from "./storage.js";
 import { t } from "./texts.js";
@@ -30,7 +32,7 @@ import { signTransaction } from "./transactions.js";
  * @property {State} [state]
  * @property {number} [block]
  * @property {string} [problem]
- * @property {string} [reason]
+ * @property {string} [reason] The node's code for a refusal, or "overtaken".
  */
 
 // Refusals after which the same bytes may still be executed.
@@ -85,7 +87,8 @@ export const unsettled = address => storage.keys(`outbox/${address}/`).map(stora
 /**
  * Sign a transaction at today's fees.
  * @param {Key} key
- * @param {{chainId: number, nonce: number, to: string, value: bigint, data: Uint8Array<ArrayBuffer>}} fields
+ * @param {{chainId: number, nonce: number, to: string, value: bigint, data: Uint8Array<ArrayBuffer>,
+ *   isUnique?: boolean}} fields
  */
 async function sign(key, fields, isInvited = false) {
   const draft = { from: key.address, to: fields.to, value: quantity(fields.value), input: toHex(fields.data) };
@@ -99,7 +102,7 @@ async function sign(key, fields, isInvited = false) {
 }
 
 /**
- * Sign a transaction without sending it, and return a record for `send`. Throws if it cannot be sent now.
+ * Sign a transaction without sending it, and return a record for `store`. Throws if it cannot be sent now.
  * `data` is bytes, or a function from {chainId, nonce} to bytes.
  * @param {Key} key
  * @param {{to: string, value?: bigint, data?: Uint8Array | Function, isInvited?: boolean}} transaction
@@ -113,21 +116,21 @@ export async function prepare(key, { to, value = 0n, data = new Uint8Array(), is
   ]);
   if (next !== nonce || unsettled(key.address).some(record => record.nonce >= nonce)) throw new Error(WAITING);
   const bytes = typeof data === "function" ? data({ chainId, nonce }) : data;
-  const signed = await sign(key, { chainId, nonce, to, value, data: bytes }, isInvited);
+  const signed = await sign(key, { chainId, nonce, to, value, data: bytes, isUnique: true }, isInvited);
   return { ...signed, genesisHash, anchor: finalized, consent: consentAt(time) };
 }
 
 /**
- * Store a prepared record and submit it; a repeated call is harmless. Return it as `settle` does.
+ * Store a prepared record, and return it for `settle`. A repeated call is harmless.
  * @param {Outgoing} record
  */
-export function send(record) {
+export function store(record) {
   const { isUnsent } = storage.load(keyOf(record)) ?? { isUnsent: true };
   /** @type {Outgoing} */
   const stored = { ...record, isUnsent, state: "waiting" };
   storage.save(keyOf(record), stored);
   storage.remove(cancellationKey(record));
-  return settle(stored);
+  return stored;
 }
 
 /**
@@ -136,8 +139,8 @@ export function send(record) {
  */
 export async function sendAgain(record) {
   const consent = consentAt((await chainInfo()).time);
-  update(record, { consent });
-  return settle({ ...record, consent });
+  update(record, { consent, state: cancellationOf(record) ?? "waiting" });
+  return settle({ ...record, consent, state: "waiting" });
 }
 
 /**
@@ -225,22 +228,21 @@ export async function settle(record) {
 
 /**
  * @param {Outgoing} record
+ * @param {Partial<Outgoing>} [refusal] The outcome if the node lacks the record, which is then not submitted.
  * @returns {Promise<Partial<Outgoing>>}
  */
-async function lookUp(record) {
+async function lookUp(record, refusal) {
   // The order matters: a safe nonce past ours, and then no receipt, means that another transaction has it.
   const asked = {
-    chain: chainInfo(record.anchor),
+    chain: chainSince({ genesisHash: record.genesisHash, finalized: record.anchor }),
     used: nonceAt(record.from, "safe"),
     receipt: call("eth_getTransactionReceipt", record.hash),
     pooled: call("eth_getTransactionByHash", record.hash),
   };
   await Promise.allSettled(Object.values(asked)); // an error counts only if its answer is needed
   const chain = await asked.chain;
-  if (chain.genesisHash !== record.genesisHash || chain.hasBlock === false)
-    return { state: "failed", problem: RESTARTED };
-  // A node that is still fetching the chain cannot tell whether it is the one that the record was signed for.
-  if (chain.hasBlock === null && chain.finalized.number < record.anchor.number) return {};
+  if (chain.hasGoneBack) return { state: "failed", problem: RESTARTED };
+  if (chain.hasGoneBack === null) return {};
   const used = await asked.used;
   const receipt = await asked.receipt;
   if (receipt) {
@@ -249,9 +251,12 @@ async function lookUp(record) {
     // After a reorganisation, a failed transaction may run again and succeed.
     return block <= chain.safe ? { state: "failed", block, problem: REVERTED } : { state: "waiting" };
   }
-  if (used <= record.nonce) return submit(record, chain.time, Boolean(await asked.pooled));
+  if (used <= record.nonce) {
+    const isPooled = Boolean(await asked.pooled);
+    return refusal && !isPooled ? refusal : submit(record, chain.time, isPooled);
+  }
   if (chain.first > record.anchor.number + 1) return { state: "failed", problem: PRUNED };
-  return cancellationOf(record) ? { state: "cancelled" } : { state: "failed", problem: OVERTAKEN };
+  return cancellationOf(record) ? { state: "cancelled" } : { state: "failed", problem: OVERTAKEN, reason: "overtaken" };
 }
 
 /**
@@ -283,11 +288,12 @@ async function submit(record, nodeTime, isPooled) {
   } catch (error) {
     if (error instanceof NodeError && !UNDECIDED.has(error.reason)) {
       const caution = !isUnsent && Number(record.value) ? `. ${ELSEWHERE}` : "";
-      return {
+      // The node may refuse bytes because it has executed them. Browsers and proxies repeat even a first attempt.
+      return lookUp(record, {
         state: "failed",
         problem: t("The node refused your last transaction: {problem}", { problem: error.message }) + caution,
         reason: error.reason,
-      };
+      });
     }
   }
   return { state: cancellationOf(record) ?? "waiting" };
@@ -298,7 +304,7 @@ async function submit(record, nodeTime, isPooled) {
  * @param {Outgoing} record
  */
 export async function deliver(record) {
-  let found = await send(record);
+  let found = await settle(store(record));
   for (let pause = 200; found.state === "waiting"; pause = Math.min(2 * pause, 2000)) {
     await new Promise(done => setTimeout(done, pause));
     found = await settle(found);

@@ -41,6 +41,8 @@ const cacheKey = address => `history/1/${address}`;
 export const forgetHistory = address => Promise.all([cache.remove(cacheKey(address)), new Losses(address).forget()]);
 /** @param {Fetched} fetched */
 const settledRows = ({ rows, anchor: [settled = 0] }) => rows.filter(row => row.block <= settled);
+/** @type {(row: Row) => string} What a payment shares with its repetition, whose signature may differ. */
+const contentOf = ({ from, to, nonce, input, amount }) => [from, to, nonce, input, amount].join();
 
 /** What a transaction means to the owner of a key. */
 export class Item {
@@ -51,7 +53,7 @@ export class Item {
   time;
   /** @type {number | undefined} */
   block;
-  /** @type {number | undefined} For a lost transaction, the time at which the chain has executed the same bytes again. */
+  /** @type {number | undefined} For a lost transaction, the time at which the chain has executed an equal one. */
   repeatedAt;
   /** @type {string | undefined} The sender of an act in the treasury, unless that is a ticket or a new key. */
   author;
@@ -252,11 +254,11 @@ export class History {
       if (areLossesStored && (fresh.length || missing.length)) await cache.save(cacheKey(address), this.#fetched);
     }
 
-    const times = new Map(rows.filter(row => row.succeeded).map(row => [row.hash, row.time]));
+    const times = new Map(rows.filter(row => row.succeeded).map(row => [contentOf(row), row.time]));
     this.#absent = this.losses.rows.map(row => {
       const item = itemOf(row);
       if (row.isOfEarlierChain) return Object.assign(item, { state: "earlier-chain" });
-      const repeatedAt = times.get(row.hash);
+      const repeatedAt = times.get(contentOf(row));
       return Object.assign(item, { state: repeatedAt ? "repeated" : "lost", repeatedAt });
     });
     this.#reading = null;

@@ -6,6 +6,7 @@ import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { currency, pluralCount, shortAmount, showAmount } from "../lib/local-amounts.js";
 import { unsettled } from "../lib/outbox.js";
+import { choicesOf } from "../lib/pending.js";
 import { call } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { dateTime, t } from "../lib/texts.js";
@@ -13,7 +14,7 @@ import { isBackedUp, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { mayEvict } from "./eviction.js";
 import { openPay } from "./pay-form.js";
-import { cancelButton } from "./pending.js";
+import { actOf } from "./pending.js";
 import { badge, openName } from "./profile.js";
 import { openPassphrase } from "./protection.js";
 import { can, hasMoved, isFaucet, items, labelOf, notify, session } from "./session.js";
@@ -129,11 +130,11 @@ function activityRow(item) {
 }
 
 function openDetails({ kind, author, peer, isOwn, amount, fee, text, time, block, state, hash }) {
-  const record = !block && state !== "cancelling" && unsettled(session.key.address).find(one => one.hash === hash);
+  const record = !block && unsettled(session.key.address).find(one => one.hash === hash);
   const opened = sheet(KINDS[kind]?.[1] ?? directionOf({ isOwn, block }),
     amount !== 0n && h(".stack.tight.centre.large", peer && identicon(peer), h("p.sum", signed(amount, showAmount))),
     facts(author && [t("From"), labelOf(author)], author && [t("Address"), h("code", author)],
       peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", text)],
       [t("Status"), STATES[state] ?? (state === "safe" ? t("Confirmed by later blocks") : t("Final"))], time && [t("Time"), fullTime(time)], block && [t("Block"), block], fee > 0n && [t("Fee"), showAmount(fee)]),
-    copyable(hash, t("Copy transaction hash")), record && cancelButton(record, () => opened.close()));
+    copyable(hash, t("Copy transaction hash")), record && choicesOf(actOf(record, () => opened.close())));
 }

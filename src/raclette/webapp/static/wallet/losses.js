@@ -13,7 +13,7 @@ const ID_DIGITS = 18;
 const FIRST_GENESIS = "first-genesis/1";
 
 /**
- * Identify one execution. After a restore, an equal payment gets the nonce of the lost one, and so its hash.
+ * Identify one execution. After a restore, an equal payment gets the nonce of the lost one, and may get its hash.
  * @param {{hash: string, time?: number}} row
  */
 export const idOf = ({ hash, time }) => `${hash.slice(0, ID_DIGITS)}/${time}`;

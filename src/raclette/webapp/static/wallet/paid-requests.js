@@ -30,7 +30,7 @@ const attemptsAt = request => storage.load(keyOf(request)) ?? [];
  * @param {import("../lib/outbox.js").Outgoing} record
  */
 export function noteAttempt(request, { hash, value, genesisHash }) {
-  const others = attemptsAt(request).filter(one => one.hash !== hash); // two tabs sign the same bytes
+  const others = attemptsAt(request).filter(one => one.hash !== hash);
   const attempts = [{ hash, value, genesisHash, time: session.chain.time }, ...others];
   if (request.value) storage.save(keyOf(request), attempts.slice(0, ATTEMPTS_KEPT));
 }

@@ -1,72 +1,53 @@
 // The member's decisions about a transaction that is in no block yet: to cancel it, or to send it after all.
-import { banner, toast } from "../lib/components.js";
-import { h } from "../lib/dom.js";
+import { toast } from "../lib/components.js";
 import { cancel, sendAgain, unsettled } from "../lib/outbox.js";
-import { dateTime, t } from "../lib/texts.js";
-import { notify, refresh, session, titleOf } from "./session.js";
+import { pendingBanner } from "../lib/pending.js";
+import { t } from "../lib/texts.js";
+import { openedLink } from "./links.js";
+import { notify, refresh, report, session, titleOf } from "./session.js";
 
 /** @import {Outgoing} from "../lib/outbox.js" */
 
-/** @param {string} title */
-const cancelling = title =>
-  t(
-    "{title} is being cancelled. It may have reached the node, so it can still go through: wait before you pay in another way. On a chain with fees, cancelling costs one.",
-    { title },
-  );
+/** @param {() => unknown} action */
+const decision = action => async () => {
+  try {
+    await action();
+  } catch (error) {
+    notify(/** @type {Error} */ (error).message);
+  }
+  session.onChange();
+  refresh();
+};
 
 /**
- * @param {string} label
+ * Return a record with its title and the member's choices.
  * @param {Outgoing} record
- * @param {() => unknown} action
+ * @param {() => void} [onDecision]
+ * @returns {import("../lib/pending.js").Act}
  */
-function button(label, record, action) {
-  const onclick = async () => {
-    try {
-      await action();
-    } catch (error) {
-      notify(/** @type {Error} */ (error).message);
-    }
-    session.onChange();
-    refresh();
-  };
-  return h("button.link", { onclick, "data-key": `${label} ${record.hash}` }, label);
-}
+export const actOf = (record, onDecision) => ({
+  record,
+  title: titleOf(record),
+  send: decision(async () => {
+    onDecision?.();
+    const found = await sendAgain(record);
+    if (found.state === "failed") report(found, found.problem);
+  }),
+  cancel: decision(() => {
+    onDecision?.();
+    // A sheet may have stayed open beyond the outcome.
+    if (!unsettled(record.from).some(one => one.hash === record.hash))
+      report(record, t("It can no longer be cancelled. Check your activity."));
+    else if (cancel(record) === "cancelled") toast(t("Cancelled. Nothing was sent."));
+  }),
+});
 
-/**
- * @param {Outgoing} record
- * @param {() => void} [after]
- */
-export const cancelButton = (record, after) =>
-  button(t("Cancel"), record, () => {
-    after?.();
-    if (cancel(record) === "cancelled") toast(t("Cancelled. Nothing was sent."));
-  });
-
-/** Return a banner for each transaction that does not advance by itself. */
+/** Return a banner for each transaction that is in no block. An open chat shows those on their way as its bubbles. */
 export function pendingBanners() {
-  return unsettled(session.key.address).map(record => {
-    if (record.state === "cancelling") return banner("warn", cancelling(titleOf(record)));
-    if (record.state === "held") {
-      const date = record.consent && dateTime(record.consent.device, { dateStyle: "medium" });
-      const choices = h(
-        ".stack.tight",
-        button(t("Send now"), record, () => sendAgain(record)),
-        cancelButton(record),
-      );
-      return banner(
-        "warn",
-        date
-          ? t("{title} did not reach the chain on {date}. Do you still want to send it?", {
-              title: titleOf(record),
-              date,
-            })
-          : t("{title} did not reach the chain. Do you still want to send it?", { title: titleOf(record) }),
-        choices,
-      );
-    }
-    const isStuck = record.state === "waiting" && session.outage;
-    return (
-      isStuck && banner("info", t("{title} waits for a connection.", { title: titleOf(record) }), cancelButton(record))
-    );
-  });
+  const { path, argument } = openedLink();
+  /** @param {Outgoing} record */
+  const isBubble = ({ to, state }) => path === "chat" && argument === to && state === "waiting" && !session.outage;
+  return unsettled(session.key.address)
+    .filter(record => ["waiting", "held", "cancelling"].includes(record.state ?? "") && !isBubble(record))
+    .map(record => pendingBanner(actOf(record)));
 }

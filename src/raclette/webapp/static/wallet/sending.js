@@ -5,8 +5,9 @@ import { h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { coins, showAmount } from "../lib/local-amounts.js";
 import { discard, prepare, unsettled } from "../lib/outbox.js";
+import { pendingScreen } from "../lib/pending.js";
 import { t } from "../lib/texts.js";
-import { cancelButton } from "./pending.js";
+import { actOf } from "./pending.js";
 import { items, report, session, submit } from "./session.js";
 
 export const NOT_PERMITTED = t("This account lacks the permission to send. Give your address to an administrator of the chain.");
@@ -45,11 +46,10 @@ export function review(sheet, record, { title, label, top, details = /** @type {
     const open = doubts.find((_, i) => !values[i]);
     if (open) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent: open[1] }));
     check?.(values);
-    sheet.show(t("Sending"), h(".stack.centre.outcome", h(".spinner"),
-      h("p.muted", t("Waiting for the chain. If the connection is lost or the page reloads, the wallet continues for five minutes, and then asks you. It never sends twice."))),
-      cancelButton(record, sheet.close));
+    sheet.show(t("Sending"), pendingScreen(actOf(record, sheet.close)));
     try {
-      if (!(await submit(record)).block) return sheet.close(); // held or cancelled, which a banner shows
+      const found = await submit(record, () => sheet.show(t("Sending"), pendingScreen()));
+      if (!found.block) return sheet.close(); // held or cancelled, which a banner shows
       const [heading, content, action] = done();
       sheet.show(heading, h(".stack.centre.outcome", h(".badge.large.good", icon("check")), content), action, close(t("Done")));
     } catch (error) {

@@ -1,11 +1,13 @@
 // The open account's state, which polling keeps current. Views read `session`, and redraw in `onChange`.
-import { isName, PERMISSIONS, RESERVE } from "../lib/actions.js";
+import { isName, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
 import { shortAddress } from "../lib/bytes.js";
 import { toast } from "../lib/components.js";
+import { chainSince } from "../lib/continuity.js";
+import { electionTitle } from "../lib/election-titles.js";
 import { showAmount, useCurrency } from "../lib/local-amounts.js";
 import { loadCipher } from "../lib/memos.js";
 import { cancellationOf, deliver, keepWithoutConsent, settle, unsettled, useUpNonce } from "../lib/outbox.js";
-import { call, chainInfo, NodeError, query, Unreachable } from "../lib/rpc.js";
+import { call, NodeError, query, Unreachable } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import { formerAddress } from "./contacts.js";
@@ -28,7 +30,19 @@ const RESTARTED = t(
   "The chain was restarted or has lost blocks. Your key is unchanged, but earlier balances, names and messages may be gone.",
 );
 /** @type {Record<string, string>} */
-const SUBJECTS = { name: t("Your name"), vote: t("Your vote or election change"), stamp: t("Your stamp") };
+const SUBJECTS = {
+  name: t("Your name"),
+  stamp: t("Your stamp"),
+  issue: t("The issue of money"),
+  withdrawal: t("The withdrawal of money"),
+  invite: t("The change of invitations"),
+  recover: t("The proposal of a recovery"),
+  refuse: t("The refusal of a recovery"),
+  cancel: t("The cancellation of a recovery"),
+  claim: t("The takeover of an account"),
+  grant: t("The granting of a permission"),
+  revoke: t("The revocation of a permission"),
+};
 
 export const session = {
   // `startSession` sets these two before any view exists.
@@ -101,12 +115,13 @@ const itemsWithLost = () => [...items(), ...(session.history?.absent ?? [])];
  * @param {Outgoing} record
  */
 export function titleOf(record) {
-  if (can("treasury") && [RESERVE, PERMISSIONS].includes(record.to)) return t("Your action in the treasury");
+  if (record.to === POLL) return electionTitle(record);
+  const subject = SUBJECTS[new Item(record, session.key, 0).kind ?? ""];
+  if (subject) return subject;
+  if ([RESERVE, PERMISSIONS].includes(record.to) && !session.chain) return t("Your action in the treasury");
   if (BigInt(record.value))
     return t("Payment of {amount} to {name}", { amount: showAmount(BigInt(record.value)), name: labelOf(record.to) });
-  return (
-    SUBJECTS[new Item(record, session.key, 0).kind ?? ""] ?? t("Your message to {name}", { name: labelOf(record.to) })
-  );
+  return t("Your message to {name}", { name: labelOf(record.to) });
 }
 
 /** @param {string} text */
@@ -161,8 +176,9 @@ function reportCancellation(record) {
 /**
  * Send a prepared record as `deliver` does, and wait until the views show the outcome.
  * @param {Outgoing} record
+ * @param {() => void} [onOutcome] Called before the views are read again, when it is too late to cancel.
  */
-export async function submit(record) {
+export async function submit(record, onOutcome) {
   watched.add(record.hash);
   let found;
   try {
@@ -173,12 +189,11 @@ export async function submit(record) {
   } finally {
     watched.delete(record.hash);
     if (found) reportCancellation(found);
-    const before = cancellationOf(record);
+    onOutcome?.();
+    session.onChange();
     await refresh();
     // The history may lack it, and a restore of the server would then leave no trace of it.
     if (found?.block && session.outage) keepWithoutConsent(found);
-    // The sheet offers to cancel until this function returns.
-    if (found && !before) reportCancellation(found);
   }
 }
 
@@ -237,11 +252,11 @@ async function poll(isForced) {
   session.readsOn = false;
   const [digest, chain] = await Promise.all([
     call("page_digest", address, showsVotes() || showsTreasury()),
-    isForced ? chainInfo(seen?.finalized) : null,
+    isForced ? chainSince(seen) : null,
   ]);
   const isOld = Math.abs(Date.now() - last.readAt) > FULL_POLL_MS;
   const hasChanged = isForced || isOld || Date.now() >= retry.at || digest !== last.digest;
-  if (hasChanged) followChain(chain ?? (await chainInfo(seen?.finalized)));
+  if (hasChanged) followChain(chain ?? (await chainSince(seen)));
   for (const record of unsettled(address).filter(record => !watched.has(record.hash))) {
     if (hasChanged || record.state === "waiting" || record.state === "cancelling") await advance(record);
   }
@@ -266,11 +281,11 @@ async function advance(record) {
 }
 
 /**
- * Adopt the node's chain, and start anew if it does not continue the one seen before. Chain ids do not tell.
+ * Adopt the node's chain, and start anew if it does not continue the one seen before.
  * @param {typeof session.chain} chain
  */
 function followChain(chain) {
-  const isRestarted = seen && (seen.genesisHash !== chain.genesisHash || chain.hasBlock === false);
+  const isRestarted = chain.hasGoneBack;
   if (isRestarted) {
     session.notices.add(RESTARTED);
     unsettled(session.key.address).forEach(keepWithoutConsent);

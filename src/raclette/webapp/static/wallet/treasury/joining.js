@@ -5,9 +5,10 @@ import { banner, field, form, insecureBanner, minorForm } from "../../lib/compon
 import { h } from "../../lib/dom.js";
 import { languageSwitch } from "../../lib/languages.js";
 import { useCurrency } from "../../lib/local-amounts.js";
-import { deliver, discard, prepare, unsettled } from "../../lib/outbox.js";
+import { discard, prepare, store, unsettled } from "../../lib/outbox.js";
+import { awaitOutcome, Cover, pendingScreen } from "../../lib/pending.js";
 import { REASONS } from "../../lib/refusals.js";
-import { chainInfo, query } from "../../lib/rpc.js";
+import { call, chainInfo, query } from "../../lib/rpc.js";
 import * as storage from "../../lib/storage.js";
 import { rich, t } from "../../lib/texts.js";
 import { accountKey } from "../../lib/transactions.js";
@@ -18,7 +19,7 @@ import { notify } from "../session.js";
 import { action } from "./actions.js";
 import { money, terms } from "./parts.js";
 
-/** @import {Key} from "../../lib/outbox.js" */
+/** @import {Key, Outgoing} from "../../lib/outbox.js" */
 /** @import {Invitation} from "./actions.js" */
 
 /** @param {string} text */
@@ -62,24 +63,45 @@ function memberAccount(ticket) {
   return { address: key.address, key };
 }
 
+/** @typedef {Outgoing & {name?: string}} Joining A ticket's transaction, with the name to register after it. */
+
 /**
- * Use the ticket, register the name, and choose the account.
+ * Sign and store the use of the ticket.
  * @param {Key} ticket
  * @param {string} typed
+ * @returns {Promise<Joining>}
  */
-async function join(ticket, typed) {
+async function signJoining(ticket, typed) {
   const name = await freeName(typed);
-  const { address, key } = memberAccount(ticket);
+  const { address } = memberAccount(ticket);
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
-  const { block } = await deliver(await prepare(ticket, action("join", address)));
-  if (!block) throw new Error(t("No connection to the node. Check your network, then try again."));
+  const joining = { ...(await prepare(ticket, action("join", address))), name };
+  return store(joining);
+}
+
+/**
+ * Send a stored joining, register its name, and choose the account.
+ * @param {Key} ticket
+ * @param {Joining} joining
+ * @param {Cover} cover
+ */
+async function join(ticket, joining, cover) {
+  /** @type {(record: Outgoing, title: string) => Promise<void>} */
+  const send = (record, title) =>
+    awaitOutcome(record, { title, draw: act => cover.show(pendingScreen(act)), isDone: ({ block }) => block });
+  await send(joining, t("Your joining"));
+  const { address, key } = memberAccount(ticket);
+  const { name } = joining;
   choose(address);
+  if (!name) return;
   const nameless = t("You have joined, but the name “{name}” was not registered. Choose a name again.", { name });
   if (!key) return notify(nameless);
   try {
-    await deliver(await prepare(key, registration(key, name)));
+    await send(store(await prepare(key, registration(key, name))), t("Your name"));
   } catch {
-    notify(nameless);
+    // Another tab that has followed the same joining may have registered it.
+    const names = await call("page_names", [address]).catch(() => []);
+    if (!names[0] && !unsettled(address).length) notify(nameless);
   }
 }
 
@@ -91,13 +113,18 @@ async function join(ticket, typed) {
  */
 export function offerToJoin(root, text) {
   return new Promise(done => {
+    const body = h(".stack");
+    const cover = new Cover(body);
+
     /** @type {(title: any, ...content: any[]) => void} */
     function show(title, ...content) {
       const heading = h("h1", { tabindex: -1 }, title);
       const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
       const leave = h("button.link", { onclick: () => done(null) }, t("I already have an account"));
+      cover.lift();
+      body.replaceChildren(...h("div", content, leave).childNodes);
       root.replaceChildren(
-        h("main.page.stack.entrance", brand, insecureBanner(), heading, content, leave, languageSwitch()),
+        h("main.page.stack.entrance", brand, insecureBanner(), heading, h("div", body), languageSwitch()),
       );
       heading.focus();
     }
@@ -133,16 +160,27 @@ export function offerToJoin(root, text) {
 
     async function welcome() {
       const ticket = ticketIn(text);
+      const waiting = unsettled(ticket.address).find(record => !record.block);
+      if (waiting) {
+        show(t("Invitation"));
+        await join(ticket, waiting, cover);
+        return done(null);
+      }
       const { treasury, invitation } = await lookUp(ticket);
       if (invitation.member) return resume(invitation.member, treasury);
       useCurrency(treasury);
       /** @type {import("../../lib/components.js").Submit} */
-      const submit = async ({ name }, progress) => {
-        progress(t("Joining…"));
-        const { member } = (await lookUp(ticket)).invitation;
-        if (member) return resume(member, treasury);
-        await join(ticket, name);
-        done(null);
+      const submit = async ({ name }) => {
+        cover.show(pendingScreen());
+        try {
+          const { member } = (await lookUp(ticket)).invitation;
+          if (member) return resume(member, treasury);
+          await join(ticket, await signJoining(ticket, name), cover);
+          done(null);
+        } catch (error) {
+          cover.lift();
+          throw error;
+        }
       };
       const hasOther = accounts().some(account => account.address !== storage.load(`joining/${ticket.address}`));
       const hint = [t("Letters a-z, digits and hyphens."), " ", t("A name is public, and cannot be changed.")];
@@ -158,6 +196,9 @@ export function offerToJoin(root, text) {
       );
     }
 
-    welcome().catch(error => show(t("Invitation"), banner("bad", error.message), form(t("Try again"), welcome)));
+    /** @returns {Promise<void>} */
+    const begin = () =>
+      welcome().catch(error => show(t("Invitation"), banner("bad", error.message), form(t("Try again"), begin)));
+    begin();
   });
 }

@@ -1,0 +1,33 @@
+// The last acts of an election, which several trustees may attempt at once.
+import * as actions from "./actions.js";
+import { findCounts, plainPoints, sumOf } from "./belenios/tally.js";
+import { ask, askAt, LATEST, rest } from "./chain.js";
+import { submit } from "./sending.js";
+
+/** @import {Key} from "../lib/outbox.js" */
+
+/**
+ * Submit an action that may fail because another trustee has published the result meanwhile.
+ * @param {Key} key
+ * @param {string} name
+ * @param {ReturnType<import("./sending.js").Make>} action
+ */
+export async function submitUnlessCounted(key, name, action) {
+  try {
+    await submit(key, () => action);
+  } catch (error) {
+    if ((await ask(LATEST, "election", name)).phase !== "counted") throw error;
+  }
+}
+
+/**
+ * Compute the counts from the trustees' decryptions, and publish them. The validators check them.
+ * @param {Key} key
+ * @param {{id: string, height: number, threshold: number, trustees: unknown[], voted_weight: number}} status
+ */
+export async function publish(key, status) {
+  const { threshold, trustees, id } = status;
+  const tally = await askAt(status, "tally");
+  const points = plainPoints(sumOf(tally), tally.decryptions.slice(0, threshold), threshold < trustees.length);
+  await submitUnlessCounted(key, id, actions.publish(id, await findCounts(points, status.voted_weight, rest)));
+}

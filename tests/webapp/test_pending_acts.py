@@ -1,0 +1,219 @@
+"""What the pages show and offer between a confirmation and its outcome."""
+
+import json
+from itertools import count
+
+import pytest
+from electors import Elector, read_table
+from members import network_up
+from page_proxy import proxy_to
+from treasury_walk import OPTIONS, check, follow, join
+from waiting import eventually
+
+pytestmark = [pytest.mark.live, pytest.mark.slow]
+SEND = "eth_sendRawTransaction"
+ON_ITS_WAY = "Your ballot is on its way"
+RECORDED = "Your vote is recorded"
+NUMBERS = count()
+
+
+@pytest.fixture(scope="module")
+def club(tmp_path_factory):
+    with network_up(tmp_path_factory.mktemp("club") / "network", "-n1", "--ledger=poll") as network:
+        yield network
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory):
+    with network_up(tmp_path_factory.mktemp("shop") / "network", "-n1", *OPTIONS) as network:
+        yield network
+
+
+@pytest.fixture
+def proxy():
+    with proxy_to(None) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def browser(proxy, tmp_path):
+    with Elector(tmp_path / "browser") as browser:
+        yield browser
+
+
+@pytest.fixture
+def name():
+    return f"name-{next(NUMBERS)}"
+
+
+@pytest.fixture
+def link(club, proxy, name, tmp_path):
+    """A voter's link of the open election `name`."""
+    proxy.reset(club.page)
+    options = ("-vAnn", "-vBo", "--minimum=1", f"--links={tmp_path}/links", f"--page={proxy.url}")
+    club.run("election", "open", name, "Raise the fee?", "--lasting=1days", "--trustee=Dora", *options)
+    trustee = read_table(tmp_path / "links/trustees-1.csv")[0]["link"]
+    club.run("election", "ceremony", trustee, f"--secret={tmp_path}/secret")
+    return read_table(tmp_path / "links/voters-1.csv")[0]["link"]
+
+
+@pytest.fixture
+def invitation(shop, proxy):
+    proxy.reset(shop.page)
+    made = shop.run("treasury", "invite", "1", "--amount=20", f"--page={proxy.url}", "--yes", "--again")
+    return made["invitations"][0]["link"]
+
+
+def controls(browser):
+    """Return the texts of the visible buttons and fields, in the page and in its sheet."""
+    every = "[...document.querySelectorAll('button:not(header *), input')]"
+    return browser.ask(f"{every}.filter(one => one.checkVisibility()).map(one => one.innerText)")
+
+
+def cast(browser, *then):
+    browser.sees("Cast my vote")
+    browser.tick("Yes")
+    browser.use("Cast my vote", *then)
+
+
+def test_ballot_offers_no_control_from_the_press_until_a_poll_has_read_it(browser, proxy, link):
+    browser.visit(link)
+    cast(browser, RECORDED)
+    first = browser.code()
+    browser.use("Vote again")
+    proxy.blocked = {SEND, "raclette_query"}
+    signing = proxy.hold("eth_getTransactionCount")
+    cast(browser, "Working")
+    assert controls(browser) == []
+    signing.set()
+    browser.sees(ON_ITS_WAY)
+    assert controls(browser) == []
+    check(browser, "ballot-on-its-way")
+    proxy.blocked = {"raclette_query"}
+    eventually(lambda: "/outbox/" not in browser.ask("Object.keys(localStorage).join()"), "the block")
+    browser.sees("No connection", ON_ITS_WAY)
+    assert controls(browser) == []
+    proxy.blocked = set()
+    browser.sees(RECORDED)
+    assert browser.code() != first
+
+
+def test_ballot_that_was_not_signed_keeps_its_answers(browser, proxy, link):
+    browser.visit(link)
+    proxy.blocked = {"eth_getTransactionCount"}
+    cast(browser, "Your ballot was not recorded")
+    proxy.blocked = set()
+    browser.use("Cast my vote", RECORDED)
+    assert "not recorded" not in browser.text()
+
+
+def test_waiting_ballot_shows_after_a_reload_and_in_another_open_tab(browser, proxy, link):
+    other = browser.tab
+    browser.visit(link, "Cast my vote")
+    browser.new_tab()
+    browser.visit(link)
+    proxy.blocked = {SEND}
+    cast(browser, ON_ITS_WAY)
+    browser.visit(link, ON_ITS_WAY)
+    browser.tab = other
+    browser.sees(ON_ITS_WAY)
+    assert controls(browser) == []
+    proxy.blocked = set()
+    browser.sees(RECORDED)
+
+
+def test_two_tabs_that_cast_at_once_say_whose_ballot_counts(browser, proxy, link, club):
+    proxy.blocked, proxy.sent = {SEND}, []
+    winner = browser.tab
+    browser.visit(link)
+    cast(browser, ON_ITS_WAY)
+    eventually(lambda: proxy.sent, "the first ballot")
+    # A tab sees another's writes with a delay.
+    stored = browser.ask("Object.entries(localStorage).find(([key]) => key.includes('/outbox/'))")
+    browser.ask(f"localStorage.removeItem('{stored[0]}')")
+    browser.new_tab()
+    browser.visit(link)
+    cast(browser, ON_ITS_WAY)
+    browser.ask(f"localStorage.setItem(...{json.dumps(stored)})")
+    club.call(SEND, proxy.sent[0])
+    browser.sees("The ballot of another tab or device counts")
+    check(browser, "ballot-of-another-tab")
+    browser.tab = winner
+    browser.sees(RECORDED)
+    assert "not recorded" not in browser.text()
+
+
+@pytest.fixture
+def closing(browser, proxy, link, club, name):
+    """The title of a closing that the organiser has confirmed, and that does not reach the node."""
+    title = f"The closing of “{name}”"
+    club.run("election", "vote", link, "yes")
+    browser.visit(f"{proxy.url}/elections/{name}/organiser")
+    browser.sign_in()
+    browser.use("Close voting now", "cannot be undone")
+    proxy.blocked = {SEND}
+    browser.use("Close voting", f"{title} is on its way")
+    return title
+
+
+def test_waiting_closing_is_named_and_sent_after_a_reload(browser, proxy, closing):
+    assert controls(browser) == []
+    check(browser, "closing-on-its-way")
+    browser.reload()
+    browser.sees(f"{closing} is on its way")
+    proxy.blocked = set()
+    browser.sign_in("Next: decryption")
+
+
+def test_closing_that_is_discarded_after_its_sheet_was_closed_is_reported(browser, proxy, closing):
+    browser.press("Escape")
+    proxy.changes["page_chain"] = lambda chain: chain | {"time": chain["time"] + 3_600}
+    browser.sees(f"{closing} did not reach the chain")
+    assert controls(browser) == ["Send now", "Discard"]
+    check(browser, "closing-held")
+    browser.use("Discard", f"{closing}: It was discarded", "Close voting now")
+
+
+def test_waiting_joining_continues_with_its_name_after_a_reload(browser, proxy, invitation, name):
+    browser.visit(invitation, "Welcome to")
+    proxy.blocked = {SEND}
+    browser.enter({"Name": name}, "Your joining is on its way")
+    assert controls(browser) == []
+    browser.visit(invitation, "Your joining is on its way")
+    check(browser, "joining-on-its-way")
+    proxy.blocked = set()
+    browser.sees("Later")
+    browser.press("Escape")
+    browser.sees(f"@{name}")
+
+
+def test_act_that_the_node_has_is_not_called_refused(browser, proxy, invitation, name):
+    proxy.failing = {SEND}
+    proxy.error |= {"data": {"reason": "invitation-used"}}
+    join(browser, invitation, name)
+    assert "refused" not in browser.text()
+
+
+def test_waiting_payment_is_named_in_another_view_after_a_reload(browser, proxy, invitation, name):
+    join(browser, invitation, name)
+    browser.preview("sample-0", "6")
+    proxy.blocked = {SEND}
+    browser.use("Pay 6", "to sample-0 is on its way")
+    check(browser, "payment-on-its-way")
+    follow(browser, "#/chats")
+    browser.reload()
+    browser.sees("to sample-0 is on its way")
+    assert "Cancel" in controls(browser)
+
+
+def test_equal_previews_of_two_tabs_are_not_both_paid_by_one_payment(browser, proxy, invitation, name):
+    join(browser, invitation, name)
+    first = browser.tab
+    browser.preview("sample-0", "6")
+    browser.sees("Balance after")
+    browser.new_tab()
+    browser.visit(proxy.url)
+    browser.preview("sample-0", "6")
+    browser.use("Pay 6", "Paid")
+    browser.tab = first
+    browser.use("Pay 6", "Not completed", "another one took its turn")
