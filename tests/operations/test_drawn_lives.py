@@ -12,8 +12,11 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from server_lives import DAY, HOUR, Life
 from server_machines import SharedReaders
 
+from raclette.deploy.server import retention
+
 LIVES = int(os.environ.get("RACLETTE_LIVES", "15"))
 PLACES = st.integers(0, 3)
+PAUSES = st.sampled_from([DAY, 4 * HOUR, 0])
 FAULTS = st.sampled_from(
     [
         "backup hangs",
@@ -44,6 +47,7 @@ class Lives(RuleBasedStateMachine):
         for module in ("raclette.live.backup", "raclette.deploy.server.backup", "server_lives"):
             patch.setattr(f"{module}.open_existing", readers)
         self.life = Life(root, patch, **kind)
+        patch.setattr(retention, "KEPT", retention.Policy(last=1, hourly=0, daily=0, monthly=0))
         self.machines = [self.life.founder]
 
     def teardown(self):
@@ -64,7 +68,7 @@ class Lives(RuleBasedStateMachine):
             self.life.pay(machine, blocks)
         self.life.timer(machine, fault)
 
-    @rule(seconds=st.sampled_from([DAY, 4 * HOUR, 0]))
+    @rule(seconds=PAUSES)
     def wait_for_all_timers(self, seconds):
         self.life.wait(seconds)
         self.monitors_notice_silence()
@@ -104,16 +108,16 @@ class Lives(RuleBasedStateMachine):
         if new := self.life.restore(None if earlier is None else self.snapshot(earlier), fault):
             self.machines.insert(0, new)
 
-    @rule(place=PLACES, earlier=st.none() | PLACES, fault=st.none() | FAULTS)
-    def sign_again(self, place, earlier, fault):
+    @rule(place=PLACES, earlier=st.none() | PLACES, fault=st.none() | FAULTS, pause=PAUSES)
+    def sign_again(self, place, earlier, fault, pause):
         machine = self.machine(place)
-        if machine.is_0_19:
-            machine.is_0_19 = False
-            self.life.timer(machine)
+        machine.is_0_19 = False
+        self.power_on_and_work(place)
         if earlier is None:
             self.life.sign_again(machine)
         else:
             self.life.restore_database(machine, self.snapshot(earlier))
+        self.life.wait(pause)
         self.life.timer(machine, fault)
 
     @invariant()
