@@ -337,8 +337,9 @@ comparison: setup ## Renew the tables of docs/study/compare-protocols.md
 	$(BIN)/python -m raclette.lab.compare.docs_page build/compared build/chosen
 	$(BIN)/raclette lab progress --nodes 4 --json | $(BIN)/python -m raclette.lab.compare.progress_page
 
-score: $(VENV)/dev.stamp ## Hunt published bugs in the kit's examples, and renew docs/extend/hunt-score.md
-	PYTHONPATH=tools $(BIN)/python -m score docs/extend/hunt-score.md
+score: $(VENV)/dev.stamp ## Hunt published bugs in the kit's examples; writes build/score.md, which docs/extend/hunt-score.md sums up
+	mkdir -p build
+	PYTHONPATH=tools $(BIN)/python -m score build/score.md
 
 pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its screenshots (needs Chromium, Caddy, the font Inter and an emoji font)
 	$(BIN)/python examples/draw_a_crash.py docs/img/pbft-crash.svg

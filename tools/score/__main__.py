@@ -1,4 +1,4 @@
-"""Hunt each bug and each correct example, and replace the results in the page that the first argument names."""
+"""Hunt each bug and each correct example, and write the results into the file that the first argument names."""
 
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,7 +18,6 @@ from score.bugs import EXAMPLES, KNOWN, UNSEEN, Bug
 
 BUG_SECONDS, CORRECT_SECONDS = 60, 120
 CORRECT = tuple(Bug(name, name) for name in EXAMPLES)
-HEADING = "\n## Results\n"
 
 
 class Result(NamedTuple):
@@ -73,7 +72,7 @@ def source_of(bug: Bug) -> str:
 def table(title: str, bugs: Sequence[Bug], with_lemmas: Results, without: Results) -> Iterator[str]:
     """Yield the lines for one half of the bugs."""
     found, found_without = (sum(bool(results[bug].invariant) for bug in bugs) for results in (with_lemmas, without))
-    yield f"\n### {title}\n\nOf {len(bugs)} bugs, the hunt finds {found} with lemmas and {found_without} without.\n"
+    yield f"\n## {title}\n\nOf {len(bugs)} bugs, the hunt finds {found} with lemmas and {found_without} without.\n"
     yield "| example | bug | source | with lemmas | seeds | CPU s | without lemmas | seeds | CPU s |"
     yield "|---" * 9 + "|"
     for bug in bugs:
@@ -81,16 +80,16 @@ def table(title: str, bugs: Sequence[Bug], with_lemmas: Results, without: Result
 
 
 def write_results(page: Path, with_lemmas: Results, without: Results) -> None:
-    """Replace the page's last section."""
+    """Write the tables as Markdown."""
     lines = [
         f"Measured with Raclette {__version__} by `make score`, which takes about 25 CPU minutes. Each bug gets the",
         f"ordinary hunt from seed 0 for at most {BUG_SECONDS} CPU seconds, and the same with `--without lemmas`.",
         *table("Bugs on which the tactic was tuned", KNOWN, with_lemmas, without),
         *table("Other bugs in the same examples", UNSEEN, with_lemmas, without),
-        "\n### Correct examples\n\n| example | with lemmas | seeds | CPU s | probes a second |\n|---|---|---|---|---|",
+        "\n## Correct examples\n\n| example | with lemmas | seeds | CPU s | probes a second |\n|---|---|---|---|---|",
         *(f"| `{one.name}` | {with_lemmas[one].cells} | {with_lemmas[one].probe_rate:.0f} |" for one in CORRECT),
     ]
-    page.write_text("\n".join([page.read_text("utf-8").partition(HEADING)[0] + HEADING, *lines, ""]), "utf-8")
+    page.write_text("\n".join(["# The hunt's score\n", *lines, ""]), "utf-8")
 
 
 def hunt_all(bugs: Sequence[Bug], without: Sequence[str] = ()) -> Results:
