@@ -128,6 +128,13 @@ def test_restore_names_a_damaged_snapshot_instead_of_taking_another(repository):
 
 
 @pytest.mark.slow
+def test_damaged_snapshot_stops_no_upload(repository):
+    Path("storage/snapshots", "ab" * 32).write_bytes(bytes(300))
+    made = repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
+    assert [one.id for one in repository.snapshots()] == [made.id]
+
+
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.timeout(600)
 def test_returning_server_is_reported_and_does_not_displace_its_successor(server, plain_restic):

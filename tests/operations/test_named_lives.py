@@ -128,6 +128,13 @@ def test_clock_that_jumps_neither_loses_nor_hides_the_highest_snapshot(life):
     assert life.restore().blocks == life.founder.blocks
 
 
+def test_snapshot_with_an_impossible_number_stops_no_upload(life):
+    [true] = life.repository.snapshots()
+    life.repository.upload(life.founder.folder / "backup", true._replace(final=2**64, height=2**64))
+    life.timer(life.founder)
+    assert len(life.snapshots()) == 2
+
+
 def test_validator_warns_of_no_block_that_it_is_fetching_or_has_fetched(begin):
     life = begin(has_peer=True)
     image = rolled_back(life)

@@ -115,7 +115,9 @@ class Repository:
     def upload(self, folder: Path, content: Snapshot) -> Snapshot:
         """Store the files of `folder` with the tags of `content`, and return that with its id."""
         self._run("unlock")  # only stale locks
-        done = self._execute("backup", "--json", *(f"--tag={tag}" for tag in _tags_of(content)), ".", cwd=folder)
+        tags = [f"--tag={tag}" for tag in _tags_of(content)]
+        # Without --force, restic seeks a parent among all snapshots, and fails if any of them is damaged.
+        done = self._execute("backup", "--json", "--force", *tags, ".", cwd=folder)
         found = re.search(rf'"snapshot_id": ?"(\w{{{_SHORT_ID}}})', done.stdout)
         if found is None:
             raise self._failure("backup", done)
@@ -197,19 +199,23 @@ def _tags_of(one: Snapshot) -> list[str]:
 
 
 def _snapshot(date: datetime, name: str, tags: Sequence[str]) -> Snapshot:
-    height = _tagged(tags, _HEIGHT)
     final, _, final_hash = _tagged(tags, _FINAL).partition("-")
     return Snapshot(
         time=int(date.timestamp()),
         id=name[:_SHORT_ID],
         chain=_tagged(tags, _CHAIN),
         series=_tagged(tags, _SERIES).removesuffix(_SERIES_END) or FIRST_SERIES,
-        height=int(height) if height.isdecimal() else None,
+        height=_number(_tagged(tags, _HEIGHT)),
         key=_tagged(tags, _KEY) or None,
-        final=int(final) if final.isdecimal() else None,
+        final=_number(final),
         final_hash=final_hash or None,
         gives_up=tuple(tag.removeprefix(_GIVES_UP) for tag in tags if tag.startswith(_GIVES_UP)),
     )
+
+
+def _number(text: str) -> int | None:
+    """Return a block's number; None for other text, which any machine can have put into a tag."""
+    return int(text) if re.fullmatch(r"[0-9]{1,18}", text) else None
 
 
 def _tagged(tags: Sequence[str], prefix: str) -> str:
