@@ -43,7 +43,7 @@ RATE_S, RATE_BLOCKS_MAX = 60, 32
 ELECTIONS_SHOWN = 5
 LACKS = (
     "the repository has the final block {number:,}, which this node lacks. Unless its peers have that block, this "
-    "machine was rolled back, or another server runs with its key. `raclette node restore` brings the block back: "
+    "machine was rolled back, or another server runs with its key. `raclette node restore` can bring it back: "
     "see `raclette docs server-backups#if-the-server-lacks-blocks`."
 )
 RIVAL = (

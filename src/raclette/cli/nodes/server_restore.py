@@ -114,9 +114,11 @@ def restore(
                 found, later = _restore_copy(source, staging)
             else:
                 found, later = _restore_snapshot(source, snapshot, staging)
-            say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
             show_later(later)
+            say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
             renew_scripts(staging, folder)
+            if later:
+                say(f"Later backups that you give up, listed above: {len(later):,}.", to=errors)
             found["signs"] = _sign_again_if_alone(staging, yes=yes)
             refuse_former_node(staging)  # after the question, so that a rehearsal works beside it
             found["cancelled"] = found["signs"] and _decide_recoveries(staging, found, cancel, administrator, yes=yes)
