@@ -43,8 +43,8 @@ def community(folder: Path) -> None:
 
 
 def save_election_screen(browser: Elector, screen: str) -> None:
-    """Save a screen; that of the ballot begins at its first question."""
-    browser.save_screen(f"election-{screen}", "fieldset" if screen == "ballot" else "html")
+    """Save a screen of the election pages."""
+    browser.save_screen(f"election-{screen}")
 
 
 def election(folder: Path) -> None:

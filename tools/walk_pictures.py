@@ -14,7 +14,7 @@ PICTURES = {
     "explorer": ("block",),
     "wallet": ("wallet-light-home", "wallet-light-preview", "wallet-dark-chat", "wallet-dark-votes"),
     "currency": ("treasury", "invitation", "join-maria"),
-    "election": ("election-new", "election-ballot", "election-counted", "election-result"),
+    "election": ("election-new", "election-ballot", "election-ballot-check", "election-counted", "election-result"),
 }
 
 

@@ -111,9 +111,9 @@ def test_thousand_invitations_arrive_once_and_one_votes_in_a_browser(shell, tmp_
         for tls in ("starttls", "implicit"):
             received = mail_across_a_kill(shell, tmp_path, tls, 1000)
         with Elector(tmp_path) as browser:
-            browser.visit(received[-1], "Cast my vote")
+            browser.visit(received[-1], "Check my choice")
             browser.tick("Yes")
-            browser.use("Cast my vote", "Your vote is recorded")
+            browser.cast("Your vote is recorded")
 
 
 @pytest.mark.slow

@@ -125,18 +125,24 @@ class Elector(Member):
 
     def mark(self, candidates, motion):
         """Tick the candidates by number, or the blank vote, and the motion's answer."""
-        self.sees("Cast my vote")
+        self.sees("Check my choice")
         for label in [CANDIDATES[number] for number in candidates] or ["Blank vote"]:
             self.tick(label)
         self.tick("Yes")
         for _ in range(motion):
             self.press("ArrowDown")
 
+    def cast(self, *then):
+        """Check and cast the ticked answers, and wait for the texts `then`."""
+        self.use("Check my choice", "Cast my vote")
+        self.look("ballot-check")
+        self.use("Cast my vote", *then)
+
     def vote(self, candidates, motion):
         """Vote on the open ballot, and return the receipt."""
         self.mark(candidates, motion)
         self.look("ballot")
-        self.use("Cast my vote", "Your vote is recorded")
+        self.cast("Your vote is recorded")
         return self.code()
 
     def save_record(self):

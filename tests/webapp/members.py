@@ -194,13 +194,13 @@ class Member(Page):
     def is_too_wide(self):
         return bool(self.ask(_TOO_WIDE))
 
-    def save_screen(self, name, top="html"):
-        """With $SCREENSHOTS, save the screen from the element `top` on, without notices and focus ring."""
+    def save_screen(self, name):
+        """With $SCREENSHOTS, save the top of the page, without notices and focus ring."""
         if SCREENSHOTS:
             self.ask("""window.plain = new CSSStyleSheet();
                 plain.replaceSync(".toast { visibility: hidden } * { outline: none !important }");
                 document.adoptedStyleSheets = [plain]; 0""")
-            self.ask(f"scrollBy(0, document.querySelector({top!r}).getBoundingClientRect().top - 16)")
+            self.ask("scrollTo(0, 0)")
             Path(SCREENSHOTS, f"{name}.png").write_bytes(self.screenshot())
             self.ask("document.adoptedStyleSheets = []; 0")
 

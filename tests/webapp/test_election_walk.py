@@ -125,7 +125,7 @@ def short_election(network, browser, folder):
     [
         pytest.param(
             "poll",
-            ("new", "ballot-preview", "preview", "ballot", "counted", "trustee-secret", "result"),
+            ("new", "ballot-preview", "preview", "ballot", "ballot-check", "counted", "trustee-secret", "result"),
             marks=pytest.mark.slow,
         ),
         pytest.param("community", None, marks=pytest.mark.long),
@@ -189,7 +189,9 @@ def test_board_election_is_corrected_and_its_tie_goes_to_a_run_off(tmp_path, mon
         browser.use("Extend", "Extended from")
         browser.tab = trustees[0].tab
         browser.visit(links[2] + ".", "This link was removed")
-        browser.visit(links[3].replace("#", "%23"), "yours among them", "The operator of this page")
+        browser.visit(links[3].replace("#", "%23"))
+        browser.mark([0], 0)
+        browser.use("Check my choice", "yours among them", "2 trustees together or the operator of this page")
         browser.visit(links[3].replace("?pin=", "?pin=x"), "This link is for another election")
         browser.visit(links[0] + "?utm_source=mail")
         browser.vote([0, 1], 0)

@@ -132,12 +132,14 @@ def elect(network, browser):
     assert pin_in(saved.read_text("utf-8")) == pin_in(trustees_link) != ""
     browser.use("I have saved it", "Step 2 of 2: enter your secret")
     browser.enter({"Your secret": secret_in(saved, "secret")}, "The key is made")
-    browser.visit(mail_invitation(network, browser), "Who could learn your choice", TRUSTEE)
+    browser.visit(mail_invitation(network, browser), "Check my choice")
     browser.call("Network.clearBrowserCache")
     browser.reload()
-    browser.sees("Cast my vote")
+    browser.sees("Check my choice")
     assert 100_000 < sum(size for _, size in browser.ask(LOADED)) < 300_000
     browser.tick("Ja")
+    browser.use("Check my choice")
+    browser.use("More about the risks", TRUSTEE)
     browser.use("Cast my vote", "Your vote is recorded")
     browser.use("Save receipt")
     assert secret_in(browser.downloaded("*-receipt.txt"), "credential") == browser.code(1).replace("-", "")

@@ -29,7 +29,7 @@ def vote(browser, network, folder):
     network.run("election", "open", "board", "Who?", "-cIda", "-cJon", "--lasting=1h", *options)
     network.run("election", "ceremony", read_table(links / "trustees-1.csv")[0]["link"], secret)
     browser.visit(read_table(links / "voters-1.csv")[0]["link"])
-    browser.click("Jon", "Cast my vote")
+    browser.click("Jon", "Check my choice", "Cast my vote")
     browser.sees("Your vote is recorded")
     network.run("election", "close", "board")
     network.run("election", "decrypt", "board", secret)

@@ -71,9 +71,9 @@ def controls(browser):
 
 
 def cast(browser, *then):
-    browser.sees("Cast my vote")
+    browser.sees("Check my choice")
     browser.tick("Yes")
-    browser.use("Cast my vote", *then)
+    browser.cast(*then)
 
 
 def test_ballot_offers_no_control_from_the_press_until_a_poll_has_read_it(browser, proxy, link):
@@ -109,7 +109,7 @@ def test_ballot_that_was_not_signed_keeps_its_answers(browser, proxy, link):
 
 def test_waiting_ballot_shows_after_a_reload_and_in_another_open_tab(browser, proxy, link):
     other = browser.tab
-    browser.visit(link, "Cast my vote")
+    browser.visit(link, "Check my choice")
     browser.new_tab()
     browser.visit(link)
     proxy.blocked = {SEND}

@@ -51,21 +51,21 @@ def test_ballot_takes_six_requests_and_is_sent_once_beside_a_late_poll(tmp_path)
         network.run("election", "open", "fee", "Raise the fee?", "--lasting=1days", "--trustee=Dora", *options)
         trustee = read_table(tmp_path / "links/trustees-1.csv")[0]["link"]
         network.run("election", "ceremony", trustee, f"--secret={tmp_path}/secret")
-        voter.visit(read_table(tmp_path / "links/voters-1.csv")[0]["link"], "Cast my vote")
+        voter.visit(read_table(tmp_path / "links/voters-1.csv")[0]["link"], "Check my choice")
         voter.tick("Yes")
         proxy.reset(network.page)
-        voter.use("Cast my vote", "Your vote is recorded")
+        voter.cast("Your vote is recorded")
         assert requests_of(proxy, without=POLL) == [LOOK_UP[:2], *SENDING]
         assert set(proxy.queries) == {"secret_election", "secret_voter"}  # those of one poll
         assert len(proxy.sent) == 1
 
-        voter.use("Vote again", "Cast my vote")
+        voter.use("Vote again", "Check my choice")
         voter.tick("Yes")
         proxy.reset(network.page)
         poll, look_up = proxy.hold("raclette_query"), proxy.hold(LOOK_UP[-1])
         voter.ask("dispatchEvent(new Event('online'))")
         eventually(lambda: proxy.queries, "a poll")
-        voter.use("Cast my vote")
+        voter.cast()
         eventually(lambda: LOOK_UP in proxy.requests, "the look-up")
         voter.ask("performance.clearResourceTimings()")
         poll.set()

@@ -252,12 +252,12 @@ def test_open_pages_show_what_reloaded_ones_do(server, tmp_path):
         server.run("send", "shop", "2")
 
         pages = OpenPages(browser)
-        pages.add(ann, "Cast my vote")
+        pages.add(ann, "Check my choice")
         browser.tick("Yes")
-        browser.use("Cast my vote", "Your vote is recorded")
+        browser.cast("Your vote is recorded")
         receipt = browser.code()
         watcher = pages.add(f"{public}#{receipt}", "this receipt is recorded")
-        ballot = pages.add(bo, "Cast my vote")
+        ballot = pages.add(bo, "Check my choice")
         browser.tick("Yes")
         pages.add(dora, "Enter your secret")
         browser.enter({"Your secret": secret.read_text().split()[-1]}, "The key is made")
@@ -324,18 +324,18 @@ def test_voter_is_told_of_a_lost_ballot(server, tmp_path):
         voter.call("Page.addScriptToEvaluateOnNewDocument", source=wake)
 
         def vote():
-            voter.sees("Cast my vote")
+            voter.sees("Check my choice")
             voter.tick("Yes")
-            voter.use("Cast my vote", "Your vote is recorded")
+            voter.cast("Your vote is recorded")
             assert lost not in voter.text()
 
         voter.visit(link)
         vote()
         server.restore("open")
-        voter.sees(lost, "Cast my vote")
+        voter.sees(lost, "Check my choice")
         check(voter, "lost-ballot")
         server.proxy.changes["page_chain"] = lambda chain: chain | {"ready": False}
-        voter.visit(link, "Cast my vote")
+        voter.visit(link, "Check my choice")
         assert lost not in voter.text()
         server.proxy.changes["page_chain"] = lambda chain: chain | {"genesisHash": "0x" + "11" * 32}
         voter.visit(link, "This link is for another election")

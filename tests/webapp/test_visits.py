@@ -66,15 +66,21 @@ async def open_election(session, voters):
     await trustee.hold_ceremony(session, link, new_secret())
 
 
+def check_choice(browser, link, *then):
+    browser.visit(link, "Check my choice")
+    browser.ask("document.querySelector('form input').click()")
+    browser.use("Check my choice", *then)
+
+
 def test_open_pages_rest_and_read_the_roll_only_on_request_or_at_the_end(network, proxy, browser):
     def vote(link):
         return run(network, voter.vote, link, voter.new_credential(), [[0]]).receipt
 
     links = [Link.new(NAME) for _ in range(4)]
     run(network, open_election, list(zip(links[:3], (1, 2, 4), strict=True)))
-    browser.visit(links[0].url(proxy.url), "Cast my vote", "3 of 3 voters, yours among them")
+    check_choice(browser, links[0].url(proxy.url), "3 of 3 voters, yours among them")
     run(network, organiser.invite, ORGANISER, [(links[3], 8)])
-    browser.visit(links[0].url(proxy.url), "4 of 4 voters, yours among them")
+    check_choice(browser, links[0].url(proxy.url), "4 of 4 voters, yours among them")
     assert browser.ask("Math.max(...pauses)") >= 8_000
 
     browser.visit(f"{proxy.url}/elections/{NAME}", "No ballots yet")

@@ -25,9 +25,12 @@ class Browser(Member):
     def vote(self) -> float:
         """Open the person's link and vote. Return the seconds from the click to the receipt. Raises AssertionError."""
         self.call("Page.navigate", url=self.person.url)
-        self.sees("Cast my vote", *CANDIDATES)
+        self.sees(*CANDIDATES)
+        self.ask("document.querySelector('form input').click()")
+        if "Check my choice" in self.text():  # a reference up to 0.19 casts at once
+            self.use("Check my choice", "Cast my vote")
         start = time.monotonic()
-        self.ask("document.querySelector('form input').click(); document.querySelector('form').requestSubmit()")
+        self.ask("document.querySelector('form').requestSubmit()")
         self.sees("Your vote is recorded")
         return time.monotonic() - start
 

@@ -30,9 +30,11 @@ async function timeUntilShown(visitor, text) {
 async function vote(number) {
   const voter = visitors[number];
   const { url, ballot } = voter.person;
-  await voter.open(url, "Cast my vote");
+  await voter.open(url, "Fingerprint of this election");
   await sleep(BALLOT_MS);
   voter.document.querySelector("form input").checked = true;
+  // A reference up to 0.19 casts at once. BALLOT_MS includes the check, so that both get the same load.
+  if (voter.document.body.textContent.includes("Check my choice")) voter.press("Check my choice");
   voter.press("Cast my vote");
   await timeUntilShown(voter, "Your vote is recorded");
   if (number % WATCHERS_ONE_IN) return;

@@ -16,9 +16,9 @@ import { OFFERED, abstentionNote } from "./motions.js";
 import { manage } from "./organiser.js";
 import { button, card, frame, labelled, linesOf, markSample, show, textButton, tick, title, when } from "./parts.js";
 import { runoffQuestions } from "./runoff.js";
+import { questionPart } from "./question.js";
 import { resume, submit } from "./sending.js";
 import { signIn } from "./signin.js";
-import { questionPart } from "./voter.js";
 
 const QUESTIONS_MAX = 16, CIPHERTEXTS_MAX = 100, WEEK_MS = 7 * 86_400_000;
 const KINDS = { one: t("One of several"), some: t("Up to a number of several") };

@@ -6,13 +6,14 @@ import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
+import { ballotForm, weightWarning } from "./ballot-form.js";
 import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.js";
 import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt } from "./chain.js";
 import { exposureFor } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
 import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
-import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
+import { button, card, frame, heading, isUncounted, isWeighted, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
 import { paceOfVoter, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
 import { pollAsSender, submit } from "./sending.js";
@@ -36,9 +37,9 @@ export function start(name) {
   const slot = () => `election/${status.uuid}/credential/${key.address}`;
   const fits = credential => textOf(times(credentialSecret(status.uuid, credential))) === voter.credential;
   // These change beside a form, which must keep its input.
-  const top = h("div"), lost = h(".stack", { role: "status" }), weight = h("p");
+  const top = h(".compact"), lost = h(".stack", { role: "status" }), weight = h("div");
   const screen = (id, build) => {
-    fill(top, heading(status));
+    fill(top, heading(id === "ballot" ? { ...status, description: "" } : status)); // the ballot shows it itself
     show(`${id} ${stageOf(status)} ${voter?.receipt} ${loss}`, () => [top, loss && banner("bad", h("b", loss)), build()]);
   };
 
@@ -70,8 +71,7 @@ export function start(name) {
     if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure}`, () => [lost, counted(credential)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
-    weight.hidden = !isWeighted(status);
-    fill(weight, h("b", t("Your vote has the weight {weight}.", { weight: number(voter.weight) })), " ", exposure || t("If few vote with it, the result can reveal your choice."));
+    fill(weight, isWeighted(status) && weightWarning(voter.weight, exposure));
     screen("ballot", () => [lost, ballot()]);
   }
 
@@ -114,10 +114,9 @@ export function start(name) {
   }
 
   function ballot() {
-    const election = parametersOf(status.election), parts = election.questions.map(questionPart);
+    const election = parametersOf(status.election);
     setTimeout(() => [times(2n), times(2n, election.key)], 100); // builds their tables while the voter reads
-    const cast = async () => {
-      const selected = parts.map(part => part.selected());
+    const cast = async selected => {
       // Stored first: without it, a ballot that arrives after a reload could not be changed.
       if (!storage.load(slot())) storage.save(slot(), grouped(newSecret()));
       const credential = storage.load(slot()), exponent = credentialSecret(election.uuid, credential);
@@ -140,37 +139,7 @@ export function start(name) {
     };
     return [
       voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep the earlier one"), () => [changing = null, draw()])),
-      h("section.card.stack.tight.secrecy", h("h2", icon("lock"), t("Who could learn your choice")),
-        h("p", t("Your choice is encrypted on this device."), " ", readers(status), " ", t("Trustees are to open only the total.")),
-        h("p", t("The operator of this page, often the organiser, could change it and read your choice.")),
-        h("p", t("The encrypted ballot stays public for ever: leaked trustee secrets or future computers could reveal it.")),
-        h("p", t("The organiser sees whether you voted, and could use links that their owners leave unused. If yours says “already used”, report it.")),
-        weight),
-      form(t("Cast my vote"), cast, parts.map(part => part.element)),
+      ballotForm(status, election.questions, { weight, cast }),
       h("small.footnote", t("Fingerprint of this election, to compare with the one that the trustees announced:"), " ", h("code", election.fingerprint))];
   }
-}
-
-/** Return a question's `element`, and `selected()`, which throws if the answers break its rule. */
-export function questionPart(question, place) {
-  const { answers, min, max, blank } = question, isSingle = max === 1, name = `question-${place}`;
-  const option = (label, value) => tick(label, { type: isSingle ? "radio" : "checkbox", name, value });
-  const checked = () => [...element.querySelectorAll(":checked")].map(input => Number(input.value));
-  const onchange = ({ target }) => {
-    for (const input of element.querySelectorAll(":checked")) if ((input.value < 0) !== (target.value < 0)) input.checked = false;
-    const excess = checked().length - max;
-    warning.textContent = excess > 0 ? t("You have chosen {count}; at most {max} are allowed.", { count: max + excess, max }) : "";
-  };
-  const warning = h("p.problem", { role: "alert" });
-  const element = h(".card", h("fieldset", { onchange }, h("legend", h("h2.text", question.question), h("small", ruleOf(question))),
-    h(".stack.tight", answers.map((answer, i) => option(h("span.text", answer), i)), (blank || !min) && option(blank ? t("Blank vote") : t("None of these"), -1), warning)));
-  const selected = () => {
-    const numbers = checked();
-    if (numbers[0] === -1) return [];
-    if (numbers.length >= Math.max(min, 1) && numbers.length <= max) return numbers;
-    warning.textContent = [ruleOf(question), numbers.length ? t("You have chosen {count}.", { count: numbers.length }) : t("You have chosen nothing.")].join(" ");
-    element.querySelector("input").focus();
-    throw new Error(t("Nothing was sent. Check your answer to question {number}.", { number: place + 1 }));
-  };
-  return { element, selected };
 }

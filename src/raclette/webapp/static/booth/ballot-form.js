@@ -1,0 +1,108 @@
+// The ballot's two screens: choosing and checking. The choice exists only in the page's memory.
+import { banner, form } from "../lib/components.js";
+import { h } from "../lib/dom.js";
+import { number, t } from "../lib/texts.js";
+import { button, card, readers } from "./parts.js";
+import { noAnswerLabel, questionPart } from "./question.js";
+
+/**
+ * @import {Question} from "./question.js"
+ * @typedef {{description: string, threshold: number, trustees: {name: string}[]}} Status
+ */
+
+const UNFOLDED_CHARACTERS_MAX = 160;
+const UNFOLDED_LINES_MAX = 2;
+
+/** @type {(summary: string, ...children: unknown[]) => HTMLElement} */
+const folded = (summary, ...children) => h("details", h("summary", summary), h(".stack.tight", children));
+
+/**
+ * Return the description, folded if it could push the first question off a phone's screen.
+ * @param {Status} status
+ */
+function descriptionOf({ description }) {
+  if (!description) return null;
+  const text = h("p.muted.text", description);
+  const isLong = description.length > UNFOLDED_CHARACTERS_MAX || description.split("\n").length > UNFOLDED_LINES_MAX;
+  return isLong ? folded(t("Read the description"), text) : text;
+}
+
+/** @param {Status} status */
+function secrecyOf(status) {
+  const sentence = t(
+    "Your choice is encrypted, but a single trustee or the operator of this page could learn it.|Your choice is encrypted, but {count} trustees together or the operator of this page could learn it.",
+    { count: status.threshold },
+  );
+  const warnings = [
+    [
+      t("Your choice is encrypted on this device."),
+      " ",
+      readers(status),
+      " ",
+      t("Trustees are to open only the total."),
+    ],
+    t("The operator of this page, often the organiser, could change it and read your choice."),
+    t("The encrypted ballot stays public for ever: leaked trustee secrets or future computers could reveal it."),
+    t(
+      "The organiser sees whether you voted, and could use links that their owners leave unused. If yours says “already used”, report it.",
+    ),
+  ].map(warning => h("p", warning));
+  return h(".secrecy", h("p", sentence), folded(t("More about the risks"), warnings));
+}
+
+/** @type {(question: Question, numbers: number[]) => HTMLElement} */
+function inWords(question, numbers) {
+  const answers = numbers.map(place => h("dd.text", question.answers[place]));
+  return h("div", h("dt.muted.text", question.question), answers.length ? answers : h("dd", noAnswerLabel(question)));
+}
+
+/**
+ * Return the warning for a voter of a weighted election.
+ * @param {number} weight
+ * @param {string} exposure The result of `exposureFor`.
+ */
+export const weightWarning = (weight, exposure) =>
+  banner("warn", [
+    h("b", t("Your vote has the weight {weight}.", { weight: number(weight) })),
+    " ",
+    exposure || t("If few vote with it, the result can reveal your choice."),
+  ]);
+
+/**
+ * Return the ballot. `cast` gets the numbers of the answers that the voter has checked, and its error is shown.
+ * @param {Status} status
+ * @param {Question[]} questions
+ * @param {{weight: HTMLElement, cast: (selected: number[][]) => Promise<void>}} page The page keeps `weight` current.
+ */
+export function ballotForm(status, questions, { weight, cast }) {
+  const parts = questions.map(questionPart);
+  const fields = parts.map(part => part.element);
+  const choosing = form(t("Check my choice"), check, descriptionOf(status), fields);
+  const element = h("div", choosing);
+
+  /** @param {HTMLElement} screen */
+  function turnTo(screen) {
+    element.replaceChildren(screen);
+    element.querySelector("h2").focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }
+
+  function check() {
+    const selected = parts.map(part => part.selected());
+    const answers = questions.map((question, place) => inWords(question, selected[place]));
+    const summary = card(
+      null,
+      h("h2", { tabindex: -1 }, t("Your choice, not yet cast")),
+      h("dl.chosen.stack", answers),
+      button(t("Change"), () => turnTo(choosing)),
+    );
+    const checking = form(t("Cast my vote"), () => cast(selected), weight, summary, secrecyOf(status));
+    // The second half of a double click on "Check my choice" can land on this button.
+    checking.lastChild.addEventListener("click", (/** @type {MouseEvent} */ event) => {
+      if (event.detail > 1) event.preventDefault();
+    });
+    turnTo(checking);
+  }
+
+  return element;
+}
