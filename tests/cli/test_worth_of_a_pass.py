@@ -1,6 +1,7 @@
 """Tests that a passed exam or hunt says what it has not checked."""
 
 import importlib
+import json
 from functools import partial
 from pathlib import Path
 
@@ -10,7 +11,7 @@ from score.bugs import Bug
 from raclette.exams.engine.kit import questions
 from raclette.exams.engine.rules import check_certificates
 from raclette.exams.protocols import world_of
-from raclette.lab.hunt.branches import Branches
+from raclette.lab.hunt.branches import Branches, branches_of
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.question import Skipped
 
@@ -25,6 +26,21 @@ def first(items):
     if len(items) > SIZE_MAX:
         items = items[:1]
     return isinstance(items, list) and list(items)
+"""
+VARIANT = """
+from raclette.protocols.kit.example import *
+
+@message
+class Unsaid(Word): ...
+
+class Own(Example):
+    messages = (*Example.messages, Unsaid)
+
+@lemma(Unsaid)
+def idle(word, history):
+    return False
+
+make_engine = Own
 """
 
 
@@ -48,9 +64,36 @@ def test_untested_guards_include_limits_calls_and_twins_of_tested_ones(tmp_path,
 def test_hunt_names_its_lemmas_or_says_that_most_bugs_survive(shell):
     Bug("own", "fast_hotstuff", edits=()).write(Path())
     hunt = partial(shell, "hunt", "own", "--tactic=forks", "--seeds=2", "--jobs=1")
-    said = hunt().out
-    assert ("lemma-no-vote-after-timeout" in said, "never entered: lemma no_vote_after" in said) == (True, False)
+    assert "lemma-no-vote-after-timeout" in hunt().out.partition("lemmas that never ran:")[0]
     assert "most bugs can survive" in hunt("--without=lemmas").out
+
+
+@pytest.mark.parametrize("options", [("--seeds=2", "--jobs=1"), ("--replay=1",)])
+def test_hunt_names_the_lemma_that_never_ran(shell, options):
+    Path("own.py").write_text(VARIANT)
+    found = json.loads(shell("hunt", "own", "--tactic=forks", "--json", *options).out)
+    assert found["lemmas_never_run"] == ["lemma-idle"]
+
+
+def test_exam_names_the_lemma_that_never_ran(shell):
+    Path("own.py").write_text(VARIANT)
+    checked, _, skipped = shell("exam", "own").out.partition("lemmas that never ran:")
+    assert "lemma-parent-has-quorum" in checked
+    assert ("lemma-idle" in checked, "lemma-idle" in skipped) == (False, True)
+
+
+def test_guards_include_base_classes_and_imports_but_no_helper_of_a_lemma():
+    Path("own_limits.py").write_text(GUARDS)
+    Path("own.py").write_text("import own_limits" + VARIANT)
+    branches = branches_of("own")
+    assert {one.file for one in branches.all} == set(branches.files) == {"own_limits.py", "example.py"}
+    assert not any("parent_of" in name for name in branches.names)
+
+
+def test_helper_of_both_a_lemma_and_the_replica_keeps_its_guards():
+    text = VARIANT.replace("return False", "return first([])").replace("(Example):", "(Example):\n    pick = first")
+    Path("own.py").write_text(GUARDS + text)
+    assert "own.first: len(items) > SIZE_MAX: yes" in " ".join(branches_of("own").names)
 
 
 def with_a_tuple_as_proof(weight):

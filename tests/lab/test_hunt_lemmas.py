@@ -13,7 +13,8 @@ from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.trial import run_seed
 from raclette.primitives.errors import Misuse
 from raclette.protocols.kit import Note, Word, lemma
-from raclette.protocols.kit.lab.lemmas import lemmas_of
+from raclette.protocols.kit.examples.fast_hotstuff import Vote
+from raclette.protocols.kit.lab.lemmas import Lemmas, lemmas_of, recording_lemmas
 from raclette.sim.config import SimConfig
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import EngineWorld, Violation
@@ -123,11 +124,36 @@ def test_simulation_checks_lemmas_only_on_request():
         assert any(checker.name == "lemmas" for checker in checkers) == bool(names)
 
 
-def test_untested_conditions_have_only_the_entry_of_a_lemma():
+def test_untested_conditions_omit_lemmas_and_defaults():
     write_example()
     names = " ".join(branches_of("own").names)
     assert "has_timed_out" in names
-    assert (names.count("skip_is_justified"), "lemma skip_is_justified" in names) == (1, True)
+    assert "self.kept(Highest): yes" in names
+    assert "skip_is_justified" not in names
+    assert "Highest(None, ()): no" not in names
+
+
+def test_lemmas_of_an_imported_module_count_unless_it_is_another_protocol():
+    Path("own_proof.py").write_text(
+        PROBE.format(result="True").replace("make_engine = FastHotstuff", "del make_engine")
+    )
+    Path("own.py").write_text(
+        "import own_proof\n"
+        "from raclette.protocols.kit import example\n"
+        "from raclette.protocols.kit.examples.fast_hotstuff import Parameters, make_engine\n"
+    )
+    names = [one.name for one in lemmas_of("own")]
+    assert "lemma-probe" in names
+    assert "lemma-confirm-or-give-up" not in names
+
+
+def test_lemma_has_not_run_on_a_guessed_word():
+    write_probe("False")
+    lemmas = Lemmas(lemmas_of("own"))
+    history = lemmas.history_of(started()[0])
+    with recording_lemmas() as ran:
+        assert "lemma-probe" in lemmas.broken_by(Vote(1, bytes(32), bytes(32), 0), history)
+    assert not ran
 
 
 @pytest.mark.parametrize(
@@ -138,6 +164,7 @@ def test_untested_conditions_have_only_the_entry_of_a_lemma():
         ("history.words(Vote)", "3: it returned a list"),
         ("not history.words(Timeout, rond=1)", "6: Timeout has no field 'rond'"),
         ("not history.words(Highest)", "6: Highest is not a class of signed words"),
+        ("not history.words(type('Vote', (), {}))", "6: Vote is another class than the Vote"),
         ("not history.words(Vote, sender=0)", "6: sender got 0"),
         ("not history.words(Vote, round=range(3))", "6: round got a range"),
         ("not history.extends(word, word.block_hash)", "6: got a Vote"),
@@ -153,6 +180,8 @@ def test_mistake_in_lemma_names_its_line(result, message):
     "result",
     [
         "word not in history.words(Vote)",
+        "history.seats_of([word, word]) == 1",
+        "history.start.number == 0 and history.extends(word.block_hash, history.start.hash)",
         "(rounds := [one.round for one in history.words(Word, sender=word.sender)]) == sorted(rounds)",
         "not history.words(Word, sender=history.committee.ids[1])",
         "history.could_form_quorum([word], 2) and not history.could_form_quorum([word, word])",

@@ -9,9 +9,10 @@ from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse, Broadcast, Persist
 from raclette.engine.events import Received, Started
 from raclette.engine.lightchain import LightChain
+from raclette.exams.engine.kit import check_nesting
 from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.node.peers.peer_penalties import convicts
-from raclette.primitives.errors import DecodeError, Misuse
+from raclette.primitives.errors import DecodeError, InvariantBroken, Misuse
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import SECOND
 from raclette.protocols.hotstuff import messages as hotstuff_messages
@@ -118,6 +119,30 @@ def test_kit_names_unencodable_field_at_construction() -> None:
         broken = type("Broken", (Example,), {"messages": (Proposal, kind)})
         with pytest.raises(Misuse, match=said):
             broken(EngineSetup(parameters(IDS), LightChain(), WORLD.signer(IDS[0]), bytes(20), {}))
+
+
+def with_nested_note(tuples: int) -> tuple[Example, Note]:
+    """Return a replica and its note, which has an optional vote inside so many tuples."""
+    field, value = Vote | None, signed(Vote(1, BLOCK), 1)
+    for _ in range(tuples):
+        field, value = tuple[field, ...], (value,)
+    deep = message(type("Deep", (Note,), {"__annotations__": {"votes": field}}))
+    own = type("Own", (Example,), {"messages": (*Example.messages, deep)})
+    return own(EngineSetup(parameters(IDS), LightChain(), WORLD.signer(IDS[0]), bytes(20), {})), deep(value)
+
+
+def test_exam_accepts_the_deepest_message_that_decodes() -> None:
+    engine, note = with_nested_note(3)
+    check_nesting(engine)
+    assert engine.codec.decode(engine.codec.encode(note)) == note
+
+
+def test_exam_rejects_a_message_that_is_too_deep_to_decode() -> None:
+    engine, note = with_nested_note(4)
+    with pytest.raises(DecodeError, match="nested deeper"):
+        engine.codec.decode(engine.codec.encode(note))
+    with pytest.raises(InvariantBroken, match="Deep has 9 levels"):
+        check_nesting(engine)
 
 
 def test_kit_names_a_missing_round(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.laboratory.checked_lemmas import show_lemmas
+from raclette.cli.laboratory.checked_lemmas import lemmas_to_json, show_lemmas
 from raclette.cli.laboratory.portability_checks import questions
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
 from raclette.cli.values import read_values
@@ -70,17 +70,19 @@ def exam(
     deterministic, converge, and pay at most what it declares. Exit code 0 if it passes; otherwise 1, with the failure,
     its location and a hint.
     """
-    from raclette.lab.hunt.checked_lemmas import lemmas_in
+    from raclette.protocols.kit.lab.lemmas import recording_lemmas
     from raclette.sim.harness.recording import recording
 
     rows: list[dict[str, Any]] = []
+    ran: set[str] = set()
     chosen = read_values(put or [])
     for part in _parts(name, chosen, seed, without or ()):
         if not json:
             said = "".join(f" {key}={value}" for key, value in part.parameters.items())
             console.print(f"{name}, a {part.kind}{part.place}{',' if said else ''}{said}", markup=False, soft_wrap=True)
-        with recording() as events:
+        with recording() as events, recording_lemmas() as ran_in_part:
             rows.append({"kind": part.kind, "parameters": part.parameters, **_hold(name, part, events, quiet=json)})
+        ran |= ran_in_part
         if rows[-1]["wrong"] and part.is_decisive:
             break
     passed = all(row["wrong"] is None for row in rows)
@@ -89,14 +91,14 @@ def exam(
     if json:
         found = {"name": name, "seed": seed, "passed": passed, "exams": rows}
         if _is_own_protocol(name):
-            found["lemmas"] = lemmas_in(name, without or ())
+            found.update(lemmas_to_json(name, without or (), ran))
         print_json(found | {"progress": [latency.to_json() for latency in measured]} if measured else found)
     elif measured:
         _tell_progress(name, measured)
     if not passed:
         raise typer.Exit(VERDICT_FAILED)
     if not json and _is_own_protocol(name):
-        show_lemmas(name, without or ())
+        show_lemmas(name, without or (), ran)
         replicas = find_protocol(name).fewest_nodes
         tried = f"the checks above, in short runs of {replicas} replicas with seed {seed}. That does not show safety"
         remark("passed:", f"{tried}; `raclette hunt {name}` tries more schedules.", "green")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.laboratory.checked_lemmas import show_lemmas
+from raclette.cli.laboratory.checked_lemmas import lemmas_to_json, show_lemmas
 from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import (
@@ -149,7 +149,6 @@ def show_choices(tactics: Sequence[str], without: Sequence[str]) -> None:
 
 
 def _hunt(config: "HuntConfig", json: bool) -> None:
-    from raclette.lab.hunt.checked_lemmas import lemmas_in
     from raclette.lab.hunt.hunter import hunt as run_hunt
 
     with progress_bar(elapsed=True) as progress:
@@ -163,7 +162,7 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
 
         report = run_hunt(config, heard)
     if json:
-        print_json(report.to_json() | {"lemmas": lemmas_in(config.protocol, config.without)})
+        print_json(report.to_json() | lemmas_to_json(config.protocol, config.without, report.coverage.reached))
     elif report.coverage.seeds:
         _show(report)
     if report.interrupted:
@@ -224,7 +223,7 @@ def _show(report: "HuntReport") -> None:
     if not report.caught:
         _show_untested(coverage)
         _show_votes(coverage)
-        show_lemmas(coverage.protocol, report.config.without)
+        show_lemmas(coverage.protocol, report.config.without, coverage.reached)
     for finding in report.findings[:SHOWN_FINDINGS_MAX]:
         remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
         console.print(f"  replay: {finding.replay}", markup=False, soft_wrap=True)
@@ -245,6 +244,8 @@ def _show(report: "HuntReport") -> None:
 
 def _show_untested(coverage: "Coverage") -> None:
     """Print the conditions of a custom protocol that no run saw both ways."""
+    if coverage.files:
+        remark("conditions measured in:", ", ".join(coverage.files), "dim")
     untested = coverage.untested
     if not untested:
         return
@@ -276,6 +277,7 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.trial import draw_schedule
+    from raclette.protocols.kit.lab.lemmas import recording_lemmas
 
     if replay.isdecimal():
         tactic = tactic_of(config.protocol, int(replay), config.tactics, config.without)
@@ -293,15 +295,18 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     entries: list[Entry] = []
     # Only a logged run has a story.
     listen = entries.append if config.out is not None or content.tactic.name in ("forks", "probes") else None
-    if screen is None:
-        outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
-    else:
-        from raclette.lab.hunt.film import film_finding
+    with recording_lemmas() as ran:
+        if screen is None:
+            outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
+        else:
+            from raclette.lab.hunt.film import film_finding
 
-        with filming(listen) as recorder:
-            outcome = run_schedule(content.tactic, content.schedule, content.mutant, recorder, without=content.without)
-        screen.show(film_finding(content, outcome, recorder, command))
-    _show_replay(config, content, outcome, screen, json)
+            with filming(listen) as recorder:
+                outcome = run_schedule(
+                    content.tactic, content.schedule, content.mutant, recorder, without=content.without
+                )
+            screen.show(film_finding(content, outcome, recorder, command))
+    _show_replay(config, content, replace(outcome, reached=outcome.reached | ran), screen, json)
     if config.out is not None:
         keep_finding(config.out, content, outcome, entries, [f"{config.protocol}, seed {content.schedule.seed}"])
     if outcome.failed != bool(content.mutant):
@@ -311,8 +316,6 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
 def _show_replay(
     config: "HuntConfig", content: Any, outcome: "Outcome", screen: PlaybackFile | None, json: bool
 ) -> None:
-    from raclette.lab.hunt.checked_lemmas import lemmas_in
-
     if json:
         first = outcome.breaches[0] if outcome.breaches else None
         print_json(
@@ -323,7 +326,7 @@ def _show_replay(
                 "tactic": outcome.tactic,
                 "tactics": list(content.tactics),
                 "without": list(content.without),
-                "lemmas": lemmas_in(config.protocol, content.without),
+                **lemmas_to_json(config.protocol, content.without, outcome.reached),
                 "caught": outcome.failed,
                 "invariant": first.checker if first else None,
                 "breaches": [breach.to_json() for breach in outcome.breaches],
@@ -350,7 +353,7 @@ def _show_replay(
         if breach.traceback:
             console.print(breach.traceback, markup=False)
     if not outcome.breaches:
-        show_lemmas(config.protocol, content.without)
+        show_lemmas(config.protocol, content.without, outcome.reached)
         _show_pass(outcome, content.without)
     if screen is not None:
         screen.tell()

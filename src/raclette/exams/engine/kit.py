@@ -7,11 +7,12 @@ from typing import Any, get_args
 from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvalidCertificate, InvariantBroken, Misuse
 from raclette.primitives.question import Question, Skipped
+from raclette.primitives.rlp import RLP_DEPTH_MAX
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import HOUR
 from raclette.protocols.kit.field_encodings import ITEMS_MAX
 from raclette.protocols.kit.replica import Replica
-from raclette.protocols.kit.words import BlockWord, Quorum, Word
+from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word
 
 # Steps of an outage and events per step, enough for 130 failed rounds. It ends at a step without a new round.
 OUTAGE_STEPS, OUTAGE_EVENTS = 20, 500
@@ -28,6 +29,12 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
     engines = [replica.engine for replica in world.instances if isinstance(replica.engine, Replica)]
     for engine in engines[:1]:
         _check_handlers(engine)
+    yield Question(
+        "no message is nested too deeply to decode",
+        "move inner fields outwards: a word or quorum takes two levels; an inner note, a tuple or `| None` takes one",
+    )
+    for engine in engines[:1]:
+        check_nesting(engine)
     asks = "a quorum that `proves` accepts also finalises the block"
     yield Question(
         asks,
@@ -89,6 +96,16 @@ def _check_handlers(engine: Replica) -> None:
         method = "on_" + note.kind.replace("-", "_")
         if not hasattr(engine, method):
             raise InvariantBroken(f"protocol exam: `shows` gives a {type(note).__name__}, and {name} has no {method}")
+
+
+def check_nesting(engine: Replica) -> None:
+    """Check the declared types, since a run may never fill the deepest field. Raises InvariantBroken."""
+    forms = engine.codec.forms
+    named = {kind.__name__: forms.fields(kind) for kind in engine.messages if issubclass(kind, Word | Note)}
+    for name, form in (*named.items(), ("`proof`", forms.of(engine.proof))):
+        # The frame of a message or certificate is one more level.
+        if (depth := form.depth + 1) > RLP_DEPTH_MAX:
+            raise InvariantBroken(f"protocol exam: {name} has {depth} levels; peers decode at most {RLP_DEPTH_MAX}")
 
 
 def _check_quorum(

@@ -7,8 +7,9 @@ messages, and the built-in protocols' limits far above what a short run holds.
 
 import ast
 import inspect
+import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from importlib import import_module
 from pathlib import Path
@@ -16,8 +17,9 @@ from pkgutil import iter_modules
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
+from raclette.lab.hunt.proof_functions import proof_functions
 from raclette.protocols import find_protocol
-from raclette.protocols.kit.lemmas import Lemma
+from raclette.store.sources import sources_of
 
 # Module globals through which marks record themselves.
 _MARK, _MARK_VALUE = "__mark_branch__", "__mark_value__"
@@ -47,8 +49,9 @@ class _Marker(ast.NodeTransformer):
 
     skips_limits = True
 
-    def __init__(self, module: str, file: str, branches: list[Branch]) -> None:
-        self._path, self._file = [module], file
+    def __init__(self, module: ModuleType, file: str, branches: list[Branch]) -> None:
+        self._path, self._file = [module.__name__.removeprefix("raclette.protocols.")], file
+        self._globals = vars(module)
         self._branches = branches
 
     def _number(self, what: str, line: int) -> int:
@@ -123,11 +126,7 @@ class _Marker(ast.NodeTransformer):
         return self._inside(node)
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
-        # A lemma is no guard: in a correct protocol, its conditions need not go both ways. But it must run.
-        decorators = (ast.unparse(one.func) for one in node.decorator_list if isinstance(one, ast.Call))
-        is_lemma = any(name.rpartition(".")[2] == "lemma" for name in decorators)
-        marked: ast.AST = self._enter(node, f"lemma {node.name}") if is_lemma else self._inside(node)
-        return marked
+        return self._inside(node)
 
     def _inside(self, node: ast.ClassDef | ast.FunctionDef) -> ast.AST:
         self._path.append(node.name)
@@ -149,13 +148,26 @@ class _OwnMarker(_Marker):
             self._branches[number] = branch._replace(name=branch.name.replace(": ", f"#{number}: ", 1))
         return number
 
+    def visit_Module(self, node: ast.Module) -> ast.AST:
+        """Leave out the conditions of the top level, which ran at the import."""
+        node.body = [self.visit(step) if any(map(_is_function, ast.walk(step))) else step for step in node.body]
+        return node
+
+    def _is_default(self, call: ast.Call) -> bool:
+        """Return whether the call creates an object that is always true, as in `kept(Lock) or Lock()`."""
+        first, *rest = ast.unparse(call.func).split(".")
+        called = self._globals.get(first)
+        for name in rest:
+            called = getattr(called, name, None)
+        return isinstance(called, type) and not hasattr(called, "__bool__") and not hasattr(called, "__len__")
+
     def visit_UnaryOp(self, node: ast.UnaryOp) -> ast.AST:
         return self._condition(node) if isinstance(node.op, ast.Not) else self.generic_visit(node)
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
         """Mark the calls of an `and` or `or` whose value is used, and keep that value."""
         for place, value in enumerate(node.values):
-            outcomes = self._outcomes(value) if isinstance(value, ast.Call) else ()
+            outcomes = self._outcomes(value) if isinstance(value, ast.Call) and not self._is_default(value) else ()
             node.values[place] = self.visit(value)
             if outcomes:
                 arguments = [node.values[place], *map(ast.Constant, outcomes)]
@@ -166,34 +178,35 @@ class _OwnMarker(_Marker):
 
 
 class Branches:
-    """Instrumented code of some modules. `all` describes each mark; `seen` holds the marks passed."""
+    """Instrumented code of the modules in `files`. `all` describes each mark; `seen` holds the marks passed."""
 
     def __init__(self, modules: list[ModuleType], *, is_own: bool = False) -> None:
         self._marker = _OwnMarker if is_own else _Marker
         self.all: list[Branch] = []
         self.seen: set[int] = set()
         self._functions: list[tuple[FunctionType, CodeType, CodeType]] = []
+        self.files: list[str] = []
+        trees: dict[ModuleType, ast.Module] = {}
         for module in modules:
-            self._compile(module)
+            with suppress(OSError, TypeError):  # no source to instrument
+                trees[module] = ast.parse(inspect.getsource(module))
+        self._modules = list(trees)
+        of_proof = proof_functions(trees.values())
+        for module, tree in trees.items():
+            tree.body = [step for step in tree.body if step not in of_proof]
+            self._compile(module, tree)
         self.names = [branch.name for branch in self.all]
 
-    def _compile(self, module: ModuleType) -> None:
-        try:
-            tree = ast.parse(inspect.getsource(module))
-        except (OSError, TypeError):  # no source to instrument
-            return
-        first = len(self.all)
-        short = module.__name__.removeprefix("raclette.protocols.")
-        marked = ast.fix_missing_locations(
-            self._marker(short, Path(module.__file__ or short).name, self.all).visit(tree)
-        )
-        code = compile(marked, module.__file__ or short, "exec", dont_inherit=True)
+    def _compile(self, module: ModuleType, tree: ast.Module) -> None:
+        first, path = len(self.all), Path(module.__file__ or module.__name__)
+        marked = ast.fix_missing_locations(self._marker(module, path.name, self.all).visit(tree))
+        code = compile(marked, path, "exec", dont_inherit=True)
         codes = {(one.co_qualname, one.co_firstlineno): one for one in _codes_in(code)}
         found = [function for function in _functions_of(module) if _place(function.__code__) in codes]
         if not found:
             del self.all[first:]
             return
-        module.__dict__.update({_MARK: self.seen.add, _MARK_VALUE: self._mark_value})
+        self.files.append(path.name)
         self._functions += [(function, function.__code__, codes[_place(function.__code__)]) for function in found]
 
     def _mark_value(self, value: object, yes: int, no: int) -> object:
@@ -204,6 +217,9 @@ class Branches:
     def watched(self) -> Iterator[None]:
         """Run the instrumented code inside the context."""
         self.seen.clear()
+        # Set for each run, since two protocols may share a module.
+        for module in self._modules:
+            vars(module).update({_MARK: self.seen.add, _MARK_VALUE: self._mark_value})
         for function, _, marked in self._functions:
             function.__code__ = marked
         try:
@@ -216,6 +232,10 @@ class Branches:
     def passed(self) -> frozenset[str]:
         """Names of all that was seen."""
         return frozenset(self.names[number] for number in self.seen)
+
+
+def _is_function(node: ast.AST) -> bool:
+    return isinstance(node, ast.FunctionDef | ast.Lambda)
 
 
 def _place(code: CodeType) -> tuple[str, int]:
@@ -231,7 +251,7 @@ def _codes_in(code: CodeType) -> Iterator[CodeType]:
 
 def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
     """Yield the functions and methods that the module itself defines."""
-    for value in [one.holds if isinstance(one, Lemma) else one for one in vars(module).values()]:
+    for value in list(vars(module).values()):
         if getattr(value, "__module__", None) != module.__name__:
             continue
         for one in list(vars(value).values()) if isinstance(value, type) else [value]:
@@ -242,11 +262,31 @@ def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
                     yield function
 
 
-@lru_cache
 def branches_of(protocol: str) -> Branches:
-    """Instrument the protocol's own package. Raises ConfigError for an unknown protocol."""
+    """Instrument the protocol's package, and the code that a custom one builds on. Raises ConfigError if unknown."""
     found = find_protocol(protocol)
-    return Branches(list(_modules_of(found.module)), is_own=found.own is not None)
+    return _instrument(found.module, is_own=found.own is not None)
+
+
+@lru_cache
+def _instrument(protocol: ModuleType, *, is_own: bool) -> Branches:
+    # By file, since an import of a custom protocol by its name loads a second copy.
+    modules = {module.__file__: module for module in _modules_of(protocol)}
+    for module in _used_by(protocol) if is_own else ():
+        modules.setdefault(module.__file__, module)
+    return Branches(list(modules.values()), is_own=is_own)
+
+
+def _used_by(protocol: ModuleType) -> Iterator[ModuleType]:
+    """Yield the user's modules that a protocol has imported, and the protocols whose replica's class it extends."""
+    for source in sources_of(protocol):
+        parts = source.name.removesuffix(".py").removesuffix("/__init__").split("/")
+        if set(parts[1:]).isdisjoint(_LEFT_OUT) and (module := sys.modules.get(".".join(parts))):
+            yield module
+    maker = getattr(protocol, "make_engine", None)
+    for base in inspect.getmro(maker) if inspect.isclass(maker) else ():
+        if (home := inspect.getmodule(base)) and hasattr(home, "make_engine"):
+            yield home
 
 
 def _modules_of(package: ModuleType) -> Iterator[ModuleType]:

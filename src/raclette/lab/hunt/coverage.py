@@ -32,7 +32,7 @@ class Coverage:
         self.tactics: Counter[str] = Counter()
         # Runs in which a check was skipped or relaxed, by reason.
         self.excused: Counter[str] = Counter()
-        # In how many runs each situation was reached.
+        # In how many runs each situation or lemma was reached.
         self.reached: Counter[str] = Counter()
 
     def add(self, outcome: Outcome) -> None:
@@ -66,6 +66,11 @@ class Coverage:
         return sorted(one for one in branches_of(self.protocol).all if one.name not in self.reached)
 
     @property
+    def files(self) -> list[str]:
+        """The files that `untested` covers."""
+        return [] if find_protocol(self.protocol).own is None else sorted(branches_of(self.protocol).files)
+
+    @property
     def missing(self) -> list[str]:
         """Expected events that never occurred; empty for a hunt below `GLANCE_SEEDS`, or of chosen tactics."""
         if self.seeds < GLANCE_SEEDS or not self._has_all_tactics:
@@ -87,4 +92,5 @@ class Coverage:
             "excused": dict(self.excused.most_common()),
             "situations": {"known": len(self.situations), "reached": len(self.situations) - len(never), "never": never},
             "untested": [branch._asdict() for branch in self.untested],
+            "files": self.files,
         }

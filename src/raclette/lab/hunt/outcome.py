@@ -42,7 +42,7 @@ class Outcome:
     """Result of one seed's run.
 
     `happened` counts events for coverage ("view-changes", "forks", "liar:twins"...). `reached` names the situations
-    reached, if measured. `digest` covers all events and is the same on every machine.
+    and lemmas reached, if measured. `digest` covers all events and is the same on every machine.
     """
 
     seed: int

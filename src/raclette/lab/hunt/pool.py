@@ -12,6 +12,7 @@ from raclette.lab.hunt.outcome import DIED, Breach, Outcome
 from raclette.lab.hunt.tactics import tactic_of
 from raclette.lab.hunt.trial import TRIAL_SECONDS_MAX, run_seed
 from raclette.lab.workers import Died, Workers
+from raclette.protocols.kit.lab.lemmas import recording_lemmas
 
 # Seeds handed to a worker at a time: the pipe costs a tenth of a millisecond, a seed some tens.
 BATCH = 4
@@ -22,11 +23,11 @@ SILENCE_SECONDS_MAX = 10 * TRIAL_SECONDS_MAX
 def run_one(
     protocol: str, mutant: str, seed: int, *, tactics: Sequence[str] = (), without: Sequence[str] = ()
 ) -> Outcome:
-    """Run a seed and measure its branch coverage."""
+    """Run a seed and record the branches and lemmas that it reaches."""
     branches = branches_of(protocol)
-    with branches.watched():
+    with branches.watched(), recording_lemmas() as ran:
         outcome = run_seed(protocol, seed, mutant, tactics=tactics, without=without)
-    return replace(outcome, reached=outcome.reached | branches.passed)
+    return replace(outcome, reached=outcome.reached | branches.passed | ran)
 
 
 def run_seeds(

@@ -36,11 +36,12 @@ _SAID: Mapping[Any, str] = {int: "an int from 0 to 2**64 - 1", Hash: "a Hash: 32
 
 
 class Form(NamedTuple):
-    """Encoder, decoder (raises DecodeError) and maximum size of one type."""
+    """Encoder, decoder (raises DecodeError), maximum size and most nested RLP lists of one type."""
 
     write: Callable[[Any], Encodable]
     read: Callable[[Item], Any]
     size_max: int
+    depth: int = 0
 
 
 class Forms:
@@ -123,7 +124,7 @@ class Forms:
             author = committee.ids[decode_sender(committee, sender)]
             return replace(word, claim=Claim(author, self._digest(word), as_bytes(signature, SIGNATURE_BYTES)))
 
-        return Form(write, read, said.size_max + AUTHOR_BYTES + PREFIX)
+        return Form(write, read, said.size_max + AUTHOR_BYTES + PREFIX, said.depth + 1)
 
     def _fields(self, kind: type) -> Form:
         if "__dataclass_fields__" not in kind.__dict__:
@@ -149,7 +150,8 @@ class Forms:
             items = expect(as_list(item), len(forms))
             return kind(*(form.read(part) for form, part in zip(forms, items, strict=True)))
 
-        return Form(write, read, PREFIX + sum(form.size_max for form in forms))
+        depth = max((form.depth for form in forms), default=0) + 1
+        return Form(write, read, PREFIX + sum(form.size_max for form in forms), depth)
 
     def _quorum(self, kind: type[Word]) -> Form:
         """Return the form of a quorum: the word, the signers' bit field and their signatures."""
@@ -165,7 +167,7 @@ class Forms:
             word = said.read(fields)
             return Quorum(word, committee.claims(self._digest(word), decode_votes(committee, signers, signatures)))
 
-        return Form(write, read, said.size_max + committee.votes_bytes_max + PREFIX)
+        return Form(write, read, said.size_max + committee.votes_bytes_max + PREFIX, said.depth + 1)
 
 
 @cache
@@ -256,7 +258,7 @@ def _tuple(form: Form, most: int) -> Form:
             raise DecodeError("field-items", f"{len(items)}, at most {most}")
         return tuple(map(form.read, items))
 
-    return Form(write, read, most * form.size_max + PREFIX)
+    return Form(write, read, most * form.size_max + PREFIX, form.depth + 1)
 
 
 def _within_size(form: Form) -> Form:
@@ -275,4 +277,6 @@ def _optional(form: Form) -> Form:
         items = as_list(item)
         return form.read(*expect(items, 1)) if items else None
 
-    return Form(lambda value: [] if value is None else [form.write(value)], read, form.size_max + PREFIX)
+    return Form(
+        lambda value: [] if value is None else [form.write(value)], read, form.size_max + PREFIX, form.depth + 1
+    )

@@ -15,9 +15,15 @@ class History(ABC):
     """All that honest replicas have signed before the word under check, delivered or not, and across restarts.
 
     It has no word of a liar, since a liar may sign anything. `committee` has `seats`, `faults` and `quorum`.
+    `start` is the header of the starting block.
     """
 
     committee: Committee
+    start: Header
+
+    def seats_of(self, words: Iterable[Word]) -> int:
+        """Return the seats of the words' senders, without adding the liars'. Each sender counts once."""
+        return self.committee.weigh({self.committee.numbers[word.sender] for word in words})
 
     @abstractmethod
     def words(self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object) -> list[WordT]:

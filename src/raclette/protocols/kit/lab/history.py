@@ -25,12 +25,13 @@ class RecordedHistory(History):
 
     def __init__(self, engine: Replica) -> None:
         self.committee = engine.committee
+        self.start = engine.chain.genesis
         self.faulty: set[bytes] = set()
         self.names: dict[bytes, str] = {}
         self.answers: list[str] | None = None
         self._kinds = [kind for kind in engine.messages if issubclass(kind, Word)]
         self._round_of = engine.round_of
-        self._headers = {engine.chain.genesis.hash: engine.chain.genesis}
+        self._headers = {self.start.hash: self.start}
         self._order: dict[Claim, int] = {}
         # Each word under its kind and each of: None, its round, its sender.
         self._index: dict[tuple[type, object], list[Any]] = {}
@@ -68,6 +69,11 @@ class RecordedHistory(History):
             if kind is not Word and kind not in self._kinds:
                 accepted = ", ".join(one.__name__ for one in self._kinds)
                 given = kind.__name__ if isinstance(kind, type) else self.describe(kind)
+                if any(one.__name__ == given for one in self._kinds):
+                    raise Misuse(
+                        f"{given} is another class than the {given} in `messages`; "
+                        "declare the words in a third file, which the protocol and its lemmas both import"
+                    )
                 raise Misuse(f"{given} is not a class of signed words in `messages`; accepted are {accepted} and Word")
         return self._kinds if not kinds or Word in kinds else kinds
 

@@ -1,9 +1,15 @@
 """Lookup of a protocol's lemmas, and the invariant that checks them."""
 
+import ast
 import inspect
+import sys
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from functools import cache
 from pathlib import Path
 from traceback import extract_tb
+from types import ModuleType
 
 from raclette.engine.effects import Effect, Persist
 from raclette.engine.events import BlockReceived, Event, Received
@@ -21,10 +27,22 @@ from raclette.sim.harness.replica import Replica
 LEMMAS = "lemmas"
 # Answers of the history that a violation shows: the first and the last so many.
 _ANSWERS_SHOWN = 4
+_ran: ContextVar[set[str] | None] = ContextVar("lemmas that ran", default=None)
+
+
+@contextmanager
+def recording_lemmas() -> Iterator[set[str]]:
+    """Collect the names of the lemmas that run, inside the context, on a word that an honest replica has signed."""
+    names: set[str] = set()
+    token = _ran.set(names)
+    try:
+        yield names
+    finally:
+        _ran.reset(token)
 
 
 def lemmas_of(protocol: str) -> list[Lemma]:
-    """Return the lemmas in the protocol's module, and in those of its replica's class and base classes.
+    """Return the lemmas in the protocol's module, in those of its replica's classes, and in modules that these import.
 
     A lemma replaces an inherited one of the same name. A class that drops a word of its base class has another proof,
     and inherits nothing from it. Raises ConfigError for an unknown protocol.
@@ -32,9 +50,36 @@ def lemmas_of(protocol: str) -> list[Lemma]:
     module = find_protocol(protocol).module
     makers = inspect.getmro(module.make_engine) if inspect.isclass(module.make_engine) else (module.make_engine,)
     kept = [maker for maker in reversed(makers) if _words_of(maker) <= _words_of(module.make_engine)]
-    homes = filter(None, (*map(inspect.getmodule, kept), module))
+    of_makers = set(map(inspect.getmodule, makers))
+    homes: list[ModuleType] = []
+    for home in filter(None, (*map(inspect.getmodule, kept), module)):
+        # Another protocol's lemmas count only by inheritance.
+        imported = [one for one in _imported_by(home) if one not in of_makers and "make_engine" not in vars(one)]
+        homes += [one for one in imported if one not in homes]
+        homes.append(home)
     found = {value.name: value for home in homes for value in vars(home).values() if isinstance(value, Lemma)}
     return list(found.values())
+
+
+@cache
+def _imported_by(module: ModuleType) -> tuple[ModuleType, ...]:
+    """Return the modules that a user's module imports as a whole, at its top level.
+
+    They are read from the text, since a package's attributes also depend on what other code has imported.
+    """
+    if module.__name__.partition(".")[0] in ("raclette", *sys.stdlib_module_names):
+        return ()
+    try:
+        statements = ast.parse(inspect.getsource(module)).body
+    except (OSError, SyntaxError, TypeError):  # no readable source
+        return ()
+    values: list[object] = []
+    for statement in statements:
+        if isinstance(statement, ast.Import):
+            values += [sys.modules.get(alias.name) for alias in statement.names]
+        elif isinstance(statement, ast.ImportFrom):
+            values += [vars(module).get(alias.asname or alias.name) for alias in statement.names]
+    return tuple(value for value in values if isinstance(value, ModuleType))
 
 
 def _words_of(maker: object) -> set[type]:
@@ -123,15 +168,20 @@ class Lemmas(Checker):
             replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
         elif word.sender not in history.faulty:
             for lemma in self._lemmas:
-                if not is_omitted(lemma.name) and (detail := _failure(lemma, word, history)):
+                if not is_omitted(lemma.name) and (detail := _failure(lemma, word, history, _ran.get())):
                     yield Violation(lemma.name, detail, replica.number)
 
 
-def _failure(lemma: Lemma, word: Word, history: RecordedHistory) -> str:
-    """Describe how the word breaks the lemma, or the mistake in the lemma's code; empty if it holds."""
+def _failure(lemma: Lemma, word: Word, history: RecordedHistory, ran: set[str] | None = None) -> str:
+    """Describe how the word breaks the lemma, or the mistake in the lemma's code; empty if it holds.
+
+    Adds the lemma's name to `ran` if it applies to the word.
+    """
     try:
         if type(word) not in history.declared(lemma.kinds):
             return ""
+        if ran is not None:
+            ran.add(lemma.name)
         holds: object = lemma.holds(word, history)
         if not isinstance(holds, bool):
             given = "None" if holds is None else f"a {type(holds).__name__}"
