@@ -206,6 +206,15 @@ def test_waiting_payment_is_named_in_another_view_after_a_reload(browser, proxy,
     assert "Cancel" in controls(browser)
 
 
+def test_waiting_payment_is_named_before_its_account_is_open(browser, proxy, invitation, name):
+    join(browser, invitation, name)
+    browser.preview("sample-0", "6")
+    proxy.blocked = {SEND}
+    browser.use("Pay 6", "is on its way")
+    browser.visit(f"{proxy.url}/#/accounts", "Payment of 6", "its outcome is not known yet")
+    check(browser, "payment-before-unlocking")
+
+
 def test_equal_previews_of_two_tabs_are_not_both_paid_by_one_payment(browser, proxy, invitation, name):
     join(browser, invitation, name)
     first = browser.tab

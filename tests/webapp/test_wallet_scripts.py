@@ -421,6 +421,12 @@ def test_refused_repetition_says_that_the_payment_can_still_go_through(member, i
     assert ("insufficient funds" in problem, "can still go through" in problem) == (True, not is_unsent)
 
 
+def test_refused_transaction_is_not_sent_again_from_the_copy_of_another_tab(member, proxy):
+    store_record(member)
+    states = [run(member, "m => m.sendAgain(record)")["state"] for _ in range(2)]
+    assert (states, len(proxy.sent)) == (["failed", "cancelled"], 1)
+
+
 def test_election_page_asks_about_an_old_action_and_reports_its_true_outcome(member, proxy):
     def outcome(button, meanwhile=None, **changes):
         store_record(member, **changes)

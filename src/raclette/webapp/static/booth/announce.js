@@ -17,7 +17,7 @@ import { manage } from "./organiser.js";
 import { button, card, frame, labelled, linesOf, markSample, show, textButton, tick, title, when } from "./parts.js";
 import { runoffQuestions } from "./runoff.js";
 import { questionPart } from "./question.js";
-import { resume, submit } from "./sending.js";
+import { resumeUntilPolled, submit } from "./sending.js";
 import { signIn } from "./signin.js";
 
 const QUESTIONS_MAX = 16, CIPHERTEXTS_MAX = 100, WEEK_MS = 7 * 86_400_000;
@@ -65,7 +65,7 @@ export async function start() {
   frame(t("Organiser"));
   const key = await signIn(), list = h(".stack"), end = new Date(Date.now() + WEEK_MS);
   await markSample(key.address);
-  await resume(key.address);
+  await resumeUntilPolled(key.address);
   const followed = new URLSearchParams(location.search).get("new"), earlier = isName(followed) ? await ask(LATEST, "election", followed) : null;
   let editors = [], lastId = 0;
   const arrange = () => editors.forEach(({ element }, i) => {

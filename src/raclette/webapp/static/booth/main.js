@@ -12,8 +12,8 @@ const PAGES = { vote: "./voter.js", trustee: "./trustee.js", organiser: "./organ
 const [, name, role = ""] = location.pathname.split("/").filter(Boolean);
 const stop = (headline, text, loss = "") => show(headline + loss, () => [title(t("Elections")), loss && banner("bad", loss), outcome("alert.bad", headline, text)]);
 
-/** Return whether the page can start, and else say why not. */
-async function isReady() {
+/** Return the election or the list if the page can start, and else say why not. */
+async function lookUp() {
   try {
     const found = await (name ? ask(FINAL, "election", name) : ask(LATEST, "elections", 0));
     if (found?.organiser) await markSample(found.organiser);
@@ -21,7 +21,7 @@ async function isReady() {
       stop(t("This link is for another election"), t("This server has an election of that name, but not the one that your link names. Check that the link is complete, and tell the trustees."), await lossOfLink(name));
       return false;
     }
-    if (found) return true;
+    if (found) return found;
     if (await ask(LATEST, "election", name)) show("new", () => [title(t("Elections")), outcome(null, t("This election is not final yet"), t("The page continues when it is in a final block."))]);
     else stop(t("Unknown election"), t("This chain has no secret election \"{name}\". Check that the address is complete.", { name }), await lossOfLink(name));
   } catch (error) {
@@ -34,5 +34,6 @@ async function isReady() {
 addEventListener("hashchange", () => location.reload()); // another link was opened in this tab
 const page = await import(name ? PAGES[role] : new URLSearchParams(location.search).has("new") ? "./announce.js" : "./overview.js");
 document.getElementById("app").replaceChildren(root); // until here, `start.js` handles a missing file
-while (!(await isReady())) await pause(2000);
-page.start(name);
+let found;
+while (!(found = await lookUp())) await pause(2000);
+page.start(name, found);

@@ -11,7 +11,7 @@ import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
 import { demand } from "./belenios/group.js";
-import { FINAL, ask, isDecrypted, rest } from "./chain.js";
+import { isDecrypted, rest } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
 import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
 import { publish } from "./counting.js";
@@ -28,7 +28,7 @@ import { epoch, stageOf } from "./polling.js";
 import { pinOf } from "./pins.js";
 import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";
-import { pollAsSender, resume, submit } from "./sending.js";
+import { pollAsSender, resumeUntilPolled, submit } from "./sending.js";
 import { signIn } from "./signin.js";
 import { openVoterList } from "./voterlist.js";
 
@@ -56,10 +56,9 @@ function addressField(onChange) {
   return { element, require: () => demand(isValid(), expected) };
 }
 
-export async function start(name) {
+export async function start(name, { organiser }) {
   frame(t("Organiser"));
-  const { organiser } = await ask(FINAL, "election", name);
-  await resume(organiser);
+  await resumeUntilPolled(organiser);
   manage(name, await signIn(organiser));
 }
 

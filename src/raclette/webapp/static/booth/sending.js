@@ -112,6 +112,15 @@ export async function resume(address, report = showOutcome) {
 }
 
 /**
+ * Resume the account's acts now, and those of other tabs until the page polls.
+ * @param {string} address
+ */
+export function resumeUntilPolled(address) {
+  addEventListener("storage", () => isPolled || isSending || resume(address));
+  return resume(address);
+}
+
+/**
  * Poll as `poll` does, for a page that signs. The acts of its `accounts()` are resumed before each `step`.
  * @param {() => Promise<unknown>} step
  * @param {{accounts: () => string[], pace?: () => number, report?: Report}} options

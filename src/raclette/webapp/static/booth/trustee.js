@@ -74,7 +74,7 @@ export function start(name) {
     if (link) storage.remove(slot());
     screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);
     if (isDecrypted(status)) await publish(trusteeKey(own.seed), status);
-  }, { accounts: () => [link?.address, own && trusteeKey(own.seed).address].filter(Boolean) });
+  }, { accounts: () => [link?.address, own ? trusteeKey(own.seed).address : status?.trustees[place - 1]?.account].filter(Boolean) });
 
   async function advance() {
     screen("rounds", () => [outcome(null, t("Making the election's key"), t("Leave this page open. It continues by itself when all trustees are here.")), card(t("Trustees"), others)]);

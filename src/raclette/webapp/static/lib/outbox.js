@@ -253,7 +253,9 @@ async function lookUp(record, refusal) {
   }
   if (used <= record.nonce) {
     const isPooled = Boolean(await asked.pooled);
-    return refusal && !isPooled ? refusal : submit(record, chain.time, isPooled);
+    if (!refusal || isPooled) return submit(record, chain.time, isPooled);
+    discard(record); // or another tab would send what this one calls refused
+    return refusal;
   }
   if (chain.first > record.anchor.number + 1) return { state: "failed", problem: PRUNED };
   return cancellationOf(record) ? { state: "cancelled" } : { state: "failed", problem: OVERTAKEN, reason: "overtaken" };

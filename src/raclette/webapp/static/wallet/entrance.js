@@ -11,6 +11,7 @@ import { accountKey } from "../lib/transactions.js";
 import { PASSPHRASE_MIN, accounts, choose, chosenAccount, keep, keyFromText, markBackedUp, newPassphrase, protect } from "./accounts.js";
 import { evictionBanner } from "./eviction.js";
 import { openedLink } from "./links.js";
+import { waitingNotices } from "./pending.js";
 import { notify } from "./session.js";
 
 const NO_IMPORT = t("Keys cannot be imported here: others in this network can change a page that comes without HTTPS.");
@@ -42,12 +43,13 @@ function communityAdvice() {
 
 /** Show screens in `root` until an account is open, and return {account, key}. `first`, if given, is "welcome", "create" or "restore". */
 export function enter(root, first) {
+  const waiting = waitingNotices(() => accounts().map(account => account.address));
   const show = (title, ...content) => {
     const heading = h("h1", { tabindex: -1 }, title);
     root.replaceChildren(h("main.page.stack.entrance",
       h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette"), insecureBanner(),
       h(".art", { "aria-hidden": "true" }, ["brie", "emmental", "comte", "tilsit"].map(identicon), h("img", { src: "icon.svg", alt: "" })),
-      heading, content));
+      heading, waiting, content));
     (root.querySelector("[autofocus]") ?? heading).focus();
   };
   return new Promise(done => {

@@ -1,5 +1,6 @@
 // The member's decisions about a transaction that is in no block yet: to cancel it, or to send it after all.
-import { toast } from "../lib/components.js";
+import { banner, toast } from "../lib/components.js";
+import { fill, h } from "../lib/dom.js";
 import { cancel, sendAgain, unsettled } from "../lib/outbox.js";
 import { pendingBanner } from "../lib/pending.js";
 import { t } from "../lib/texts.js";
@@ -50,4 +51,27 @@ export function pendingBanners() {
   return unsettled(session.key.address)
     .filter(record => ["waiting", "held", "cancelling"].includes(record.state ?? "") && !isBubble(record))
     .map(record => pendingBanner(actOf(record)));
+}
+
+/**
+ * Return an element that names the accounts' waiting acts, for a screen that does not send them.
+ * @param {() => string[]} addresses
+ */
+export function waitingNotices(addresses, title = titleOf) {
+  const element = h(".stack.tight", { role: "status" });
+  const draw = () => {
+    const waiting = addresses()
+      .flatMap(unsettled)
+      .filter(record => !record.block);
+    element.hidden = !waiting.length;
+    fill(
+      element,
+      waiting.map(record =>
+        banner("info", t("{title} is signed, but its outcome is not known yet.", { title: title(record) })),
+      ),
+    );
+  };
+  addEventListener("storage", draw);
+  draw();
+  return element;
 }

@@ -116,7 +116,7 @@ const itemsWithLost = () => [...items(), ...(session.history?.absent ?? [])];
  */
 export function titleOf(record) {
   if (record.to === POLL) return electionTitle(record);
-  const subject = SUBJECTS[new Item(record, session.key, 0).kind ?? ""];
+  const subject = SUBJECTS[new Item(record, { address: record.from }, 0).kind ?? ""];
   if (subject) return subject;
   if ([RESERVE, PERMISSIONS].includes(record.to) && !session.chain) return t("Your action in the treasury");
   if (BigInt(record.value))
@@ -222,6 +222,8 @@ export function startSession(opened) {
       usedAt = performance.now();
     });
   }
+  // Another tab's act shows at once, since a poll may stall.
+  addEventListener("storage", ({ key }) => key?.includes("/outbox/") && session.onChange());
   const loop = async () => {
     const shownPause = performance.now() - usedAt < BUSY_MS ? BUSY_POLL_MS : IDLE_POLL_MS;
     try {

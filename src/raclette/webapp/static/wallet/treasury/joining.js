@@ -14,8 +14,9 @@ import { rich, t } from "../../lib/texts.js";
 import { accountKey } from "../../lib/transactions.js";
 import { accounts, choose, chosenAccount, keep, storedAccount } from "../accounts.js";
 import { evictionBanner } from "../eviction.js";
+import { waitingNotices } from "../pending.js";
 import { freeName } from "../profile.js";
-import { notify } from "../session.js";
+import { notify, titleOf } from "../session.js";
 import { action } from "./actions.js";
 import { money, terms } from "./parts.js";
 
@@ -115,6 +116,8 @@ export function offerToJoin(root, text) {
   return new Promise(done => {
     const body = h(".stack");
     const cover = new Cover(body);
+    /** @type {() => HTMLElement | null} What another tab is sending for this invitation. */
+    let elsewhere = () => null;
 
     /** @type {(title: any, ...content: any[]) => void} */
     function show(title, ...content) {
@@ -122,7 +125,7 @@ export function offerToJoin(root, text) {
       const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
       const leave = h("button.link", { onclick: () => done(null) }, t("I already have an account"));
       cover.lift();
-      body.replaceChildren(...h("div", content, leave).childNodes);
+      body.replaceChildren(...h("div", elsewhere(), content, leave).childNodes);
       root.replaceChildren(
         h("main.page.stack.entrance", brand, insecureBanner(), heading, h("div", body), languageSwitch()),
       );
@@ -160,6 +163,11 @@ export function offerToJoin(root, text) {
 
     async function welcome() {
       const ticket = ticketIn(text);
+      elsewhere = () =>
+        waitingNotices(
+          () => [ticket.address, storage.load(`joining/${ticket.address}`)].filter(Boolean),
+          record => (record.from === ticket.address ? t("Your joining") : titleOf(record)),
+        );
       const waiting = unsettled(ticket.address).find(record => !record.block);
       if (waiting) {
         show(t("Invitation"));
