@@ -42,7 +42,17 @@ export class Element {
   removeAttribute(name) {
     delete this.attributes[name];
   }
+  get hidden() {
+    return this.hasAttribute("hidden");
+  }
+  set hidden(isHidden) {
+    if (isHidden) this.setAttribute("hidden", "");
+    else this.removeAttribute("hidden");
+  }
   get value() {
+    if (this.localName === "select" && !this.hasAttribute("value")) {
+      return (this.querySelector("[selected]") ?? this.firstChild).value;
+    }
     return this.attributes.value ?? "";
   }
   set value(text) {
@@ -57,8 +67,11 @@ export class Element {
   get dataset() {
     return new Proxy(this.attributes, { get: (all, name) => all[`data-${name}`] });
   }
+  get form() {
+    return this.closest("form");
+  }
   get elements() {
-    const inputs = this.querySelectorAll("input");
+    const inputs = [...this.querySelectorAll("input"), ...this.querySelectorAll("textarea")];
     const byName = Object.fromEntries(inputs.map(input => [input.attributes.name, input]));
     return { ...byName, [Symbol.iterator]: () => inputs.values() };
   }
@@ -74,6 +87,12 @@ export class Element {
   }
   set textContent(text) {
     this.replaceChildren(text);
+  }
+  get children() {
+    return this.childNodes.filter(child => child instanceof Element);
+  }
+  get firstChild() {
+    return this.childNodes[0];
   }
   get lastChild() {
     return this.childNodes.at(-1);
@@ -98,6 +117,10 @@ export class Element {
   remove() {
     this.parentNode?.removeChild(this);
   }
+  replaceWith(other) {
+    const parent = this.parentNode;
+    parent.replaceChildren(...parent.childNodes.map(child => (child === this ? other : child)));
+  }
   #adopt(child) {
     const node = child instanceof Element || child instanceof Text ? child : new Text(child);
     node.parentNode?.removeChild(node);
@@ -109,7 +132,7 @@ export class Element {
   }
   isEqualNode(other) {
     return (
-      this.localName === other.localName &&
+      this.localName === other?.localName &&
       this.childNodes.length === other.childNodes.length &&
       Object.keys(this.attributes).every(name => this.attributes[name] === other.attributes[name]) &&
       this.childNodes.every((child, place) => child.isEqualNode(other.childNodes[place]))
@@ -154,11 +177,14 @@ export class Element {
     this.#listeners = this.#listeners.filter(one => one.type !== type || one.listener !== listener);
   }
   /** Call the listeners of this element and of its ancestors. */
-  fire(type, target = this) {
+  fire(type, details = {}) {
     for (const { listener } of this.#listeners.filter(one => one.type === type)) {
-      listener({ type, target, preventDefault() {} });
+      listener({ type, target: this, preventDefault() {}, ...details });
     }
-    this.parentNode?.fire(type, target);
+    this.parentNode?.fire(type, { target: this, ...details });
+  }
+  click() {
+    this.fire("click");
   }
   focus() {}
 
@@ -194,6 +220,9 @@ export class Document extends Element {
   createElementNS(_, tag) {
     return new Element(tag);
   }
+  execCommand() {
+    return false;
+  }
   getElementById(id) {
     return this.querySelector(`#${id}`);
   }
@@ -201,6 +230,10 @@ export class Document extends Element {
 
 export class FormData extends Map {
   constructor(form) {
-    super(form.querySelectorAll("input").map(input => [input.attributes.name, input.value]));
+    super();
+    for (const { attributes, value, checked } of form.elements) {
+      if (!["checkbox", "radio"].includes(attributes.type)) this.set(attributes.name, value);
+      else if (checked) this.set(attributes.name, value || "on");
+    }
   }
 }

@@ -1,5 +1,5 @@
 // The globals of one loaded page. Node.js supplies all others, such as `crypto` and `URL`.
-import { Document, FormData } from "./dom.mjs";
+import { Document, Element, FormData } from "./dom.mjs";
 import { count, figures, noteError } from "./figures.mjs";
 import { plan } from "./plan.mjs";
 
@@ -37,11 +37,14 @@ export function createWindow(url, visitor) {
     isSecureContext: true,
     HTMLScriptElement: { supports: () => true },
     HTMLLinkElement: { [Symbol.hasInstance]: element => element.localName === "link" },
+    HTMLElement: Element,
     FormData,
     console: { warn: error => count(figures.warnings, String(error)), error: noteScriptError, log() {} },
     addEventListener: document.addEventListener.bind(document),
     removeEventListener: document.removeEventListener.bind(document),
     scrollTo() {},
+    print() {},
+    getSelection: () => ({ selectAllChildren() {} }),
     setTimeout: whileOpen(setTimeout),
     setInterval: whileOpen(setInterval),
     fetch(address, options) {

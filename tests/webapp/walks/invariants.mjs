@@ -1,0 +1,134 @@
+// What the person has confirmed and the pages have said, and its comparison with the chain.
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { note, short } from "./log.mjs";
+import { included } from "./network.mjs";
+import { labelOf, stored, tabs, textOf, visibleIn } from "./tab.mjs";
+import * as words from "./wording.mjs";
+
+// The press from which the running code of a page descends.
+const cause = new AsyncLocalStorage();
+const presses = [];
+// Signed acts by hash, as {key, title, warrant}. Each warrant, a press or a sequel, allows one execution.
+const acts = new Map();
+// What pages have called refused, each with the hashes that it may mean.
+const refusals = [];
+// The hashes that a sheet has called done.
+const done = new Set();
+const readTexts = new WeakMap();
+const tickedAnswers = new WeakMap();
+
+const isExecuted = hash => Boolean(included.get(hash)?.succeeded);
+export const executed = () => [...included.keys()].filter(hash => isExecuted(hash) && acts.has(hash));
+const isSentence = ({ localName, className }) => localName === "p" || localName === "h2" || className === "toast";
+const isRefusal = text => words.REFUSED.test(text) && !words.UNCERTAIN.test(text);
+
+/** Press a control, and record what the person means by it. */
+export function press(tab, control) {
+  const label = labelOf(control);
+  const page = tab.window;
+  note(`${tab.name}: press "${label}"`);
+  if (control.matches("[type=radio]")) tickedAnswers.set(page, label);
+  const pressed = {
+    label,
+    page,
+    place: tab.sheet ?? control.closest("form"),
+    title: words.CONFIRMATIONS.find(([button]) => button.test(label))?.[1],
+    choice: words.KEEP.test(label) ? acts.get(executed().at(-1))?.warrant.choice : tickedAnswers.get(page),
+  };
+  presses.push(pressed);
+  cause.run(pressed, () => tab.activate(control));
+}
+
+function noteAct(key, { hash, to, input }) {
+  const pressed = cause.getStore();
+  const sequel = words.SEQUELS.find(
+    ([button, , bytes]) => bytes.test(`${to} ${input}`) && presses.some(({ label }) => button.test(label)),
+  );
+  if (pressed?.title) pressed.hash ??= hash;
+  if (acts.has(hash)) return;
+  note(`${short(hash)} is signed`);
+  const title = sequel?.[1] ?? pressed?.title;
+  acts.set(hash, { key, title, warrant: sequel ?? pressed, signedAfter: presses.length });
+}
+
+/** Learn of acts, and of verdicts that name their hash, from a write to the storage. */
+export function noteWrite(key, value) {
+  const [, , kind, , hash] = key.split("/");
+  if (kind === "outbox") noteAct(key, value);
+  const isCancelled = kind === "cancelled" && value === "cancelled" && cause.getStore()?.label === "Cancel";
+  if (isCancelled || (kind === "failure" && isRefusal(value))) refusals.push({ text: value, hashes: [hash] });
+}
+
+function noteSentence(tab, element, text) {
+  const confirmations = presses.filter(one => one.title);
+  const own = confirmations.findLast(({ place }) => place?.contains(element));
+  const isDone = own && words.DONE.test(text);
+  if (isDone || element.matches(".problem") || [words.DONE_NOTICE, words.REFUSED].some(one => one.test(text))) {
+    note(`${tab.name} says "${text}"`);
+  }
+  assert.doesNotMatch(text, words.SCRIPT_ERROR);
+  if (isDone) {
+    assert(isExecuted(own.hash) && !done.has(own.hash), `"${text}" has no execution of its own`);
+    done.add(own.hash);
+  }
+  if (words.DONE_NOTICE.test(text)) assert(executed().length, `"${text}" has no execution`);
+  if (isRefusal(text) && (own || !element.closest("form"))) {
+    refusals.push({ text, hashes: own ? [own.hash] : [...acts.keys(), ...confirmations.map(one => one.hash)] });
+  }
+  const cast = confirmations.at(-1);
+  if (cast && words.OTHER_CHOICE.test(text)) {
+    cast.isContradicted = true;
+    (confirmations.findLast(({ page }) => page === tab.window) ?? cast).isContradicted = true;
+  }
+}
+
+/** Read the sentences that have appeared since the last call. */
+export function readPages() {
+  for (const tab of tabs) {
+    for (const element of visibleIn(tab.document.body).filter(isSentence)) {
+      const text = element.textContent;
+      if (text && text !== readTexts.get(element)) noteSentence(tab, element, text);
+      readTexts.set(element, text);
+    }
+  }
+}
+
+const waitingActs = () => [...acts].filter(([hash, { key }]) => key in stored && !included.has(hash));
+
+/** A page that offers a control names a waiting act, if there is one. */
+export function checkWaitingActIsNamed() {
+  for (const [hash, { title }] of acts) assert(title, `${short(hash)} was signed without a confirmation`);
+  const waiting = waitingActs();
+  if (!waiting.length) return;
+  for (const tab of tabs.filter(one => one.controls().some(control => labelOf(control) !== "Close"))) {
+    const isNamed = waiting.some(([, { title }]) => title.test(textOf(tab.document.body)));
+    assert(isNamed, `${tab.name} does not name the waiting act ${short(waiting[0][0])}`);
+  }
+}
+
+/** Each execution has its own confirmation, and was not called refused. */
+export function checkExecutions() {
+  const mayCancel = presses.some(({ label }) => label === "Cancel");
+  for (const [hash, { isEmpty }] of included) {
+    assert(acts.has(hash) || (isEmpty && mayCancel), `${short(hash)} was sent without a confirmation`);
+  }
+  const warrants = executed().map(hash => acts.get(hash).warrant);
+  assert.equal(new Set(warrants).size, warrants.length, "one confirmation has several executions");
+  for (const { text, hashes } of refusals) assert(!hashes.every(isExecuted), `an executed act was called "${text}"`);
+}
+
+/** The counted answer is the one that was last cast or kept, unless a page has said otherwise. */
+export function checkChoice(counted) {
+  // A ballot whose page was closed before its signing is not cast.
+  const wishes = presses.filter(
+    ({ label, hash, page }) => words.KEEP.test(label) || (words.CAST.test(label) && (hash || !page.closed)),
+  );
+  const last = wishes.findLast(wish => !wish.isContradicted);
+  const place = presses.indexOf(last);
+  // Another tab may have been signing a ballot, which all tabs then show as on its way.
+  const isRival = ({ page, hash }) => page !== last?.page && acts.get(hash)?.signedAfter > place;
+  const allowed = [last, ...wishes.filter(wish => presses.indexOf(wish) > place || isRival(wish))];
+  const choices = allowed.map(wish => wish?.choice ?? null);
+  assert(choices.includes(counted), `the counted choice is ${counted}, but the voter's is ${choices.join(" or ")}`);
+}

@@ -1,0 +1,95 @@
+// A browser's tabs, which share their local storage, and what a person sees in them.
+import { plan } from "../../../tools/crowd/visitors/plan.mjs";
+import { Visitor } from "../../../tools/crowd/visitors/visitor.mjs";
+import { Storage } from "../../../tools/crowd/visitors/window.mjs";
+import { after } from "./clock.mjs";
+import { download, post } from "./network.mjs";
+
+export const tabs = [];
+export const stored = { ...plan.storage };
+
+/** Return a tab's view of `stored`. Its changes fire `storage` in the other tabs. */
+function storageOf(tab, onWrite) {
+  const announce = key => {
+    for (const other of tabs.filter(one => one !== tab)) after(0, () => other.document.fire("storage", { key }));
+  };
+  return new Proxy(Object.setPrototypeOf(stored, Storage.prototype), {
+    set(_, key, value) {
+      if (stored[key] !== value) announce(key);
+      onWrite(key, JSON.parse(value));
+      return Reflect.set(stored, key, value);
+    },
+    deleteProperty(_, key) {
+      if (key in stored) announce(key);
+      return delete stored[key];
+    },
+  });
+}
+
+export function visibleIn(element, found = []) {
+  for (const child of element.childNodes) {
+    if (!child.localName || child.hidden || child.localName === "svg") continue;
+    found.push(child);
+    visibleIn(child, found);
+  }
+  return found;
+}
+
+const wordsOf = node => (node.hidden ? "" : (node.childNodes?.map(wordsOf).join(" ") ?? node.textContent));
+export const textOf = node => wordsOf(node).replace(/\s+/g, " ").trim();
+export const labelOf = control => control.getAttribute("aria-label") ?? textOf(control.closest("label") ?? control);
+export const isSubmit = one => one.localName === "button" && !one.matches("[type=button]") && one.closest("form");
+
+export class Tab extends Visitor {
+  connection = { download, fetch: (_, options) => post(this.window, options) };
+
+  constructor(onWrite) {
+    super({});
+    this.name = `tab ${tabs.push(this)}`;
+    this.localStorage = storageOf(this, onWrite);
+    this.navigate(plan.url);
+  }
+
+  navigate(url) {
+    super.navigate(url);
+    // A person who is led to another page opens the own link again.
+    this.window.location.replace = () => this.navigate(plan.url);
+  }
+
+  follow(hash) {
+    this.window.location.hash = hash;
+    this.document.fire("hashchange");
+  }
+
+  get sheet() {
+    return this.document.querySelectorAll("dialog[open]").at(-1);
+  }
+
+  /** Return the visible elements that match any of the selectors, also behind a sheet. */
+  shown(...selectors) {
+    return visibleIn(this.document.body).filter(element => selectors.some(selector => element.matches(selector)));
+  }
+
+  /** Return the controls that can be pressed, without links to other pages. */
+  controls() {
+    const top = this.sheet ?? this.document;
+    return this.shown("button", "a", "[type=radio]", "[type=checkbox]")
+      .filter(one => top.contains(one) && !one.disabled && !one.hasAttribute("disabled"))
+      .filter(one => one.localName !== "a" || one.getAttribute("href")?.startsWith("#/"));
+  }
+
+  activate(control) {
+    const { type, name, href } = control.attributes;
+    if (href) return this.follow(href);
+    if (control.localName === "input") {
+      if (type === "radio") for (const other of this.shown(`[name=${name}]`)) other.checked = false;
+      control.checked = !control.checked;
+      return control.fire("change");
+    }
+    const { location, document } = this.window;
+    const { hash } = location;
+    control.click();
+    if (isSubmit(control) && control.isConnected) control.closest("form").fire("submit");
+    if (location.hash !== hash) document.fire("hashchange");
+  }
+}
