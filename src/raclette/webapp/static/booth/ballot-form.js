@@ -93,10 +93,11 @@ export function ballotForm(status, questions, { weight, cast }) {
     const summary = card(
       null,
       h("h2", { tabindex: -1 }, t("Your choice, not yet cast")),
+      weight,
       h("dl.chosen.stack", answers),
       button(t("Change"), () => turnTo(choosing)),
     );
-    const checking = form(t("Cast my vote"), () => cast(selected), weight, summary, secrecyOf(status));
+    const checking = form(t("Cast my vote"), () => cast(selected), summary, secrecyOf(status));
     // The second half of a double click on "Check my choice" can land on this button.
     checking.lastChild.addEventListener("click", (/** @type {MouseEvent} */ event) => {
       if (event.detail > 1) event.preventDefault();

@@ -1,0 +1,128 @@
+"""Choosing, checking and casting on a phone of 390 by 750 pixels."""
+
+import asyncio
+import time
+from itertools import count
+
+import pytest
+from electors import Elector
+from members import Reader, network_up
+
+from raclette.chain.presets import sample_key
+from raclette.ledgers.poll.belenios.ballots import Question
+from raclette.wallet.client import RpcClient
+from raclette.wallet.secret_elections import organiser, trustee
+from raclette.wallet.secret_elections.links import TRUSTEE, Link, new_secret
+from raclette.wallet.secret_elections.session import Session
+
+pytestmark = [pytest.mark.live, pytest.mark.slow]
+WIDTH, HEIGHT = 390, 750
+TITLE = "Mitgliederversammlung des Gartenvereins 2027"
+QUESTIONS = [Question("Wer kommt in den Vorstand?", ("Ada", "<b>Ben</b>", "Cem"), 1, 2, blank=True)]
+STORED = "JSON.stringify([localStorage, sessionStorage, document.cookie, history.state, location.href])"
+NUMBERS = count()
+
+
+@pytest.fixture(scope="module")
+def network(tmp_path_factory):
+    with network_up(tmp_path_factory.mktemp("ballots") / "network", "-n1", "--ledger=poll") as started:
+        yield started
+
+
+class Election:
+    """An open election with weights that expose each vote. `link` is its voter's with the weight 1."""
+
+    def __init__(self, network, description=""):
+        self.network, self.name, self.secret = network, f"board-{next(NUMBERS)}", new_secret()
+        voters = [(Link.new(self.name), weight) for weight in (1, 2, 4)]
+        self.link = voters[0][0].url(network.page)
+        asyncio.run(self._open(voters, description))
+
+    async def _open(self, voters, description):
+        link = Link.new(self.name, TRUSTEE)
+        texts = {"title": TITLE, "description": description, "questions": QUESTIONS}
+        terms = {"trustees": [("Dora", link)], "threshold": 1, "minimum": 1, "closes": int(time.time()) + 3_600}
+        async with RpcClient(self.network.ready["nodes"][0]["rpc"]) as client:
+            session = Session(client, self.name)
+            await organiser.announce(session, sample_key(0), **texts, **terms)
+            await organiser.invite(session, sample_key(0), voters)
+            await trustee.hold_ceremony(session, link, self.secret)
+
+    def result(self, folder):
+        (folder / "secret").write_text(self.secret)
+        self.network.run("election", "close", self.name)
+        self.network.run("election", "decrypt", self.name, f"--secret={folder}/secret")
+        return self.network.run("election", "verify", self.name)["result"]
+
+
+@pytest.fixture
+def election(network):
+    return Election(network)
+
+
+@pytest.fixture
+def voter(election, tmp_path):
+    with Elector(tmp_path) as browser:
+        browser.emulate(WIDTH, height=HEIGHT)
+        browser.visit(election.link, "Check my choice")
+        yield browser
+
+
+def check(voter, *answers):
+    """Toggle the answers, and return those that the next screen repeats."""
+    for answer in answers:
+        voter.tick(answer)
+    voter.use("Check my choice", "Your choice, not yet cast")
+    return voter.ask("[...document.querySelectorAll('dd')].map(one => one.innerText)")
+
+
+@pytest.mark.parametrize("sentences", [4, 25])
+def test_first_answers_show_without_scrolling_in_german(network, tmp_path, sentences):
+    election = Election(network, " ".join(["Der Vorstand amtiert für zwei Jahre."] * sentences))
+    with Reader(tmp_path, "de") as voter:
+        voter.emulate(WIDTH, height=HEIGHT)
+        voter.open(election.link)
+        voter.sees("Check my choice", "Not for real elections.")
+        assert voter.ask("document.querySelectorAll('.choice')[1].getBoundingClientRect().bottom + scrollY") <= HEIGHT
+
+
+def test_changed_choice_is_repeated_and_counted(voter, election, tmp_path):
+    assert check(voter, "Ada", "<b>Ben</b>") == ["Ada", "<b>Ben</b>"]
+    voter.use("Change")
+    assert check(voter, "Ada", "Cem") == ["<b>Ben</b>", "Cem"]
+    voter.use("Cast my vote", "Your vote is recorded")
+    assert election.result(tmp_path) == [[0, 0, 1, 1]]  # blank votes come first
+
+
+def test_blank_vote_is_repeated_in_words(voter):
+    assert check(voter, "Ada", "Blank vote") == ["Blank vote"]
+
+
+def test_missing_answer_is_refused_before_the_check(voter):
+    voter.use("Check my choice", "You have chosen nothing")
+    assert "Cast my vote" not in voter.text()
+
+
+def test_check_shows_an_exposing_weight_and_folds_the_other_warnings(voter):
+    check(voter, "Ada")
+    voter.sees("yours among them", "a single trustee or the operator of this page")
+    assert "future computers" not in voter.text()
+    voter.use("More about the risks", "Dora", "future computers", "The organiser sees whether you voted")
+    assert voter.findings() == []
+
+
+def test_checked_choice_is_not_stored(voter):
+    before = voter.ask(STORED)
+    check(voter, "Ada")
+    assert voter.ask(STORED) == before
+    voter.reload()
+    voter.use("Check my choice", "You have chosen nothing")
+
+
+def test_second_half_of_a_double_click_does_not_cast(voter):
+    check(voter, "Ada")
+    click = "document.querySelector('.primary').dispatchEvent(new MouseEvent('click', {detail: %d, cancelable: true}))"
+    voter.ask(click % 2)
+    assert "not yet cast" in voter.text()
+    voter.ask(click % 1)
+    voter.sees("Your vote is recorded")
