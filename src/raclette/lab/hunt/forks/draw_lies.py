@@ -2,6 +2,9 @@
 
 Fields that are drawn alone seldom fit together, and the first check refuses them. So all fields of a message are filled
 around one *rival* block, and each departs from that only now and then. `falsified` may then replace any one value.
+
+`probes.forger` cannot replace this generator. The step `propose` of replay files and written attacks stores only seeds,
+so every draw here and in `falsify` is part of that format, and must keep its order. Add new kinds of lies to `probes`.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -34,10 +37,7 @@ def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Ite
 
 
 def _plausible(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
-    """Yield messages whose fields fit together.
-
-    Replay files hold only the step's `choice`, so the draws of the proposal must keep their order.
-    """
+    """Yield messages whose fields fit together."""
     random, engine = Random(step.choice), liar.replica.engine
     round = liar.knowledge.rounds_before + step.round
     blocks = {name: header for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)}

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from types import NoneType
 from typing import Annotated, Any, NamedTuple, TypeAlias, TypeVar, get_args, get_origin
 
 from raclette.chain.header import Header
+from raclette.lab.hunt.forks.liar import present_type
 from raclette.protocols.kit import Hash, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import field_types
 from raclette.protocols.kit.words import told
@@ -47,7 +47,7 @@ def shape_of(annotation: Any) -> Shape:
         return shape_of(arguments[0])._replace(size=arguments[1])
     if origin in (tuple, Quorum):
         return Shape(origin, arguments[0])
-    return shape_of(next(one for one in arguments if one is not NoneType))._replace(is_optional=True)
+    return shape_of(present_type(annotation))._replace(is_optional=True)
 
 
 @_cached
