@@ -67,7 +67,9 @@ def _fails(schedule: ProbeSchedule) -> bool:
 
 def _varied(smallest: ProbeSchedule, dice: Dice) -> ProbeSchedule:
     nodes = smallest.nodes + dice.weighted(_FURTHER_NODES, _FURTHER_WEIGHTS)
-    weights = tuple(dice.choice((1, 1, 2, 3)) for _ in range(nodes)) if dice.percent(20) else ()
+    # Beside one heavy replica, the others are many without a quorum of seats, and each is light enough to lie.
+    seats = [dice.between(2, nodes)] + [1] * (nodes - 1)
+    weights = tuple(dice.shuffled(seats)) if dice.percent(25) else ()
     try:
         committee_of(smallest.protocol, nodes, weights)
     except ConfigError:  # the protocol refuses this size, or weights

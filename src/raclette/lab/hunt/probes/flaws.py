@@ -3,26 +3,39 @@
 from typing import Any
 
 from raclette.lab.hunt.probes.forger import Forger
-from raclette.lab.hunt.probes.shapes import Shape, breadth, fields_of, magnitude, scalars_of, shape_of, shapes_of
+from raclette.lab.hunt.probes.shapes import (
+    NO_BLOCK,
+    Shape,
+    breadth,
+    fields_of,
+    magnitude,
+    scalars_of,
+    shape_of,
+    shapes_of,
+)
 from raclette.protocols.kit import Note, Word
 
 
-def with_flaw(forger: Forger, message: Word | Note, round: int) -> Any:
-    """Change one value at any depth, as a liar's message. Fields that follow from it may adapt. Raises CannotForge."""
+def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = "") -> Any:
+    """Return a liar's message with one other value, at any depth outside the field `spared`. Raises CannotForge.
+
+    Fields that follow from that value may adapt.
+    """
     dice, kind, author = forger.dice, type(message), b""
     if isinstance(message, Word):
         round, author = message.round, message.sender
         if author not in forger.keys:
             author = dice.choice(forger.keys)
             message = forger.echo(message, message.sender, author)
-    fields, shapes = fields_of(message), shapes_of(kind)
+    fields = fields_of(message)
+    shapes = {name: shape for name, shape in shapes_of(kind).items() if name != spared}
     if isinstance(message, Word) and (not shapes or dice.percent(4)):
         fields["round"] = max(0, round + dice.choice((-2, -1, 1)))
     elif shapes:
         names = list(shapes)
         name = dice.weighted(names, map(breadth, shapes.values()))
         fields[name] = _changed(forger, shapes[name], fields[name], round)
-        if dice.percent(50):
+        if dice.percent(25 if shapes[name].is_scalar else 50):
             for later in names[names.index(name) + 1 :]:
                 if later in scalars_of(kind):
                     del fields[later]
@@ -35,6 +48,8 @@ def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
     if isinstance(old, tuple) and old and forger.dice.percent(90):
         items = _changed_items(forger, shape_of(shape.item), list(old), round)
         return tuple(items[: shape.size or forger.network.committee.size])
+    if shape.is_scalar and isinstance(old, int | bytes) and old not in (0, NO_BLOCK) and forger.dice.percent(30):
+        return 0 if isinstance(old, int) else NO_BLOCK  # protocols treat "nothing" as a special case
     new = forger.value(shape, round)
     return forger.value(shape, round) if new == old else new
 

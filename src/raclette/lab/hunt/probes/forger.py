@@ -1,6 +1,6 @@
 """Construction of plausible messages from their declared fields, the liars' keys and the words that exist."""
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from enum import IntEnum
 from typing import Any
@@ -42,6 +42,7 @@ class Forger:
         self.subject = b""
         self._quorums: dict[Kind, list[Quorum[Word]]] = {}
         self._built: dict[tuple[int, bytes, int], Block] = {}
+        self._candidates: dict[Hashable, tuple[list[list[Any]], list[int]]] = {}
 
     # Messages
 
@@ -59,8 +60,7 @@ class Forger:
         """Add the missing scalar fields as an honest replica might."""
         fields = dict(given)
         for name in (name for name in scalars_of(kind) if name not in given):
-            origins = self.knowledge.origins(kind, name, fields, self.victim)
-            weights, choices = self.knowledge.habits.weights(kind, name, fields, origins), list(origins.values())
+            choices, weights = self._candidates_for(kind, name, fields)
             values = choices[weights.index(max(weights))] if likeliest else self.dice.weighted(choices, weights)
             value = self.dice.choice(values)
             if value is not None and shapes_of(kind)[name].base is Header:
@@ -70,6 +70,15 @@ class Forger:
                 value = block.header
             fields[name] = value
         return fields
+
+    def _candidates_for(self, kind: Kind, name: str, fields: Fields) -> tuple[list[list[Any]], list[int]]:
+        """Return the values that each origin offers for a field, and the origins' weights."""
+        key = kind, name, *fields.items()
+        if (found := self._candidates.get(key)) is None:
+            origins = self.knowledge.origins(kind, name, fields, self.victim)
+            weights = self.knowledge.habits.weights(kind, name, fields, origins)
+            found = self._candidates[key] = list(origins.values()), weights
+        return found
 
     def draft(self, kind: Kind, fields: Fields, author: bytes = b"") -> Any:
         """Make a message for `signed`. Its author is the first liar among `author`, its round's leader, and any."""

@@ -13,12 +13,12 @@ from raclette.lab.hunt.probes.forger import CannotForge, Forger
 from raclette.lab.hunt.probes.knowledge import Habits, Knowledge
 from raclette.lab.hunt.probes.network import Letter, Network
 from raclette.lab.hunt.probes.shapes import Kind, breadth, shape_of
-from raclette.lab.hunt.probes.targets import Target, aimed_at, targets_of
+from raclette.lab.hunt.probes.targets import proposal_of, targets_of
 from raclette.protocols.kit import Note, Word
 
-_FURTHER_STEPS_MAX, _LATE_LETTERS_MAX = 3, 12
-# A probe's copying and forging take about as long as so many events.
-_PROBE_EVENTS = 5
+_FURTHER_STEPS_MAX, _LATE_LETTERS_MAX = 2, 12
+# Forging a lie, and signing it and copying its victim, take about as long as so many events.
+_LIE_EVENTS, _PROBE_EVENTS = 1, 4
 
 
 @dataclass
@@ -54,6 +54,7 @@ class Prober:
         if self._dice.percent(30):
             self._dice.weighted((Network.restart, Network.expire, self._deliver), (3, 1, 2))(network, victim)
         self._forger = Forger(network, victim, knowledge, self._dice)
+        self._proposed: set[Word] = set()
         self.accepted: list[Word | Note] = []
 
     def probe_freely(self, count: int, kind: Kind | None = None) -> None:
@@ -64,14 +65,18 @@ class Prober:
                 self._probe(self._forge(kind or self._any_kind(), self._round) if lies else None)
 
     def probe_targets(self) -> None:
-        """Run probes that begin with the proposal of a forbidden block."""
+        """Run probes that begin with the proposal of a forbidden block, each with another one."""
         for target in targets_of(self._forger, self._round) if self._leads else ():
             self._forger.subject = target.subject
             # A message with few fields has few ways to be false.
             ways = min(8, max(breadth(shape_of(kind)) for kind in target.kinds))
-            for _ in range(self._search.effort((target.case, self.network.committee.seats), target.weight * ways // 6)):
+            for _ in range(self._search.effort((target.case, self.network.committee.seats), target.weight * ways // 9)):
                 with suppress(CannotForge):
-                    self._probe(self._propose(target))
+                    self._search.work += _LIE_EVENTS
+                    draft = proposal_of(target, self._forger, self._round)
+                    if draft not in self._proposed:
+                        self._proposed.add(draft)
+                        self._probe(draft)
         self._forger.subject = b""
 
     def _probe(self, draft: Word | Note | None) -> None:
@@ -97,19 +102,7 @@ class Prober:
             with suppress(CannotForge):
                 dice.weighted(steps, (4, 2, 1, 4, 3) if network.liars else (4, 2, 1))(network, place)
             further = 65 if network.outbox else 40
-        self._pass_on(network)
         self._search.work += _PROBE_EVENTS + network.events - self.network.events
-
-    def _pass_on(self, network: Network) -> None:
-        """Show a second replica what the victim has said, above all as a leader."""
-        letters = [letter for letter in network.outbox if letter.receiver not in network.liars]
-        has_led = any(self._search.habits.is_of_leader(type(letter.message)) for letter in letters)
-        if letters and (has_led or self._dice.percent(8)):
-            second = self._dice.choice(letters).receiver
-            for letter in letters:
-                if letter.receiver == second:
-                    network.give(*letter)
-            self._deliver(network, second)
 
     # Lies
 
@@ -124,19 +117,17 @@ class Prober:
 
     def _forge(self, kind: Kind, round: int) -> Any:
         dice, forger = self._dice, self._forger
+        self._search.work += _LIE_EVENTS
         if not self._search.habits.is_of_leader(kind):
             round = max(0, round + dice.weighted((0, 1, -1, 2), (10, 3, 2, 1)))
         examples = [*forger.examples(kind, round), *(lie for lie in self.accepted if type(lie) is kind)]
-        if examples and dice.percent(20 if forger.subject else 40):
+        if examples and dice.percent(40):
             lie, flaws = dice.late(examples), dice.weighted((0, 1, 2), (1, 7, 3))
         else:
             lie, flaws = forger.message(kind, round), dice.weighted((0, 1, 2), (4, 7, 1))
         for _ in range(flaws):
             lie = with_flaw(forger, lie, round)
         return lie
-
-    def _propose(self, target: Target) -> Word:
-        return aimed_at(target, self._forger, self._forge(self._dice.choice(target.kinds), self._round))
 
     def _tell(self, network: Network, place: int, lie: Word | Note) -> None:
         network.give(place, self._forger.signed(lie), teller_of(network, lie))

@@ -4,8 +4,9 @@ from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 
 from raclette.chain.header import Header
+from raclette.lab.hunt.probes.flaws import with_flaw
 from raclette.lab.hunt.probes.forger import CannotForge, Forger
-from raclette.lab.hunt.probes.shapes import Fields, Kind, block_field, block_of, fields_of, scalars_of, shapes_of
+from raclette.lab.hunt.probes.shapes import Fields, Kind, block_field, block_of, fields_of, shapes_of
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Word
 
@@ -60,16 +61,16 @@ def _broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> l
 
 def _naming(kind: Kind, header: Header) -> Fields:
     name = block_field(kind)
-    return {name: header if shapes_of(kind)[name].base is Header else header.hash}
+    return {name: header if shapes_of(kind)[name].base is Header else header.hash} if name else {}
 
 
-def aimed_at(target: Target, forger: Forger, word: Word) -> Word:
-    """Return the word with the target as its block, if it has a field for one."""
-    kind, fields = type(word), fields_of(word)
-    if not block_field(kind):
-        return word
-    if forger.dice.percent(50):
-        fields = {other: value for other, value in fields.items() if other not in scalars_of(kind)}
-    fields |= _naming(kind, target.header)
-    aimed: Word = forger.draft(kind, forger.fitted(kind, fields))
-    return aimed
+def proposal_of(target: Target, forger: Forger, round: int) -> Word:
+    """Draft a word that names the target, mostly with a flaw in another field. Raises CannotForge."""
+    dice = forger.dice
+    kind = dice.choice(target.kinds)
+    examples = forger.examples(kind, round)
+    fields = fields_of(dice.late(examples)) if examples and dice.percent(20) else forger.proofs(kind, round)
+    word: Word = forger.draft(kind, forger.fitted(kind, fields | _naming(kind, target.header)))
+    for _ in range(dice.weighted((0, 1, 2), (4, 7, 1))):
+        word = with_flaw(forger, word, round, spared=block_field(kind))
+    return word

@@ -83,7 +83,10 @@ class Walk:
             if probes and self._wave:
                 self._probe()
             if not self._wave:
-                self._end_stall(stalls)
+                if probes and not stalls and self._dice.percent(40):
+                    self._probe_early(self._first + round + 1)
+                else:
+                    self._end_stall(stalls)
                 stalls += 1
                 continue
             self._disturb()
@@ -189,9 +192,23 @@ class Walk:
             victim = dice.choice(network.replicas)
             prober = self._prober(victim.place, victim.engine.round + dice.percent(35))
             prober.probe_freely(count)
-            if dice.percent(15):  # also before an honest leader could propose
+            if dice.percent(10):  # also before an honest leader could propose
                 prober.probe_targets()
             self._keep_lie(prober)
+
+    def _probe_early(self, round: int) -> None:
+        """Fire the timers of as many replicas as possible below a quorum, and let the next leader propose already."""
+        network, committee = self._network, self._network.committee
+        leader = network.engine(0).leader(round)
+        others = self._dice.shuffled(place for place in self._places if place != leader)
+        expired = sorted((leader, *others), key=lambda place: committee.weigh([place]))
+        while committee.weigh(expired) >= committee.quorum:
+            expired.pop()
+        for place in expired:
+            network.expire(place)
+        self._post()
+        victim = self._dice.choice([place for place in others if place not in network.liars])
+        self._prober(victim, round).probe_targets()
 
     def _is_in(self, place: int, round: int) -> bool:
         return self._network.engine(place).round == round
