@@ -19,6 +19,8 @@ from raclette.protocols.kit.lab.lemmas import lemmas_of
 
 PROBES = TACTICS["probes"]
 BUGS = {bug.name: bug for bug in (*KNOWN, *UNSEEN)}
+# Never regenerate this file: it stands for the findings that users have kept.
+STORED = Path(__file__).with_name("probe_of_round_unproven.json")
 
 
 @pytest.fixture(autouse=True)
@@ -183,3 +185,31 @@ def test_seed_gives_the_same_schedule_in_another_process():
     command = [sys.executable, "-m", "raclette", "hunt", "own", "--replay", "2", "--json"]
     done = subprocess.run(command, env=os.environ | {"PYTHONHASHSEED": "77"}, capture_output=True, check=True)
     assert json.loads(done.stdout)["schedule"] == PROBES.draw("own", 2).to_json()
+
+
+def play_stored(*edits):
+    Bug("round_unproven", "qbft", edits=edits).write(Path())
+    replay = read_replay(STORED, "round_unproven")
+    return run_schedule(replay.tactic, replay.schedule, sink=[].append)
+
+
+def test_stored_file_still_breaks_its_lemma():
+    outcome = play_stored(*BUGS["round_unproven"].edits)
+    assert (outcome.checkers, outcome.unplayed) == (("lemma-prepare-is-justified",), ())
+
+
+def test_stored_file_passes_without_the_bug():
+    outcome = play_stored()
+    assert (outcome.breaches, outcome.unplayed) == ((), ())
+
+
+def test_story_shows_a_false_word_inside_a_proposal():
+    lie = "round 3 r3 round-change A, prepared_round 2, with the quorum of prepare A of round 1"
+    assert lie.split() in [line.split() for line in play_stored().story]
+
+
+@pytest.mark.slow
+def test_probes_find_replicas_counted_instead_of_seats():
+    heads = "3 * len({one.sender for one in changes}) > 2 * self.committee.size"
+    write("qbft", ("self.seats_of(changes) >= self.committee.quorum", heads))
+    assert first_failure().checkers == ("lemma-prepare-is-justified",)

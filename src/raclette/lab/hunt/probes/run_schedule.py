@@ -11,6 +11,7 @@ from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import Note, Word
+from raclette.protocols.kit.words import UNSIGNED, carried_by
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import Replica, Violation
 
@@ -80,10 +81,13 @@ class _ReplayWorld(SteppedWorld):
         round = self[step.place].engine.round - self.story.rounds_before
         if what is None:
             self.story.tell(round, "restart", step.place)
-        elif step.sender in self.liars and isinstance(what, Word):
-            self.story.sign(self.ids.index(what.sender), what)
-        elif step.sender in self.liars and isinstance(what, Note):
-            self.story.send(round, step.sender, what)
+        elif step.sender in self.liars and isinstance(what, Word | Note):
+            # The false value is often in a word that a liar sends only inside another message.
+            for word in (*carried_by(what), what):
+                if isinstance(word, Note):
+                    self.story.send(round, step.sender, word)
+                elif word.claim != UNSIGNED:
+                    self.story.sign(self.ids.index(word.sender), word)
 
     def _input_of(self, step: Step) -> Input:
         if step.action == RECEIVE:
