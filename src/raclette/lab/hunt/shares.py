@@ -54,8 +54,9 @@ CYCLE_EVENTS = 800_000
 _ONE_LEDGER_EVENTS = 3_500
 # Tactics with runs up to this size have so many turns that they can spare some.
 _SHORT_EVENTS = 1_000
-# The first seeds hold a long run of each tactic, so half of their work needs more runs of `probes`.
-_OPENING_SEEDS = 30
+# The first seeds hold a long run of each tactic, so half of their work needs more runs of `probes`. Some come before
+# most of the long runs, which a brief hunt does not get past.
+_OPENING_PROBES = (3, 4, 5, 14, 17, 23)
 
 
 def _turns(kind: str) -> tuple[str, ...]:
@@ -73,7 +74,7 @@ TURNS, CUSTOM_TURNS, LEDGER_TURNS = _turns("built_in"), _turns("custom"), _turns
 
 def yields_to_probes(tactic: str, seed: int) -> bool:
     """Return whether `probes` takes this turn where it applies, which gives it about half of the work."""
-    return seed % (3 if seed < _OPENING_SEEDS else 9) == 2 and SHARES[tactic].events <= _SHORT_EVENTS
+    return (seed % 9 == 2 or seed in _OPENING_PROBES) and SHARES[tactic].events <= _SHORT_EVENTS
 
 
 def turn_of(tactic: str, seed: int) -> int:

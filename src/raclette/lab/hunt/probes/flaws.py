@@ -55,8 +55,12 @@ def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
 
 
 def _changed_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
-    """Falsify one item, or keep too few and perhaps pad them with repeated or unrelated ones."""
-    dice = forger.dice
+    """Falsify or add one item, or keep too few and perhaps pad them with repeated or unrelated ones."""
+    dice, first, now = forger.dice, items[0], forger.victim.round
+    if isinstance(first, Word) and first.round < now and dice.percent(20):
+        # An old certificate behind a new word: a receiver may read the meaning of all from the first.
+        head = forger.message(type(first), now)
+        return [head, *(item for item in items if isinstance(item, Word) and item.sender != head.sender)]
     if dice.chance(breadth(shape), breadth(shape) + 4):
         own = [place for place, item in enumerate(items) if forger.is_own(item)]
         place = dice.choice(own if own and dice.percent(85) else range(len(items)))
