@@ -9,12 +9,10 @@ import * as words from "./wording.mjs";
 // The press from which the running code of a page descends.
 const cause = new AsyncLocalStorage();
 const presses = [];
-// Signed acts by hash, as {key, title, warrant}. Each warrant, a press or a sequel, allows one execution.
+// Signed acts by hash. Each `warrant`, a press or a sequel, allows one execution.
 const acts = new Map();
-// What pages have called refused, each with the hashes that it may mean.
+// What pages have called refused or let the person drop, each with the hashes that it may mean.
 const refusals = [];
-// The hashes that a sheet has called done.
-const done = new Set();
 const readTexts = new WeakMap();
 const tickedAnswers = new WeakMap();
 
@@ -29,12 +27,13 @@ export function press(tab, control) {
   const page = tab.window;
   note(`${tab.name}: press "${label}"`);
   if (control.matches("[type=radio]")) tickedAnswers.set(page, label);
+  if (words.KEEP.test(label)) refusals.push(...waitingActs().map(([hash]) => ({ text: label, hashes: [hash] })));
   const pressed = {
     label,
     page,
     place: tab.sheet ?? control.closest("form"),
     title: words.CONFIRMATIONS.find(([button]) => button.test(label))?.[1],
-    choice: words.KEEP.test(label) ? acts.get(executed().at(-1))?.warrant.choice : tickedAnswers.get(page),
+    choice: tickedAnswers.get(page),
   };
   presses.push(pressed);
   cause.run(pressed, () => tab.activate(control));
@@ -49,7 +48,7 @@ function noteAct(key, { hash, to, input }) {
   if (acts.has(hash)) return;
   note(`${short(hash)} is signed`);
   const title = sequel?.[1] ?? pressed?.title;
-  acts.set(hash, { key, title, warrant: sequel ?? pressed, signedAfter: presses.length });
+  acts.set(hash, { key, title, pressed, warrant: sequel ?? pressed, signedAfter: presses.length });
 }
 
 /** Learn of acts, and of verdicts that name their hash, from a write to the storage. */
@@ -69,8 +68,7 @@ function noteSentence(tab, element, text) {
   }
   assert.doesNotMatch(text, words.SCRIPT_ERROR);
   if (isDone) {
-    assert(isExecuted(own.hash) && !done.has(own.hash), `"${text}" has no execution of its own`);
-    done.add(own.hash);
+    assert(isExecuted(own.hash) && acts.get(own.hash).pressed === own, `"${text}" has no execution of its own`);
   }
   if (words.DONE_NOTICE.test(text)) assert(executed().length, `"${text}" has no execution`);
   if (isRefusal(text) && (own || !element.closest("form"))) {
@@ -115,15 +113,13 @@ export function checkExecutions() {
   }
   const warrants = executed().map(hash => acts.get(hash).warrant);
   assert.equal(new Set(warrants).size, warrants.length, "one confirmation has several executions");
-  for (const { text, hashes } of refusals) assert(!hashes.every(isExecuted), `an executed act was called "${text}"`);
+  for (const { text, hashes } of refusals) assert(!hashes.every(isExecuted), `an act was executed despite "${text}"`);
 }
 
-/** The counted answer is the one that was last cast or kept, unless a page has said otherwise. */
+/** The counted answer is the one that was last cast, unless a page has said otherwise. */
 export function checkChoice(counted) {
   // A ballot whose page was closed before its signing is not cast.
-  const wishes = presses.filter(
-    ({ label, hash, page }) => words.KEEP.test(label) || (words.CAST.test(label) && (hash || !page.closed)),
-  );
+  const wishes = presses.filter(({ label, hash, page }) => words.CAST.test(label) && (hash || !page.closed));
   const last = wishes.findLast(wish => !wish.isContradicted);
   const place = presses.indexOf(last);
   // Another tab may have been signing a ballot, which all tabs then show as on its way.

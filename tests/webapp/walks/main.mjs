@@ -16,6 +16,8 @@ const HEALING_MS = 65_000;
 // The weight of pressing nothing while the page works.
 const PATIENCE = 20;
 const HOMEWARD_PRESSES_MAX = 6;
+// Whether the person repeats each press in the other tab.
+const IS_DOUBLING = plan.seed % 3 === 1;
 const wait = milliseconds => pass(milliseconds, invariants.readPages);
 let tab = new Tab(invariants.noteWrite);
 // A trustee writes the secret down.
@@ -42,13 +44,20 @@ function press(chosen) {
   invariants.press(tab, chosen);
 }
 
-function pressAny() {
+async function pressAny() {
   secret = tab.document.querySelector(".large-code code")?.textContent ?? secret;
   const chosen = weighted([
     [null, tab.shown(".spinner").length && PATIENCE],
     ...tab.controls().map(one => [one, weightOf(one)]),
   ]);
-  if (chosen) press(chosen);
+  if (!chosen) return;
+  const label = labelOf(chosen);
+  press(chosen);
+  if (!IS_DOUBLING) return;
+  await wait(pick(PAUSES_MS));
+  switchTab();
+  const twin = tab.controls().find(one => labelOf(one) === label);
+  if (twin) press(twin);
 }
 
 function reload() {
@@ -98,11 +107,12 @@ async function walk() {
     [reload, 6],
     [outlastConsent, 2],
   ];
+  if (IS_DOUBLING) switchTab();
   await wait(2000);
   assert(tab.controls().length, "the page has not loaded");
   changeNetwork();
   for (let step = 0; step < STEPS; step++) {
-    weighted(moves)();
+    await weighted(moves)();
     await wait(pick(PAUSES_MS));
     invariants.checkWaitingActIsNamed();
   }

@@ -52,13 +52,14 @@ export class Tab extends Visitor {
 
   navigate(url) {
     super.navigate(url);
+    const { location, document } = this.window;
     // A person who is led to another page opens the own link again.
-    this.window.location.replace = () => this.navigate(plan.url);
-  }
-
-  follow(hash) {
-    this.window.location.hash = hash;
-    this.document.fire("hashchange");
+    location.replace = () => this.navigate(plan.url);
+    location.assign = hash => {
+      if (hash !== location.hash) after(0, () => document === this.document && document.fire("hashchange"));
+      location.href = new URL(hash, location);
+    };
+    Object.defineProperty(location, "hash", { get: () => new URL(location).hash, set: location.assign });
   }
 
   get sheet() {
@@ -80,16 +81,13 @@ export class Tab extends Visitor {
 
   activate(control) {
     const { type, name, href } = control.attributes;
-    if (href) return this.follow(href);
+    if (href) return this.window.location.assign(href);
     if (control.localName === "input") {
       if (type === "radio") for (const other of this.shown(`[name=${name}]`)) other.checked = false;
       control.checked = !control.checked;
       return control.fire("change");
     }
-    const { location, document } = this.window;
-    const { hash } = location;
     control.click();
     if (isSubmit(control) && control.isConnected) control.closest("form").fire("submit");
-    if (location.hash !== hash) document.fire("hashchange");
   }
 }

@@ -48,6 +48,7 @@ export const ONWARD = new RegExp(
   [
     "^(Vote again|I have saved it|Add voters|Close voting now|Extend the voting|Finish|Send now|Discard|Done)$",
     "In this browser$",
+    KEEP.source,
     plan.role === "administrator" ? "^(Treasury|Issue money|Withdraw money|Invite members)" : "^(Wallet|Pay)$",
   ].join("|"),
 );
