@@ -421,8 +421,8 @@ def test_backup_replaces_no_history_that_it_has_kept(shell: Shell) -> None:
     Path("chain.backup.1-3").write_bytes(b"kept")
     with closing(open_existing("data/db", read_only=False)[0]) as store:
         prune_step(Archive(store), read_kept(store), 2, ())
-    assert "chain.backup.1-3 exists" in shell.refusal(3, "db", "backup", "data", "chain.backup")
-    assert Path("chain.backup").read_bytes() == (FORMAT_1 / "chain.backup").read_bytes()
+    assert "chain.backup.1-3.2" in shell("db", "backup", "data", "chain.backup").err
+    assert Path("chain.backup.1-3.2").read_bytes() == (FORMAT_1 / "chain.backup").read_bytes()
     assert Path("chain.backup.1-3").read_bytes() == b"kept"
 
 

@@ -120,6 +120,15 @@ def test_pruned_server_thins_out_the_snapshots_below_its_chain(begin):
     assert len(life.snapshots()) == 2
 
 
+def test_pruning_server_keeps_uploading_when_it_passes_the_same_heights_again(begin):
+    life = begin(prunes=True)
+    work(life, life.founder, blocks=5)
+    life.restore_database(life.founder, life.snapshots()[0])
+    life.timer(life.founder)
+    work(life, life.founder, blocks=5)
+    assert len(list(life.founder.folder.glob("backup/chain.backup.1-1*"))) == 2
+
+
 def test_clock_that_jumps_neither_loses_nor_hides_the_highest_snapshot(life):
     life.set_clock(life.founder, 365 * DAY)
     idle(life, life.founder, days=2)

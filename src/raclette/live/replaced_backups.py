@@ -65,9 +65,12 @@ def check_replaced(
     _check_continues(file, old, new, hash_at)
     if not loses_history(old, new):
         return None
-    kept = target.with_name(f"{target.name}.{old.first}-{old.head}")
-    if kept.exists():
-        raise StoreRefused(f"{file}: has blocks that the database lacks, and {kept} exists; move one away")
+    # After a restore, a pruning node can pass the same heights a second time.
+    name = f"{target.name}.{old.first}-{old.head}"
+    kept, copies = target.with_name(name), 1
+    while kept.exists():
+        copies += 1
+        kept = target.with_name(f"{name}.{copies}")
     return kept
 
 
