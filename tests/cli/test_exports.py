@@ -23,7 +23,7 @@ from raclette.explorer.site import Explorer
 from raclette.ledgers import written_out
 from raclette.primitives.hashing import keccak256
 from raclette.rpc import account_history
-from raclette.store.spreadsheets import Amount, as_cell, to_csv
+from raclette.store.spreadsheets import Amount, as_cell, secret_tally_csv, tally_csv, to_csv
 from raclette.wallet.client import RpcClient
 
 SIGNS = {"in": 1, "out": -1, "self": 0, "": 0}
@@ -221,3 +221,10 @@ def test_tally_is_the_same_file_by_command_and_download(shell: Shell, people: ob
             ("'=1+1", 'Käse, "alt"', "0", "no"),
         ]
         assert httpx.get(f"{world.url}/explorer/tally.csv/dinner", trust_env=False).content == content
+
+
+def test_results_keep_answers_that_look_like_numbers_as_text():
+    public = {"id": "rooms", "question": "Which?", "choices": ["007"], "counts": {"007": 4}, "winners": []}
+    secret = {"id": "rooms", "questions": [{"question": "Which?", "answers": ["1-2"]}], "result": [[4]]}
+    assert b"Which?,'007,4," in tally_csv(public)
+    assert b"Which?,'1-2,4," in secret_tally_csv(secret)

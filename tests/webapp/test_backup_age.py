@@ -28,6 +28,7 @@ def test_administrator_and_organiser_see_the_age_of_the_last_complete_backup(tmp
         for copies, text, warns in (
             (remote._replace(uploaded=now - 3 * HOUR), "Last backup of the server: 3 hours ago.", False),
             (remote._replace(uploaded=now - 25 * HOUR), "25 hours ago. A new backup is overdue.", True),
+            (remote._replace(uploaded=now, lacks=10**6), "blocks that this server lacks. Tell", True),
             (remote._replace(uploaded=now, rival=now - HOUR), "Another server also backs up this chain.", True),
             (remote, "no complete backup yet", True),
             (Copies(local=now - 72 * HOUR), "3 days ago. A new backup is overdue. No backup leaves the server", True),

@@ -146,7 +146,7 @@ def test_history_of_format_1_names_only_what_a_current_node_should_have(server, 
 
 def test_payment_is_lost_only_on_its_own_chain(server, tmp_path):
     server.start("-n1", "--ledger=bank")
-    request = "#/pay/sample-1?amount=3&ref=01"
+    request = "#/pay/sample-1?amount=3&message=Bread&ref=01"
     with Member(tmp_path / "member") as member:
         member.join(server.page, "maria")
         address = server.network.call("raclette_resolve", "maria")["address"]
@@ -162,7 +162,7 @@ def test_payment_is_lost_only_on_its_own_chain(server, tmp_path):
 
         server.running.close()
         server.folder = tmp_path / "anew"
-        server.start("-n1", "--ledger=community")
+        server.start("-n1", "--ledger=community", "--chain-id=77")
         server.run("send", address, "22")
         expected = "has lost 1 transaction", "3 transactions of this account belong to an earlier chain", "+22"
         member.sees(*expected)
@@ -170,7 +170,9 @@ def test_payment_is_lost_only_on_its_own_chain(server, tmp_path):
         member.ask("document.querySelector('[data-key=earlier]').click()")
         member.use("Save as CSV", "may already include")
         assert "do not count" not in member.text()
-        assert {row["status"] for row in read_table(member.downloaded("*.csv"))} == {"earlier-chain"}
+        rows = read_table(member.downloaded("*.csv"))
+        assert {row["status"] for row in rows} == {"earlier-chain"}
+        assert "Bread" in {row["message"] for row in rows}
         check(member, "earlier-chain")
         follow(member, request)
         member.use("Preview", "may have paid this request on an earlier chain", "Pay a second time")

@@ -67,8 +67,9 @@ def _field(value: object, separator: str) -> str:
 def tally_csv(tally: Mapping[str, Any]) -> bytes:
     """Encode the answer to the query `tally`, one row per choice. Each row says whether the count is complete."""
     about = ("phase", "final", "height", "enrolled", "cast", "unrevealed")
+    titles = as_text(tally["id"]), as_text(tally["question"])
     rows = (
-        (tally["id"], tally["question"], one, tally["counts"][one], one in tally["winners"], *map(tally.get, about))
+        (*titles, as_text(one), tally["counts"][one], one in tally["winners"], *map(tally.get, about))
         for one in tally["choices"]
     )
     return to_csv([("election", "question", "choice", "votes", "winner", *about), *rows])
@@ -90,7 +91,11 @@ def secret_tally_csv(status: Mapping[str, Any]) -> bytes:
     electorate = status.get("electorate")
     for part in ("opening", "added", "removed"):
         about |= {f"{part}_{unit}": electorate and electorate[part][unit] for unit in ("voters", "weight")}
-    rows = ((status["id"], text, *row, *about.values()) for text, rows in secret_counts(status) for row in rows)
+    rows = (
+        (*map(as_text, (status["id"], question, answer)), votes, *about.values())
+        for question, counts in secret_counts(status)
+        for answer, votes in counts
+    )
     return to_csv([("election", "question", "choice", "votes", *about), *rows])
 
 

@@ -7,7 +7,7 @@ import { pagesAt } from "./chain.js";
 import { hasWeights, weightNote, withElectorate } from "./electorate.js";
 import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { PACE, poll, rereader, stageOf } from "./polling.js";
-import { formatTable } from "../lib/csv.js";
+import { asText, formatTable } from "../lib/csv.js";
 import { Verdict, isReceipt, receiptList } from "./receipts.js";
 import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
@@ -31,7 +31,7 @@ function resultTable(status) {
     for (const unit of ["voters", "weight"]) totals.set(`${part}_${unit}`, status.electorate[part][unit] ?? "");
   }
   return formatTable([["election", "question", "choice", "votes", ...totals.keys()], ...status.questions.flatMap((question, i) =>
-    countsOf(question, status.result[i], "(blank)").map(pair => [status.id, question.question, ...pair, ...totals.values()]))]);
+    countsOf(question, status.result[i], "(blank)").map(([choice, votes]) => [...[status.id, question.question, choice].map(asText), votes, ...totals.values()]))]);
 }
 
 function changeRow(status, { place, kind, size, time, height }) {

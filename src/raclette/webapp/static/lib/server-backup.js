@@ -8,7 +8,8 @@ const HOUR_S = 60 * MINUTE_S;
 const DAY_S = 24 * HOUR_S;
 const REREAD_MS = 60_000;
 
-/** @type {{age_s: number | null, overdue: boolean, failed: boolean, rival?: boolean, repository: boolean | null} | null} */
+/** @type {{age_s: number | null, overdue: boolean, failed: boolean, rival?: boolean, lacks?: number | null,
+ *   repository: boolean | null} | null} */
 let backup = null;
 let readAt = 0;
 
@@ -30,7 +31,7 @@ function ago(seconds) {
 /** Return the banner for the last answer; null if the server has never tried a backup. */
 export function serverBackupBanner() {
   if (!backup) return null;
-  const { age_s: age, overdue, failed, rival, repository } = backup;
+  const { age_s: age, overdue, failed, rival, lacks, repository } = backup;
   const isAtRisk = overdue || failed || rival || repository === false;
   const sentences = [
     age === null
@@ -38,7 +39,8 @@ export function serverBackupBanner() {
       : t("Last backup of the server: {age}.", { age: ago(age) }),
     overdue && age !== null && t("A new backup is overdue."),
     failed && t("The last attempt has failed."),
-    rival && t("Another server also backs up this chain."),
+    lacks && t("The backups have blocks that this server lacks."),
+    rival && !lacks && t("Another server also backs up this chain."),
     repository === false && t("No backup leaves the server automatically."),
     isAtRisk && t("Tell the server's operator."),
   ];

@@ -13,8 +13,8 @@ import { firstGenesis, idOf, Losses } from "./losses.js";
  * @import {Key} from "../lib/outbox.js"
  * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string, value?: string}} Signed
  * @typedef {Signed & {amount: string, fee: string, time: number, block: number, succeeded: boolean,
- *   isOfEarlierChain?: boolean}} Row
- * @typedef {{rows: Row[], anchor: [number, string] | [], first: number, genesisHash?: string}} Fetched
+ *   isOfEarlierChain?: boolean, chainId?: number}} Row
+ * @typedef {{rows: Row[], anchor: [number, string] | [], first: number, genesisHash?: string, chainId?: number}} Fetched
  *   Rows up to the anchor are settled.
  * @typedef {{known: Fetched, seen: Row[], newest: any, page: any, fresh: Row[]}} Reading An unfinished fetch.
  */
@@ -218,7 +218,11 @@ export class History {
     const stored = this.#stored;
     let known = this.#fetched ?? stored;
     const seen = [known, stored].flatMap(fetched =>
-      settledRows(fetched).map(row => ({ ...row, isOfEarlierChain: this.isOfEarlierChain(fetched) })),
+      settledRows(fetched).map(row => ({
+        ...row,
+        isOfEarlierChain: this.isOfEarlierChain(fetched),
+        chainId: fetched.chainId,
+      })),
     );
     let newest = await call("page_activity", address, null, ...known.anchor);
     // The node's chain lacks the anchor, or it has older blocks than at the first fetch.
@@ -245,13 +249,16 @@ export class History {
     // A node that is catching up may still get those blocks. Until then, the earlier copies stay.
     const isBehind = !newest.ready && missing.some(row => !row.isOfEarlierChain && row.block > newest.safe);
     /** @param {Row} row */
-    const itemOf = row => new Item(row, this.key, this.chainId).executed(row, newest);
+    const itemOf = row => new Item(row, this.key, row.chainId ?? this.chainId).executed(row, newest);
     this.awaited = isBehind ? missing.map(itemOf) : [];
     const areLossesStored = await this.losses.update(isBehind ? [] : missing, present);
     if (!isBehind) {
       const first = known === NOTHING ? newest.first : known.first;
-      this.#fetched = { rows, anchor: [newest.safe, newest.safeHash], first, genesisHash: this.genesisHash };
-      if (areLossesStored && (fresh.length || missing.length)) await cache.save(cacheKey(address), this.#fetched);
+      const { genesisHash, chainId } = this;
+      this.#fetched = { rows, anchor: [newest.safe, newest.safeHash], first, genesisHash, chainId };
+      // A message opens only with the id of its own chain, which releases before 0.20 did not store.
+      const hasNews = fresh.length || missing.length || (rows.length && !known.chainId);
+      if (areLossesStored && hasNews) await cache.save(cacheKey(address), this.#fetched);
     }
 
     const times = new Map(rows.filter(row => row.succeeded).map(row => [contentOf(row), row.time]));
