@@ -26,7 +26,7 @@ def test_administrator_and_organiser_see_the_age_of_the_last_complete_backup(tmp
 
         remote = Copies(local=now, has_repository=True)
         for copies, text, warns in (
-            (remote._replace(uploaded=now - 3 * HOUR), "Last backup of the server: 3 hours ago.", False),
+            (remote._replace(uploaded=now - 2 * HOUR), "Last backup of the server: 2 hours ago.", False),
             (remote._replace(uploaded=now - 25 * HOUR), "25 hours ago. A new backup is overdue.", True),
             (remote._replace(uploaded=now, lacks=10**6), "blocks that this server lacks. Tell", True),
             (remote._replace(uploaded=now, rival=now - HOUR), "Another server also backs up this chain.", True),
