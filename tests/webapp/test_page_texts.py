@@ -45,13 +45,13 @@ def test_a_scripts_text_outside_the_brackets_is_found():
     assert untranslated("⟦Pay ⟦2 coins⟧⟧\nIn favour\nJonas Keller") == ["In favour"]
 
 
-@pytest.mark.parametrize("page", ["wallet", "booth"])
-def test_a_pages_catalogue_has_the_texts_of_every_script_that_it_imports(page):
-    reached = [name for name in scripts() if name.startswith(page)]
+@pytest.mark.parametrize(("page", "entries"), [("wallet", "wallet/"), ("booth", "booth/"), ("voter", "booth/voter.js")])
+def test_a_pages_catalogue_has_the_texts_of_every_script_that_it_imports(page, entries):
+    reached = [name for name in scripts() if name.startswith(entries)]
     for name in reached:
         paths = re.findall(r'"(\.\.?/[^"]*\.js)"', scripts()[name])
         imported = {posixpath.normpath(f"{name}/../{path}") for path in paths}
         reached += imported & scripts().keys() - set(reached)
     keys = {ast.literal_eval(key) for name in reached for key in re.findall(f"{CALL}({STRING})", scripts()[name])}
-    files = {name: (STATIC / name).read_bytes() for name in (*scripts(), "texts/de.json")}
+    files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in STATIC.rglob("*.js*")}
     assert keys <= json.loads(page_catalogues(files)[f"texts/{page}/de.json"]).keys() < english().keys()

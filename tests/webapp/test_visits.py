@@ -185,4 +185,5 @@ def test_old_browser_is_told_so_in_its_language(network, browser):
     old = "delete AbortSignal.timeout; Object.defineProperty(navigator, 'languages', { value: ['rm', 'de-CH'] })"
     browser.call("Page.addScriptToEvaluateOnNewDocument", source=old)
     browser.visit(network.page, "Dieser Browser ist zu alt")
-    assert not browser.ask("performance.getEntries().some(entry => entry.name.endsWith('.js'))")
+    assert not browser.ask("performance.getEntries().some(entry => entry.initiatorType === 'fetch')")
+    assert browser.errors == []

@@ -15,7 +15,8 @@ from required_programs import report_missing
 
 from raclette.store.spreadsheets import as_text
 from raclette.wallet.secret_elections.exposure import exposure_of
-from raclette.webapp.site import PACKAGES, STATIC
+from raclette.webapp.imports import PACKAGES
+from raclette.webapp.site import STATIC
 
 pytestmark = pytest.mark.slow
 MODULES = "lib/amounts lib/local-amounts lib/consent lib/csv lib/bytes lib/transactions wallet/links"

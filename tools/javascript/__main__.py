@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 from javascript.files import PAGE_LIBRARIES, all_scripts, checked_scripts
-from raclette.webapp.site import PACKAGES
+from raclette.webapp.imports import PACKAGES
 
 ROOT = Path()
 BIOME_CONFIG = Path(__file__).with_name("biome.json")

@@ -1,8 +1,10 @@
-"""The part of a language's catalogue that one page needs, so that a first visit loads no texts of the other."""
+"""The part of a language's catalogue that one page needs, so that a first visit loads no texts of the others."""
 
 import json
 import re
 from collections.abc import Mapping
+
+from raclette.webapp.imports import modules_of
 
 # The beginnings of the paths of each page's scripts.
 SCRIPTS = {
@@ -19,6 +21,7 @@ def page_catalogues(files: Mapping[str, bytes]) -> dict[str, bytes]:
         return {key.decode() for name, body in files.items() if name.startswith(paths) for key in _KEY.findall(body)}
 
     used = {page: keys_in(paths) for page, paths in SCRIPTS.items()}
+    used["voter"] = keys_in(tuple(modules_of(["booth/main.js", "booth/voter.js"], files)))
     languages = {name.removeprefix("texts/"): body for name, body in files.items() if re.match(r"texts/.*json$", name)}
     parts = {}
     for page, own in used.items():

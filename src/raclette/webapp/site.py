@@ -2,7 +2,7 @@
 
 `static/NAME.html` is served at `/NAME`, and `index.html` at `/`. The import map and `start.js` replace their
 `<!--scripts-->`. `elections.html` also serves the routes below `/elections`. Their `data-languages` gets the names of
-`texts/*.json`.
+`texts/*.json`. Links to all that the route's modules import replace `<!--preloads-->`.
 
 Pages name the other files below `/v/DIGEST`, in place of `/v/0`. The digest covers all files, so browsers keep them
 without asking again. Each response names it in the header DIGEST_HEADER, from which open pages learn of an upgrade.
@@ -18,27 +18,11 @@ from raclette.primitives.hashing import sha256
 from raclette.rpc.http.site import HTML, Page, PageRequest
 from raclette.store.files import visible
 from raclette.webapp.catalogues import page_catalogues
+from raclette.webapp.imports import IMPORT_MAP, fonts_of, modules_of
 
 STATIC = Path(__file__).parent / "static"
 DIGEST_HEADER = "raclette-pages"
-# Folder in `static/vendor` by the name of its npm package.
-PACKAGES = {
-    "@noble/ciphers": "noble-ciphers-2.4.0",
-    "@noble/curves": "noble-curves-2.4.0",
-    "@noble/hashes": "noble-hashes-2.4.0",
-    "@scure/base": "scure-base-2.4.0",
-    "@scure/bip32": "scure-bip32-2.4.0",
-    "@scure/bip39": "scure-bip39-2.4.0",
-    "fflate": "fflate-0.8.4",
-    "qr": "qr-0.7.2",
-    "saxen": "saxen-11.2.0",
-}
-_IMPORTS = {
-    name + end: f"/vendor/{folder}/{file}"
-    for name, folder in PACKAGES.items()
-    for end, file in (("", "index.js"), ("/", ""))
-}
-_IMPORT_MAP = json.dumps({"imports": _IMPORTS}).encode()
+_IMPORT_MAP = json.dumps({"imports": IMPORT_MAP}).encode()
 _LOADER = (STATIC / "start.js").read_text("utf-8").encode()
 # Browsers accept only inline import maps, and a refused loader could not repeat itself. The policy names their hashes.
 _SCRIPTS = b'<script type="importmap">%b</script>\n<script>%b</script>' % (_IMPORT_MAP, _LOADER)
@@ -56,7 +40,10 @@ _KINDS = {
     ".svg": "image/svg+xml",
     ".woff2": "font/woff2",
 }
-_ELECTION = re.compile(r"elections/[a-z0-9-]+(/vote|/trustee|/organiser)?")
+_MAINS = {"index.html": "wallet/main.js", "elections.html": "booth/main.js"}
+# The module that `booth/main.js` imports for each role in an election's route.
+_VIEWS = {"vote": "voter", "trustee": "trustee", "organiser": "organiser", None: "public"}
+_ELECTION = re.compile(r"elections/[a-z0-9-]+(?:/(vote|trustee|organiser))?")
 # Some mail programs encode the `#` of a link.
 _ENCODED_LINK = re.compile(r"elections/[a-z0-9-]+/(vote|trustee)#.*")
 _VERSIONED = re.compile(r"(?:v/([0-9a-f]+)/)?(.*)", re.DOTALL)
@@ -73,7 +60,7 @@ class StaticSite:
     def __init__(self, home: str = "index") -> None:
         """Serve the page `home` at `/`."""
         self._home = f"{home}.html"
-        self._pages: dict[tuple[str, bool, bool], Page] = {}
+        self._pages: dict[tuple[str, str, bool, bool], Page] = {}
         files = [file for file in visible(STATIC, "**/*") if file.is_file()]
         self._files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in files}
         self.digest = sha256(b"".join(self._files.values()))[:6].hex()
@@ -87,8 +74,8 @@ class StaticSite:
 
     async def answer(self, visit: PageRequest) -> Page:
         """Return the file at the request's path. A page of an earlier release gets today's files."""
-        is_election = _ELECTION.fullmatch(visit.path) or _ENCODED_LINK.fullmatch(visit.path)
-        digest, name = _VERSIONED.findall("elections" if is_election else visit.path)[0]
+        election = _ELECTION.fullmatch(visit.path) or _ENCODED_LINK.fullmatch(visit.path)
+        digest, name = _VERSIONED.findall("elections" if election else visit.path)[0]
         if name.startswith("#/"):  # an encoded link of the wallet, which its script repairs
             name = ""
         if name not in self._files:
@@ -96,15 +83,16 @@ class StaticSite:
         if name not in self._files:
             return Page(b"not found: the wallet page is at /\n", 404, _TEXT)
         is_fixed = _is_release(name) or digest == self.digest
-        key = name, is_fixed, visit.accepts_gzip
+        view = _VIEWS[election[1]] if election else ""
+        key = name, view, is_fixed, visit.accepts_gzip
         if key not in self._pages:
-            self._pages[key] = self._page(name, is_fixed=is_fixed, accepts_gzip=visit.accepts_gzip)
+            self._pages[key] = self._page(name, view, is_fixed=is_fixed, accepts_gzip=visit.accepts_gzip)
         return self._pages[key]
 
     def fixed_files(self) -> dict[str, bytes]:
         """Return the files that a proxy may serve by itself, by their paths. Texts also have a compressed `PATH.gz`."""
         files = {
-            name if _is_release(name) else f"v/{self.digest}/{name}": body
+            self._path(name): body
             for name, body in self._files.items()
             if Path(name).suffix in _KINDS and not name.endswith(_WITH_POLICY)
         }
@@ -113,7 +101,20 @@ class StaticSite:
         }
         return files | packed
 
-    def _page(self, name: str, *, is_fixed: bool, accepts_gzip: bool) -> Page:
+    def _path(self, name: str) -> str:
+        return name if _is_release(name) else f"v/{self.digest}/{name}"
+
+    def _document(self, name: str, view: str) -> bytes:
+        """Return a document with its preloads. `view` is empty unless the route names an election."""
+        entries = [_MAINS[name], f"booth/{view}.js"] if view else [_MAINS[name]]
+        modules = modules_of(entries, self._files)
+        fonts = fonts_of(self._files["style.css"])
+        links = [f'<link rel="modulepreload" href="/{self._path(module)}">' for module in modules]
+        links += [f'<link rel="preload" href="/{font}" as="font" crossorigin>' for font in fonts]
+        body = self._files[name].replace(b"<!--preloads-->", "\n".join(links).encode())
+        return body.replace(b'data-texts="booth"', b'data-texts="voter"') if view == "voter" else body
+
+    def _page(self, name: str, view: str, *, is_fixed: bool, accepts_gzip: bool) -> Page:
         policy = POLICY if name.endswith(_WITH_POLICY) else "default-src 'none'"
         headers = [
             (b"content-security-policy", policy.encode()),
@@ -121,7 +122,7 @@ class StaticSite:
             (b"referrer-policy", b"no-referrer"),
             (b"vary", b"accept-encoding"),
         ]
-        body = self._files[name]
+        body = self._document(name, view) if name in _MAINS else self._files[name]
         if accepts_gzip and not name.endswith(".woff2"):
             body = gzip.compress(body, mtime=0)
             headers.append((b"content-encoding", b"gzip"))

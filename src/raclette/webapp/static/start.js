@@ -64,15 +64,37 @@
     setTimeout(reload, 1000 * 2 ** reloads * (1 + Math.random()));
   };
 
+  /** Return the choice that `lib/languages.js` has stored, if any. */
+  const storedLanguage = () => {
+    try {
+      return JSON.parse(localStorage.getItem("raclette/1/language") || "null");
+    } catch {
+      return null;
+    }
+  };
+
+  /** Return the reader's language, or else the browser's, with its catalogue. That travels beside the modules. */
+  const fetchLanguage = async () => {
+    const { languages, texts: part } = document.documentElement.dataset;
+    const offered = `en ${languages}`.split(" ");
+    const wanted = [storedLanguage(), ...navigator.languages.flatMap(tag => [tag, tag.split("-")[0]])];
+    const chosen = wanted.find(one => offered.includes(one)) || "en";
+    if (chosen === "en") return { chosen, catalogue: {} };
+    const response = await fetch(`${files}texts/${part}/${chosen}.json`);
+    return { chosen, catalogue: await response.json() };
+  };
+
   const start = async () => {
     const message = /** @type {HTMLElement} */ (document.getElementById("loading"));
     const say = (/** @type {string} */ text) => Object.assign(message, { textContent: text, lang: code });
     if (!isSupported()) return say(texts.old);
     const reloads = takeReloads();
     try {
+      const loaded = new Promise(done => addEventListener("load", done));
+      const [{ chosen, catalogue }] = await Promise.all([fetchLanguage(), loaded]);
       if (lacksStyle) throw new Error("a style sheet has not arrived");
-      const { chooseLanguage } = await import(`${files}lib/languages.js`);
-      await chooseLanguage();
+      const { Language, setLanguage } = await import(`${files}lib/texts.js`);
+      setLanguage(new Language(chosen, catalogue));
       await import(`${files}${page}/main.js`);
     } catch (error) {
       if (!message.isConnected) throw error;
@@ -88,6 +110,5 @@
   };
 
   addEventListener("error", noteMissingStyle, true);
-  if (document.readyState === "loading") addEventListener("load", start);
-  else start();
+  addEventListener("DOMContentLoaded", start);
 }

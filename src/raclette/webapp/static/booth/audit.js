@@ -1,41 +1,12 @@
 // The check of an election in one block's state, like `check_board` in `wallet/secret_elections/board.py`.
+import { rest } from "../lib/slices.js";
 import { t } from "../lib/texts.js";
-import { checkBallot, electionText, parametersOf, sizeOf } from "./belenios/ballots.js";
-import { checkCeremony, isShared, trusteeFingerprint } from "./belenios/ceremony.js";
-import { ZERO, compact, demand, fingerprint, sum, textOf, timesPublic } from "./belenios/group.js";
+import { checkBallot, parametersOf, sizeOf } from "./belenios/ballots.js";
+import { isShared } from "./belenios/ceremony.js";
+import { ZERO, demand, sum, textOf, timesPublic } from "./belenios/group.js";
 import { checkDecryption, plainPoints } from "./belenios/tally.js";
-import { FINAL, ask, askAt, ceremonyAt, pagesAt, rest } from "./chain.js";
-import { followChain, followElection } from "./polling.js";
-
-const failure = error => new Error(t("The check failed: {problem}. Do not rely on this node, and tell the trustees and the organiser.", { problem: error.message }));
-const expect = (what, stated, found) => demand(compact(stated) === compact(found), `the node's ${what} differs from the one computed here`);
-
-/** Verify the ceremony so far, and that the status has its fingerprints and key. Return the trustees' keys, or null. */
-function checkSetup(status, ceremony) {
-  const made = checkCeremony(ceremony), text = made && electionText(status, made.key);
-  expect("list of fingerprints", status.trustees.map(one => one.fingerprint), ceremony.messages[0].map(first => first && trusteeFingerprint(first)));
-  expect("election", [status.election, status.fingerprint], [text, text && fingerprint(text)]);
-  return made?.keys;
-}
-
-let checked;
-/** Return the {status, ceremony} of the last final block. Throws if its texts, key or fingerprints do not fit the ceremony. */
-export async function checkedStatus(name) {
-  const [status] = await Promise.all([ask(FINAL, "election", name), followChain()]);
-  followElection(status);
-  const { uuid, title, description, questions, threshold, attempt, election } = status;
-  const claims = compact([uuid, title, description, questions, threshold, attempt, election, status.fingerprint, status.trustees.map(one => [one.rounds, one.fingerprint])]);
-  if (claims !== checked?.claims) {
-    const ceremony = await ceremonyAt(status);
-    try {
-      checkSetup(status, ceremony);
-    } catch (error) {
-      throw failure(error);
-    }
-    checked = { claims, ceremony };
-  }
-  return { status, ceremony: checked.ceremony };
-}
+import { askAt, ceremonyAt, pagesAt } from "./chain.js";
+import { checkSetup, expect, failure } from "./status.js";
 
 /** Verify key, last ballots, sum, decryptions and result of a closed election. Return the sum that was computed here. */
 export async function checkBoard({ status, ceremony, voters, tally }, progress = () => {}) {

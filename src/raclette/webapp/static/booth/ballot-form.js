@@ -59,7 +59,7 @@ function inWords(question, numbers) {
 /**
  * Return the warning for a voter of a weighted election.
  * @param {number} weight
- * @param {string} exposure The result of `exposureFor`.
+ * @param {string} exposure The result of `exposureOf`.
  */
 export const weightWarning = (weight, exposure) =>
   banner("warn", [

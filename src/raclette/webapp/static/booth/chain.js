@@ -1,13 +1,10 @@
 // Queries of an election.
 import { quantity } from "../lib/bytes.js";
 import { call } from "../lib/rpc.js";
-import { rest } from "../lib/slices.js";
 import { epoch } from "./polling.js";
 
 export const FINAL = "finalized", LATEST = "latest";
 export const pause = milliseconds => new Promise(done => setTimeout(done, milliseconds));
-
-export { rest };
 
 /** Run the query `secret_PATH` in a block. */
 export const ask = (block, path, ...values) => call("raclette_query", `secret_${path}`, values, block);

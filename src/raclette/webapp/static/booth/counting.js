@@ -1,7 +1,8 @@
 // The last acts of an election, which several trustees may attempt at once.
+import { rest } from "../lib/slices.js";
 import * as actions from "./actions.js";
 import { findCounts, plainPoints, sumOf } from "./belenios/tally.js";
-import { ask, askAt, LATEST, rest } from "./chain.js";
+import { ask, askAt, LATEST } from "./chain.js";
 import { submit } from "./sending.js";
 
 /** @import {Key} from "../lib/outbox.js" */

@@ -83,14 +83,12 @@ export function exposureOf(voters, own) {
 const rereadWeights = rereader();
 
 /**
- * Return the warning for a voter of the weight `own`; empty without weights, and in a large election.
+ * Return the voters for a voter's `exposureOf`; none without weights, and in a large election.
  * @param {{id: string, uuid: string, voters: number, weight: number, removed?: number}} status
- * @param {number} own
  */
-export async function exposureFor({ id, uuid, voters, weight, removed }, own) {
-  if (weight === voters || voters > VOTERS_READ_MAX) return "";
+export async function rollOfWeights({ id, uuid, voters, weight, removed }) {
+  if (weight === voters || voters > VOTERS_READ_MAX) return [];
   /** @type {number[]} */
   const weights = await rereadWeights([uuid, voters, weight, removed], () => call("page_weights", id));
-  const roll = weights.map(one => ({ weight: one }));
-  return exposureOf(roll, own);
+  return weights.map(one => ({ weight: one }));
 }

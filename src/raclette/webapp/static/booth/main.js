@@ -6,6 +6,7 @@ import { FINAL, LATEST, ask, pause } from "./chain.js";
 import { lossOfLink } from "./lost-ballot.js";
 import { markSample, outcome, root, show, title } from "./parts.js";
 import { fitsLink } from "./pins.js";
+import { followChain } from "./polling.js";
 
 if (!location.hash) history.replaceState(null, "", location.href.replace("%23", "#")); // as some mail programs write it
 const PAGES = { vote: "./voter.js", trustee: "./trustee.js", organiser: "./organiser.js", "": "./public.js" };
@@ -15,9 +16,10 @@ const stop = (headline, text, loss = "") => show(headline + loss, () => [title(t
 /** Return the election or the list if the page can start, and else say why not. */
 async function lookUp() {
   try {
-    const found = await (name ? ask(FINAL, "election", name) : ask(LATEST, "elections", 0));
-    if (found?.organiser) await markSample(found.organiser);
-    if (found && !(await fitsLink(found))) {
+    if (!name) return await ask(LATEST, "elections", 0);
+    const [found, chain] = await Promise.all([ask(FINAL, "election", name), followChain()]);
+    if (found && role !== "vote") await markSample(found.organiser); // the voter's page asks beside its own reads
+    if (found && !fitsLink(found, chain)) {
       stop(t("This link is for another election"), t("This server has an election of that name, but not the one that your link names. Check that the link is complete, and tell the trustees."), await lossOfLink(name));
       return false;
     }

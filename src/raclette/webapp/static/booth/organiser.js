@@ -3,20 +3,20 @@ import { banner, copyable, empty, field, form, sheet } from "../lib/components.j
 import { download, fill, h } from "../lib/dom.js";
 import { loadLanguage } from "../lib/languages.js";
 import { qrCode } from "../lib/qr.js";
+import { rest } from "../lib/slices.js";
 import { slipOf } from "../lib/slips.js";
 import { query } from "../lib/rpc.js";
 import { readServerBackup, serverBackupBanner } from "../lib/server-backup.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
-import { checkedStatus } from "./audit.js";
 import { demand } from "./belenios/group.js";
-import { isDecrypted, rest } from "./chain.js";
+import { isDecrypted } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
 import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
 import { publish } from "./counting.js";
 import { detailsForm } from "./details-form.js";
-import { withElectorate } from "./electorate.js";
+import { electorateLines, withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { linkUrl } from "./links.js";
 import { forgetMail, openMail, votersLanguage, votersLanguageField } from "./mail.js";
@@ -30,6 +30,7 @@ import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mail
 import { votersOf } from "./runoff.js";
 import { pollAsSender, resumeUntilPolled, submit } from "./sending.js";
 import { signIn } from "./signin.js";
+import { checkedStatus } from "./status.js";
 import { openVoterList } from "./voterlist.js";
 
 // Voters that are listed at first, and with each request for more.
@@ -101,7 +102,7 @@ export function manage(name, key) {
     const close = () => confirm(t("Close voting now?"), t("Close voting"), () => submit(key, () => actions.close(name)),
       h("p", t("{count} voter can then no longer vote.|{count} voters can then no longer vote.", { count: status.voters - status.voted }),
         " ", t("This cannot be undone, and the public page shows it.")));
-    fill(figures, turnout(status), record(status), status.phase === "voting" && status.voted >= status.minimum && button(t("Close voting now"), close),
+    fill(figures, turnout(status), record(status, electorateLines(status)), status.phase === "voting" && status.voted >= status.minimum && button(t("Close voting now"), close),
       mayCorrect ? correctionButtons(key, () => status, confirm) : isOpen(status) && h("small", NO_CORRECTIONS));
     const restart = () => confirm(t("Restart the ceremony"), t("Restart"), values => submit(key, () => actions.restart(name, readCommittee(values))),
       h("p.muted", t("All trustees get new links, and begin again.")), committeeFields(status));

@@ -5,7 +5,6 @@ import { icon } from "../lib/icons.js";
 import { languageSwitch } from "../lib/languages.js";
 import { call } from "../lib/rpc.js";
 import { language, number, rich, t } from "../lib/texts.js";
-import { electorateLines } from "./electorate.js";
 import { trouble } from "./polling.js";
 
 const PHASES = { ceremony: t("Being prepared"), voting: t("Open"), closed: t("Closed"), counted: t("Counted"), void: t("Void"), cancelled: t("Cancelled") };
@@ -96,10 +95,10 @@ export const turnout = status => h(".stack.tight",
   h(".spread.baseline", h("p", rich("{voted} of {voters} voted", { voted: h("b.figure", number(status.voted)), voters: number(status.voters) })), h("b", `${Math.floor(100 * status.voted / (status.voters || 1))} %`)),
   h("progress", { max: status.voters || 1, value: status.voted, "aria-hidden": "true" }));
 
-/** Return the figures that show what the organiser has changed. The status comes from `withElectorate`. */
-export const record = status => facts(
+/** Return the figures that show what the organiser has changed. */
+export const record = (status, electorateLines) => facts(
   isWeighted(status) && [t("Weight that voted"), t("{part} of {total}", { part: number(status.voted_weight), total: number(status.weight) })],
-  ...electorateLines(status),
+  ...electorateLines,
   [t("Minimum of ballots"), number(status.minimum)], [t("Ballots cast again"), number(status.ballots - status.voted)],
   [t("Late voters"), number(status.late)], [t("Replaced links"), number(status.replaced)], [t("Removed voters"), number(status.removed ?? 0)],
   status.extended_from && [t("Extended from"), when(status.extended_from)], !isOpen(status) && [t("Closed early"), status.closed_early ? t("Yes") : t("No")]);

@@ -1,5 +1,5 @@
 // The pin in a link, which names its election and chain (SEC-30), as in `wallet/secret_elections/pinning.py`.
-import { call, chainInfo, NodeError } from "../lib/rpc.js";
+import { call, NodeError } from "../lib/rpc.js";
 
 const CHAIN_DIGITS = 32;
 // An offset past the end of any genesis file: the answer shows only whether the node sends that file.
@@ -32,8 +32,9 @@ export const isLinkedChain = ({ genesisHash }) => genesisHash.startsWith(`0x${li
 /**
  * Return whether the node's election and chain are those of this page's link. Older links have no pin.
  * @param {{uuid: string}} status
+ * @param {{genesisHash: string}} chain
  */
-export async function fitsLink({ uuid }) {
-  const [election, chain] = linkedPin().split("-");
-  return (!election || election === uuid) && (!chain || isLinkedChain(await chainInfo()));
+export function fitsLink({ uuid }, chain) {
+  const [election] = linkedPin().split("-");
+  return (!election || election === uuid) && isLinkedChain(chain);
 }

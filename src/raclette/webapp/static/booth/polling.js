@@ -23,11 +23,12 @@ let previous;
 /** @type {import("../lib/continuity.js").Seen | null} */
 let seen = null;
 
-/** Begin a new epoch unless the node still has the final block of the last call. Call it after the reads to be kept. */
+/** Return the chain, and begin a new epoch if it lacks the last call's final block. Call it after the reads to be kept. */
 export async function followChain() {
   const chain = await chainSince(seen);
   if (chain.hasGoneBack !== false) epoch += 1;
   seen = chain;
+  return chain;
 }
 
 /**

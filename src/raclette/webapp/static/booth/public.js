@@ -2,15 +2,16 @@
 import { banner, facts, field } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { rich, t } from "../lib/texts.js";
-import { audit, checkedStatus } from "./audit.js";
+import { audit } from "./audit.js";
 import { pagesAt } from "./chain.js";
-import { hasWeights, weightNote, withElectorate } from "./electorate.js";
+import { electorateLines, hasWeights, weightNote, withElectorate } from "./electorate.js";
 import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { PACE, poll, rereader, stageOf } from "./polling.js";
 import { asText, formatTable } from "../lib/csv.js";
 import { Verdict, isReceipt, receiptList } from "./receipts.js";
 import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
+import { checkedStatus } from "./status.js";
 
 const CHANGES = {
   announce: () => t("Election announced"), invite: count => t("{count} voter invited|{count} voters invited", { count }),
@@ -107,7 +108,7 @@ export function start(name) {
     await verdict.update(status);
     fill(top, heading(status));
     show(stageOf(status), layout);
-    fill(figures, turnout(status), record(status));
+    fill(figures, turnout(status), record(status, electorateLines(status)));
     fill(trustees, trusteeList(status));
     const withoutBallots = { ...status, height: 0, time: 0, ballots: 0, voted: 0, voted_weight: 0 };
     const trace = await rereadTrace(withoutBallots, () => pagesAt(status, "trace"));

@@ -1,9 +1,10 @@
 // The organiser's list of voters, which exists only in this browser: [{name, email, weight, more, links, batch, former}].
 // A voter keeps every link that was drawn for it, and the chain says which one is valid. So no interruption loses a link.
+import { rest } from "../lib/slices.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
-import { LATEST, ask, pagesAt, rest } from "./chain.js";
+import { LATEST, ask, pagesAt } from "./chain.js";
 import { bySecret, identity, mergeByLink, setDetails } from "./details.js";
 import { linkKey, linkUrl, newLink } from "./links.js";
 import { submit } from "./sending.js";

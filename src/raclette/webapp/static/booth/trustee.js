@@ -4,7 +4,7 @@ import { download, fill, h } from "../lib/dom.js";
 import * as storage from "../lib/storage.js";
 import { rich, t } from "../lib/texts.js";
 import * as actions from "./actions.js";
-import { audit, checkedStatus } from "./audit.js";
+import { audit } from "./audit.js";
 import { parametersOf } from "./belenios/ballots.js";
 import { roundOf } from "./belenios/ceremony.js";
 import { fingerprint, textOf } from "./belenios/group.js";
@@ -12,7 +12,7 @@ import { decryptionKey, makeMessage, trusteeWith } from "./belenios/shares.js";
 import { decrypt } from "./belenios/tally.js";
 import { FINAL, LATEST, ask, isDecrypted, weightedVoters } from "./chain.js";
 import { publish, submitUnlessCounted } from "./counting.js";
-import { withElectorate } from "./electorate.js";
+import { electorateLines, withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret, trusteeKey } from "./links.js";
 import { abstentionNote } from "./motions.js";
@@ -20,6 +20,7 @@ import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pa
 import { stageOf } from "./polling.js";
 import { linkedPin, linkedSecret } from "./pins.js";
 import { pollAsSender, submit } from "./sending.js";
+import { checkedStatus } from "./status.js";
 
 const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to decrypt, and ask the organiser to cancel the election.");
 
@@ -60,7 +61,7 @@ export function start(name) {
     const proven = own ? trusteeWith(ceremony, own.seed) : 0;
     place = link ? status.trustees.findIndex(one => one.link === link.address) + 1 : proven;
     fill(others, trusteeList(status, (_, number) => number === place && h("span.pill", t("You"))));
-    fill(figures, turnout(status), record(await withElectorate(status)));
+    fill(figures, turnout(status), record(status, electorateLines(await withElectorate(status))));
     if (status.result || isUncounted(status)) return screen("over", over);
     fill(exposure, caution(exposureOf((await weightedVoters(status)).filter(voter => isOpen(status) || voter.ballots))));
     if (link && !place) return screen("invalid", () => outcome("alert.bad", t("This link is not valid"), t("It is incomplete, or the ceremony was restarted with new links. Ask the organiser for yours.")));

@@ -5,22 +5,26 @@ import { icon } from "../lib/icons.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
-import { checkedStatus } from "./audit.js";
 import { ballotForm, weightWarning } from "./ballot-form.js";
 import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.js";
 import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt } from "./chain.js";
-import { exposureFor } from "./exposure.js";
+import { exposureOf, rollOfWeights } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
 import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
-import { button, card, frame, heading, isUncounted, isWeighted, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
+import { button, card, frame, heading, isUncounted, isWeighted, markSample, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
 import { paceOfVoter, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
 import { pollAsSender, submit } from "./sending.js";
+import { checkedStatus } from "./status.js";
 
 const BALLOTS_MAX = 10;
 
-export function start(name) {
+// The first poll takes the status that `main.js` has looked up, unless a ballot of this or another tab may have ended since.
+let isFresh = true;
+addEventListener("storage", () => (isFresh = false));
+
+export function start(name, lookedUp) {
   frame(t("Voter"));
   const secret = linkedSecret();
   if (secret === "TEST") {
@@ -44,14 +48,22 @@ export function start(name) {
   };
 
   const report = error => {
+    isFresh = false;
     failure = error;
     if (!error) forgetBallot(name, key.address);
   };
 
   const refresh = pollAsSender(async () => {
-    ({ status } = await checkedStatus(name));
-    const found = await askAt(status, "voter", key.address), isComing = !found && await ask(LATEST, "voter", name, key.address);
-    if (found && status.phase === "voting") exposure = await exposureFor(status, found.weight);
+    const fresh = isFresh ? lookedUp : undefined;
+    isFresh = false;
+    const checked = await checkedStatus(name, { fresh, beside: read => [
+      askAt(read, "voter", key.address),
+      read.phase === "voting" ? rollOfWeights(read) : [],
+      !status && markSample(read.organiser)] });
+    const [found, roll] = checked.answers;
+    status = checked.status;
+    const isComing = !found && await ask(LATEST, "voter", name, key.address);
+    exposure = exposureOf(roll, found?.weight);
     loss = await lossOf(name, key.address, found);
     voter = found;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));

@@ -1,7 +1,7 @@
-// The choice of a language: the reader's own, or else the browser's. The server lists the catalogues in the page.
+// The languages that a reader can choose. The server lists them in the page, and `start.js` loads the chosen one.
 import { h } from "./dom.js";
 import * as storage from "./storage.js";
-import { ENGLISH, Language, language, setLanguage, t } from "./texts.js";
+import { ENGLISH, Language, language, t } from "./texts.js";
 
 export const LANGUAGES = [ENGLISH, ...(document.documentElement.dataset.languages?.match(/\S+/g) ?? [])];
 
@@ -12,14 +12,9 @@ export const LANGUAGES = [ENGLISH, ...(document.documentElement.dataset.language
 export async function loadLanguage(code) {
   if (code === language.code) return language;
   if (code === ENGLISH) return new Language(code, {});
-  const { page } = document.documentElement.dataset;
-  const response = await fetch(new URL(`../texts/${page}/${code}.json`, import.meta.url));
+  const { texts } = document.documentElement.dataset;
+  const response = await fetch(new URL(`../texts/${texts}/${code}.json`, import.meta.url));
   return new Language(code, await response.json());
-}
-
-export async function chooseLanguage() {
-  const wanted = [storage.load("language"), ...navigator.languages.flatMap(tag => [tag, tag.split("-")[0]])];
-  setLanguage(await loadLanguage(wanted.find(code => LANGUAGES.includes(code)) ?? ENGLISH));
 }
 
 /**

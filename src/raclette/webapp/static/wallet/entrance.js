@@ -47,8 +47,8 @@ export function enter(root, first) {
   const show = (title, ...content) => {
     const heading = h("h1", { tabindex: -1 }, title);
     root.replaceChildren(h("main.page.stack.entrance",
-      h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette"), insecureBanner(),
-      h(".art", { "aria-hidden": "true" }, ["brie", "emmental", "comte", "tilsit"].map(identicon), h("img", { src: "icon.svg", alt: "" })),
+      h(".brand", h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" }), "Raclette"), insecureBanner(),
+      h(".art", { "aria-hidden": "true" }, ["brie", "emmental", "comte", "tilsit"].map(identicon), h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" })),
       heading, waiting, content));
     (root.querySelector("[autofocus]") ?? heading).focus();
   };

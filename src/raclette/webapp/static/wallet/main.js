@@ -121,7 +121,7 @@ if (link.path === "join") {
 const firstPoll = startSession(await enter(root, firstScreen));
 // After the storage was cleared, locking would destroy the only copy of the key.
 lockWhenHidden(() => Boolean(storedAccount(session.key.address)?.keystore));
-const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
+const brand = h(".brand", h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" }), "Raclette");
 root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner")));
 await firstPoll;
 root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners, content), h("nav", { "aria-label": t("Sections") }, brand, tabs));

@@ -254,8 +254,10 @@ async function poll(isForced) {
   session.readsOn = false;
   const [digest, chain] = await Promise.all([
     call("page_digest", address, showsVotes() || showsTreasury()),
-    isForced ? chainSince(seen) : null,
+    isForced || !session.chain ? chainSince(seen) : null,
+    session.chain ? null : fetchNames([address]),
   ]);
+  if (knownName(address)) loadCipher().catch(() => {}); // it travels beside the reads; `readCipher` reports a failure
   const isOld = Math.abs(Date.now() - last.readAt) > FULL_POLL_MS;
   const hasChanged = isForced || isOld || Date.now() >= retry.at || digest !== last.digest;
   if (hasChanged) followChain(chain ?? (await chainSince(seen)));
@@ -265,9 +267,7 @@ async function poll(isForced) {
   if (!hasChanged) return;
   await readAccount();
   if (session.history?.absent.length) session.notices.delete(RESTARTED); // the list has its own banner
-  await together(readNames(isOld), ...session.pollers.map(poller => poller()));
-  await session.history?.losses.keepNames(names);
-  if (session.name || itemsWithLost().some(item => item.kind === "message")) await loadCipher();
+  await together(readNames(isOld), readCipher(), ...session.pollers.map(poller => poller()));
   // A history that has taken several polls lacks what has happened since the first.
   const isWhole = !wasReading && !session.history?.isReading;
   last = { digest: isWhole ? digest : "", readAt: isOld ? Date.now() : last.readAt };
@@ -318,6 +318,11 @@ async function readAccount() {
   session.maySend = held.includes("send") || held.includes("admin");
 }
 
+/** Fetch the cipher if the account has messages, or a name under which it can get some. */
+async function readCipher() {
+  if (knownName(session.key.address) || itemsWithLost().some(item => item.kind === "message")) await loadCipher();
+}
+
 async function readHistory() {
   try {
     await session.history?.refresh();
@@ -357,4 +362,5 @@ async function readNames(isThorough) {
     const contact = formerAddress(knownName(peer), peer);
     if ((await query("member", peer)).successor === contact) retired.add(peer);
   }
+  await session.history?.losses.keepNames(names);
 }

@@ -122,7 +122,7 @@ export function offerToJoin(root, text) {
     /** @type {(title: any, ...content: any[]) => void} */
     function show(title, ...content) {
       const heading = h("h1", { tabindex: -1 }, title);
-      const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
+      const brand = h(".brand", h("img", { src: new URL("../../icon.svg", import.meta.url), alt: "" }), "Raclette");
       const leave = h("button.link", { onclick: () => done(null) }, t("I already have an account"));
       cover.lift();
       body.replaceChildren(...h("div", elsewhere(), content, leave).childNodes);
