@@ -107,7 +107,7 @@ def test_wheel_from_the_sdist_has_the_manual_and_the_fingerprint_of_the_clone(tm
         *(ROOT / name for name in ("LICENSE", "Dockerfile", "MANIFEST.in", "pyproject.toml", "setup.py")),
     ):
         shutil.copy(file, clone)
-    for name in ("version.py", "cli/manual.py", "primitives/errors.py"):
+    for name in ("version.py", "cli/manual.py", "cli/manual_names.py", "primitives/errors.py"):
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).with_name("__init__.py").touch()
         shutil.copy(PACKAGE / name, source / name)
