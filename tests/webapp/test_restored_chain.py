@@ -144,6 +144,19 @@ def test_history_of_format_1_names_only_what_a_current_node_should_have(server, 
         assert "1 transaction of this account belongs to an earlier chain" in text_with(first=950)
 
 
+def test_wallet_reads_everything_after_an_outage_although_its_digest_is_the_same(server, tmp_path):
+    server.start("-n1", "--ledger=bank")
+    with Member(tmp_path / "member") as member:
+        member.join(server.page, "maria")
+        server.proxy.changes["page_digest"] = lambda _: "unchanged"
+        visit(member, server.page, "25 coins")
+        server.proxy.blocked.add("page_digest")
+        member.sees("No connection")
+        server.run("send", "maria", "2")
+        server.proxy.blocked.clear()
+        member.sees("+2 ")
+
+
 def test_payment_is_lost_only_on_its_own_chain(server, tmp_path):
     server.start("-n1", "--ledger=bank")
     request = "#/pay/sample-1?amount=3&message=Bread&ref=01"

@@ -206,6 +206,8 @@ export async function refresh(isForced = true) {
       : t("The wallet cannot update: {problem}", { problem: error.message });
   running = running.then(() => poll(isForced)).then(() => "", describe);
   session.outage = await running;
+  // The views can be newer than their digest, to which a restored server may return.
+  if (session.outage) last.digest = "";
   session.onChange();
 }
 
