@@ -1,5 +1,6 @@
 """The pseudo code of design C on the public library. In each test, two miners begin on the same last hash."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 from threading import Barrier, Lock
 
@@ -98,3 +99,11 @@ def test_own_block_of_a_side_branch_verifies_once_it_is_known_or_would_lead():
     assert [chain.add_block(first), chain.verify_block(second), chain.add_block(second)] == [1, 0, 1]
     assert chain.verify_block(second)
     assert chain.verify_block(chain.mine_block("longer", second.hash))
+
+
+def test_chain_verifies_its_own_blocks_after_a_race_with_equal_values(monkeypatch):
+    now = time.time_ns()
+    monkeypatch.setattr(time, "time_ns", lambda: now)  # both miners draft the same block
+    peer = DesignPeer()
+    assert race(peer, "brie", "brie") == [[0, 1], [1]]
+    assert all(map(peer.chain.verify_block, peer.chain.chain))

@@ -1,7 +1,6 @@
 """`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe."""
 
 import time
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from threading import RLock
 from typing import Any, overload
@@ -82,8 +81,8 @@ class Blockchain:
         self._lock = RLock()
         self._seal: Seal | None = None
         self._timers: dict[str, int] = {}
-        # Blocks of `mine_block(data)` that were not added yet. Two threads can mine the same block for equal data.
-        self._mined = Counter[bytes]()
+        # Blocks of `mine_block(data)` that were not added yet.
+        self._mined: set[bytes] = set()
         self._now = 0
         self._carry(self._node.handle(NodeStarted(self._clock())))
 
@@ -202,9 +201,17 @@ class Blockchain:
                     raise
                 draft = self._draft(as_repeat(encoded, parent.number + 1), parent_hash)
         block = miner.seal(draft)
-        with self._lock:
-            self._mined[block.hash] += 1
+        while not self._claim(block.hash):
+            block = miner.seal(block)
         return self._known(block)
+
+    def _claim(self, block_hash: bytes) -> bool:
+        """Note a mined block, unless it exists. Two calls with equal data must not take one block for their own."""
+        with self._lock:
+            if block_hash in self._mined or self._node.chain.header(block_hash) is not None:
+                return False
+            self._mined.add(block_hash)
+            return True
 
     def _draft(self, data: bytes, parent_hash: bytes) -> chain_block.Block:
         entry = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=data)
@@ -233,8 +240,8 @@ class Blockchain:
         plain = chain_block.Block(block.header, block.transactions)
         with self._lock:
             answer = validation.offer(self._node, plain, certificate, self._clock(), self._carry)
-            if answer and (count := self._mined.pop(plain.hash, 0)) > 1:
-                self._mined[plain.hash] = count - 1
+            if answer:
+                self._mined.discard(plain.hash)
             return answer
 
     # Verifying

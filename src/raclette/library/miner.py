@@ -60,15 +60,15 @@ def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
 
 
 def seal(block: Block) -> Block:
-    """Return the block with a nonce that its difficulty asks for."""
+    """Return the block with a higher nonce that its difficulty asks for."""
     return Block(search(block.header, target_of(block.header.difficulty)), block.transactions)
 
 
 def search(header: Header, target: int) -> Header:
-    """Return the header with a nonce that gives it a hash up to `target`. Raises Misuse if there is none."""
+    """Return the header with a higher nonce that gives it a hash up to `target`. Raises Misuse if there is none."""
     kernel: Kernel = _kernel()
     # With nonce 0 the block would be its own draft, which the chain knows already, so `add_block` would skip it.
-    for start in range(1, NONCE_SPAN, CHUNK):
+    for start in range(int.from_bytes(header.nonce) + 1, NONCE_SPAN, CHUNK):
         nonce = kernel.search(header.prehash, target, start, CHUNK)
         if nonce is not None:
             return header.sealed_with(nonce.to_bytes(NONCE_BYTES, "big"))
