@@ -10,6 +10,8 @@ from page_proxy import proxy_to
 from treasury_walk import OPTIONS, check, follow, join
 from waiting import eventually
 
+from raclette.cli.elections.secret.secret_input import secret_in
+
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 SEND = "eth_sendRawTransaction"
 ON_ITS_WAY = "Your ballot is on its way"
@@ -143,6 +145,26 @@ def test_two_tabs_that_cast_at_once_say_whose_ballot_counts(browser, proxy, link
     assert "not recorded" not in browser.text()
 
 
+@pytest.mark.parametrize("is_reloaded", [False, True])
+def test_discarded_ballot_that_arrives_is_not_shown_as_the_earlier_one(browser, proxy, link, club, is_reloaded):
+    browser.visit(link)
+    cast(browser, RECORDED)
+    browser.use("Vote again")
+    proxy.blocked, proxy.sent = {SEND}, []
+    cast(browser, ON_ITS_WAY)
+    eventually(lambda: proxy.sent, "the second ballot")
+    proxy.changes["page_chain"] = lambda chain: chain | {"time": chain["time"] + 3_600}
+    if is_reloaded:
+        browser.visit(link)
+    browser.sees("did not reach the chain")
+    browser.use("Discard", "Your last ballot was not recorded")
+    late = club.call(SEND, proxy.sent[0])
+    eventually(lambda: club.call("eth_getTransactionReceipt", late), "the block")
+    browser.ask("dispatchEvent(new Event('online'))")
+    browser.sees("arrived after all", RECORDED)
+    assert "not recorded" not in browser.text()
+
+
 @pytest.fixture
 def closing(browser, proxy, link, club, name):
     """The title of a closing that the organiser has confirmed, and that does not reach the node."""
@@ -172,6 +194,22 @@ def test_closing_that_is_discarded_after_its_sheet_was_closed_is_reported(browse
     assert controls(browser) == ["Send now", "Discard"]
     check(browser, "closing-held")
     browser.use("Discard", f"{closing}: It was discarded", "Close voting now")
+
+
+def test_waiting_decryption_is_named_after_a_reload_without_the_trustees_link(
+    browser, proxy, link, club, name, tmp_path
+):
+    club.run("election", "vote", link, "yes")
+    club.run("election", "close", name)
+    browser.visit(f"{proxy.url}/elections/{name}/trustee", "Enter your secret")
+    browser.enter({"Your secret": secret_in(tmp_path / "secret", "secret")}, "Voting has ended")
+    proxy.blocked = {SEND}
+    browser.use("Check ballots and decrypt", "Your decryption is on its way")
+    browser.reload()
+    browser.sees("Your decryption is on its way")
+    assert controls(browser) == []
+    proxy.blocked = set()
+    browser.sees("Enter your secret")
 
 
 def test_waiting_joining_continues_with_its_name_after_a_reload(browser, proxy, invitation, name):

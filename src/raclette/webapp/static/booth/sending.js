@@ -77,7 +77,7 @@ function showOutcome(error, record) {
 }
 
 /**
- * Show a stored record until it is in a final block. Throws if it fails.
+ * Show a stored record until it is in a final block. Throws if it fails; the error has the record's `hash`.
  * @param {Outgoing} record
  */
 async function finality(record) {
@@ -86,10 +86,20 @@ async function finality(record) {
   } catch (/** @type {any} */ error) {
     const failure = error.block ? new Error(FAILED) : error;
     if (content.hidden) coverPage(banner("bad", failureText(failure, record)));
-    throw failure;
+    throw Object.assign(failure, { hash: record.hash });
   } finally {
     ended += 1;
   }
+}
+
+/**
+ * Return whether the act of a failure was executed after all, up to this block: a discarded one can still arrive.
+ * @param {{hash?: string} | null | undefined} failure
+ * @param {number} height
+ */
+export async function hasArrived(failure, height) {
+  const receipt = failure?.hash && (await call("eth_getTransactionReceipt", failure.hash));
+  return Number(receipt?.status) === 1 && Number(receipt.blockNumber) <= height;
 }
 
 /**

@@ -53,6 +53,9 @@ export function start(name) {
     own = value;
   };
 
+  // The accounts that may be this reader's before the secret is entered: without a link, those of all trustees.
+  let candidates = [];
+
   const refresh = pollAsSender(async () => {
     if (isBusy) return;
     ({ status, ceremony } = await checkedStatus(name));
@@ -60,6 +63,7 @@ export function start(name) {
     if (link && !status.trustees[place - 1]?.decrypted) own = storage.load(slot());
     const proven = own ? trusteeWith(ceremony, own.seed) : 0;
     place = link ? status.trustees.findIndex(one => one.link === link.address) + 1 : proven;
+    candidates = status.trustees.filter(one => !link || one.link === link.address).map(one => one.account);
     fill(others, trusteeList(status, (_, number) => number === place && h("span.pill", t("You"))));
     fill(figures, turnout(status), record(status, electorateLines(await withElectorate(status))));
     if (status.result || isUncounted(status)) return screen("over", over);
@@ -75,7 +79,7 @@ export function start(name) {
     if (link) storage.remove(slot());
     screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);
     if (isDecrypted(status)) await publish(trusteeKey(own.seed), status);
-  }, { accounts: () => [link?.address, own ? trusteeKey(own.seed).address : status?.trustees[place - 1]?.account].filter(Boolean) });
+  }, { accounts: () => [link?.address, ...(own ? [trusteeKey(own.seed).address] : candidates)].filter(Boolean) });
 
   async function advance() {
     screen("rounds", () => [outcome(null, t("Making the election's key"), t("Leave this page open. It continues by itself when all trustees are here.")), card(t("Trustees"), others)]);

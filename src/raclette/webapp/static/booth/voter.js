@@ -15,7 +15,7 @@ import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, markSample, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
 import { paceOfVoter, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
-import { pollAsSender, submit } from "./sending.js";
+import { hasArrived, pollAsSender, submit } from "./sending.js";
 import { checkedStatus } from "./status.js";
 
 const BALLOTS_MAX = 10;
@@ -38,6 +38,8 @@ export function start(name, lookedUp) {
   let status, voter, changing, failure, exposure, loss = "";
   // After a casting in this tab, the receipt that counts unless another tab or device has cast a ballot too.
   let expected;
+  // The failure whose ballot is in a final block after all.
+  let disproved;
   const slot = () => `election/${status.uuid}/credential/${key.address}`;
   const fits = credential => textOf(times(credentialSecret(status.uuid, credential))) === voter.credential;
   // These change beside a form, which must keep its input.
@@ -56,11 +58,15 @@ export function start(name, lookedUp) {
   const refresh = pollAsSender(async () => {
     const fresh = isFresh ? lookedUp : undefined;
     isFresh = false;
+    const failed = failure;
     const checked = await checkedStatus(name, { fresh, beside: read => [
       askAt(read, "voter", key.address),
       read.phase === "voting" ? rollOfWeights(read) : [],
+      hasArrived(failed, read.height),
       !status && markSample(read.organiser)] });
-    const [found, roll] = checked.answers;
+    const [found, roll, arrived] = checked.answers;
+    if (arrived && failed === failure && failed !== disproved) expected = found?.receipt;
+    disproved = arrived ? failed : null;
     status = checked.status;
     const isComing = !found && await ask(LATEST, "voter", name, key.address);
     exposure = exposureOf(roll, found?.weight);
@@ -71,7 +77,8 @@ export function start(name, lookedUp) {
   }, { accounts: () => [key.address], pace: () => paceOfVoter(status, voter), report });
 
   function draw() {
-    fill(lost, failure && banner("bad", t("Your last ballot was not recorded. {problem}", { problem: failure.message })));
+    if (failure && failure === disproved) fill(lost, banner("warn", t("Your last ballot has arrived after all, and replaces any earlier one.")));
+    else fill(lost, failure && banner("bad", t("Your last ballot was not recorded. {problem}", { problem: failure.message })));
     const notice = (picture, headline, text) => screen(headline, () => [lost, outcome(picture, headline, text, publicLink(status))]);
     if (!voter) return notice("alert.bad", t("This link is no invitation"), t("It is not on this election's list. Check that it is complete, or ask the organiser for a new one."));
     if (voter.removed) return notice("alert.bad", t("This link was removed"), t("The organiser has taken it off the list of voters. If you may vote, report that to the trustees."));
@@ -109,7 +116,7 @@ export function start(name, lookedUp) {
       forgetBallot(name, key.address);
       location.replace(page);
     };
-    const [isCounted, isRecorded] = failure || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
+    const [isCounted, isRecorded] = (failure && failure !== disproved) || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
     const isFromElsewhere = !loss && (expected === undefined ? failure?.reason === "overtaken" : voter.receipt !== expected);
     const verdict = isFromElsewhere
       ? ["alert", t("The ballot of another tab or device counts"), t("If you are not sure of its choice, vote again while you can.")]
