@@ -68,7 +68,7 @@ replace() {
 
 move() {
     wait_for page_answers
-    as alice 'systemctl --user disable --now shop-1-backup.timer shop-1-backup shop-1'
+    as alice 'systemctl --user disable --now shop-1-backup.timer shop-1'
     as alice 'cp -a shop larger; raclette db mark-lost shop/shop-1/data --yes'
     if as alice 'sh larger/shop-1/start'; then exit 1; fi
     as alice 'raclette node publish larger/shop-1'
