@@ -70,7 +70,7 @@ def exam(
     deterministic, converge, and pay at most what it declares. Exit code 0 if it passes; otherwise 1, with the failure,
     its location and a hint.
     """
-    from raclette.protocols.kit.lab.lemmas import recording_lemmas
+    from raclette.lab.hunt.checked_lemmas import recording_lemmas
     from raclette.sim.harness.recording import recording
 
     rows: list[dict[str, Any]] = []

@@ -276,8 +276,8 @@ def _show_votes(coverage: "Coverage") -> None:
 def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, command: str, json: bool) -> None:
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
+    from raclette.lab.hunt.checked_lemmas import recording_lemmas
     from raclette.lab.hunt.trial import draw_schedule
-    from raclette.protocols.kit.lab.lemmas import recording_lemmas
 
     if replay.isdecimal():
         tactic = tactic_of(config.protocol, int(replay), config.tactics, config.without)

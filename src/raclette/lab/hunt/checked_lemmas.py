@@ -2,7 +2,9 @@
 
 from collections.abc import Collection
 
-from raclette.protocols.kit.lab.lemmas import LEMMAS, lemmas_of
+from raclette.protocols.kit.lab.lemmas import LEMMAS, lemmas_of, recording_lemmas
+
+__all__ = ["lemmas_in", "recording_lemmas"]
 
 
 def lemmas_in(protocol: str, without: Collection[str]) -> list[str]:
