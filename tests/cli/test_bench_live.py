@@ -44,6 +44,16 @@ def fake(programs: Path) -> None:
     (programs / "etcd").chmod(0o755)
 
 
+@pytest.mark.usefixtures("programs")
+@pytest.mark.parametrize("rates", [(5_000.0, 12_000.0), (12_000.0, 5_000.0)])
+def test_bench_live_takes_the_faster_signature_limit(shell, monkeypatch, rates):
+    measured = iter(rates)
+    monkeypatch.setattr(commands, "senders_per_s", lambda seconds: next(measured))
+    monkeypatch.setattr(commands, "usable_cores", lambda: 2)
+    found = shell("bench", "live", "--no-etcd", "--json").json
+    assert (found["verify_limit_per_s"], found["share_of_limit"]) == (6_000, 0.5)
+
+
 def test_bench_live_says_in_one_line_that_etcd_is_missing(shell: Shell, programs: Path) -> None:
     outcome = shell("bench", "live", "--json")
     assert (outcome.code, "etcd" in outcome.json) == (0, False)

@@ -256,15 +256,17 @@ def live(
     if ledger not in measured:
         raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(measured)}")
     cores = usable_cores()
-    limit = senders_per_s(2.0) * cores / nodes
     if not json:
-        console.print(
-            f"{nodes} replicas on {cores} cores; signature checks alone allow {limit:,.0f} transfers a second"
-        )
+        console.print(f"{nodes} replicas on {cores} cores")
+    senders_before = senders_per_s(2.0)
     measure = partial(
         measure_live, nodes=nodes, seconds=seconds, outstanding=outstanding, readers=readers, ledger=ledger, join=join
     )
     result = with_enough_signed(lambda signed_per_s: asyncio.run(measure(signed_per_s=signed_per_s)))
+    # Other work on the machine can only lower this rate, which would raise the share.
+    limit = max(senders_before, senders_per_s(2.0)) * cores / nodes
+    if not json:
+        console.print(f"Signature checks alone allow {limit:,.0f} transfers a second")
     result |= {"verify_limit_per_s": limit, "share_of_limit": result["committed_per_s"] / limit}
     if "plain" in result:
         result["share_of_plain"] = result["committed_per_s"] / result["plain"]["committed_per_s"]
