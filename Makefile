@@ -29,9 +29,11 @@ PROGRAMS_node := belenios-tool
 PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
 PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
-tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS)))
+tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
 # The targets that `make release` runs, each within ten minutes on two cores.
 PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests upgrade-previous clients newest lowest site arm some-mutants
+# The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
+SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
 RESULTS := build/release
 SEEDS ?= 1000
 PROTOCOL ?= pbft
@@ -150,10 +152,10 @@ part-%:
 
 slow-%: setup-javascript
 	.ci/programs $(PROGRAMS)
-	$(MAKE) test-area AREA=$*
+	$(MAKE) test-area AREA=$* LEFT_OUT="$(SAMPLED)"
 
 long-%:
-	$(MAKE) long AREA=$*
+	$(MAKE) long AREA=$* LEFT_OUT="$(SAMPLED)"
 
 upgrade-previous:
 	$(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
