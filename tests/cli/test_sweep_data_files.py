@@ -53,6 +53,8 @@ def test_plan_notices_an_edit_of_a_file_on_an_axis() -> None:
 
 def test_sweep_refuses_its_folder_until_the_file_is_restored(shell: Shell) -> None:
     assert shell(*SWEEP).code == 0
+    stored_by_0_20 = {"files": {str(LINKS.resolve()): "21023898c95af3df"}}
+    PLAN.write_text(json.dumps(json.loads(PLAN.read_text()) | stored_by_0_20))
     LINKS.write_text(RING)
     assert "links.txt has changed since its runs were made" in shell.refusal(2, *SWEEP)
     LINKS.write_text(MESH)

@@ -12,6 +12,7 @@ from server_recipes import mock
 
 from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.server import retention
+from raclette.deploy.server.giving_up import read_marks
 from raclette.deploy.server.histories import Comparison, doubt_about
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import choose_snapshot
@@ -78,6 +79,20 @@ def test_retention_keeps_the_last_twelve_and_the_last_of_each_hour_day_and_month
     assert (format_time(kept[0].time, "%Y-%m-%d"), kept[-12:]) == ("2024-01-31", uploads[-12:])
 
 
+def test_record_of_format_3_opens(tmp_path):
+    (tmp_path / "copies.json").write_text("""{
+        "format": 3, "local": 7, "has_repository": true, "uploaded": 6, "thinned": 5, "problem": "", "read_back": 4,
+        "rival": 3, "since": 2, "own": ["0123abcd"], "lacks": 9, "lacks_hash": "c0ffee"
+    }""")
+    assert read_copies(tmp_path) == Copies(7, True, 6, 5, "", 4, 3, 2, ("0123abcd",), 9, "c0ffee")
+
+
+def test_marks_of_format_1_name_the_same_snapshots(tmp_path):
+    (tmp_path / "given-up.json").write_text('{"format": 1, "marks": ["b3e0979985626a27", "5ac010a3b48a4792"]}')
+    tagged = Snapshot(1, "4567cdef", "01", "20261230T120000Z-aaaa", 9, "02", 8, "c0ffee")
+    assert read_marks(tmp_path) == {tagged.mark, Snapshot(1, "0123abcd", "01").mark}
+
+
 def test_record_of_format_2_opens(tmp_path):
     old = {"format": 2, "local": 7, "has_repository": True, "uploaded": 6, "thinned": 5, "problem": "full"}
     (tmp_path / "copies.json").write_text(json.dumps(old | {"read_back": 4, "rival": 3}))
@@ -99,6 +114,14 @@ def repository(tmp_path, monkeypatch, plain_restic):
     made = Repository(str(tmp_path / "storage"), "on paper")
     made.open_or_create()
     return made
+
+
+@pytest.mark.slow
+def test_tags_of_release_0_20_are_read(repository, plain_restic):
+    tags = f"raclette-01,series-{SECOND}.2,height-9,key-02,final-8-c0ffee,gives-up-b3e0979985626a27"
+    plain_restic("backup", f"--tag={tags}", "copy")
+    [found] = repository.snapshots()
+    assert found == Snapshot(found.time, found.id, "01", SECOND, 9, "02", 8, "c0ffee", ("b3e0979985626a27",))
 
 
 @pytest.mark.slow
