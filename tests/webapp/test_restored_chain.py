@@ -250,6 +250,28 @@ class OpenPages:
         self.browser.open("about:blank")
 
 
+def test_verdict_that_is_newer_than_its_status_does_not_outlast_a_restore_to_that_status(server, tmp_path):
+    server.start("-n1", "--ledger=community")
+    links = tmp_path / "links"
+    options = ("-vAnn", "-vBo", "--minimum=1", "--lasting=1days", "--trustee=Dora", f"--page={server.page}")
+    server.run("election", "open", "fee", "Raise the fee?", f"--links={links}", *options)
+    dora, ann = (read_table(links / file)[0]["link"] for file in ("trustees-1.csv", "voters-1.csv"))
+    server.run("election", "ceremony", dora, f"--secret={tmp_path / 'secret'}")
+    server.back_up("open")
+    read_status = "import('/booth/status.js').then(async m => { window.read = await m.checkedStatus('fee') })"
+    read_verdict = "verdict.update(read.status).then(() => verdict.element.textContent)"
+    with Elector(tmp_path / "browser") as browser:
+        # This page does not poll, so the test orders the reads.
+        browser.visit(f"{server.page}/elections/fee/vote#TEST", "The test link works")
+        browser.ask(read_status)
+        receipt = server.run("election", "vote", ann, "yes")["receipt"]
+        browser.ask(f"import('/booth/receipts.js').then(m => {{ window.verdict = new m.Verdict('{receipt}') }})")
+        assert "this receipt is recorded" in browser.ask(read_verdict)
+        server.restore("open")
+        browser.ask(read_status)
+        assert "No ballot has this receipt" in browser.ask(read_verdict)
+
+
 @pytest.mark.timeout(900)
 def test_open_pages_show_what_reloaded_ones_do(server, tmp_path):
     server.start("-n1", "--ledger=community")

@@ -4,7 +4,7 @@ import { fill, h } from "../lib/dom.js";
 import { number, t } from "../lib/texts.js";
 import { ask, FINAL, pagesAt } from "./chain.js";
 import { isOpen, textButton } from "./parts.js";
-import { epoch, rereader, stageOf } from "./polling.js";
+import { epoch, followChain, rereader, stageOf } from "./polling.js";
 
 const FIRST_VOTERS = 500;
 const MORE_VOTERS = 2000;
@@ -77,7 +77,8 @@ export class Verdict {
   /** @param {Status} status */
   async read(status) {
     const receipt = this.#receipt;
-    const found = await ask(FINAL, "receipt", status.id, receipt);
+    // The answer can be of a later block than `status`, and a restore may take back only that block.
+    const [found] = await Promise.all([ask(FINAL, "receipt", status.id, receipt), followChain()]);
     if (receipt !== this.#receipt) return;
     this.#shown = { status, epoch };
     fill(this.element, verdictBanner(found, status));
