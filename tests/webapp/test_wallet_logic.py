@@ -157,7 +157,8 @@ def test_statement_adds_up_and_keeps_text(run, locale, separator):
 
 def test_page_and_commands_mark_the_same_texts(run):
     values = ["007", "3-4", "1e5", "jan-2", "März 2026", "5pm", "5 €", "(5)", ".5", "true", "wahr"]
-    words = ["jan", "maria-2", "room 12", "0x12", "Rent May 2026", "...", "", None]
+    values += ["May 3, 2027 10:00 AM", "2027-05-03T10:00:00", "£5"]
+    words = ["T1", "jan", "maria-2", "room 12", "0x12", "Rent May 2026", "...", "", None]
     expected = [f"'{text}" for text in values] + words
     assert [*map(as_text, values + words)] == expected
     assert run("(m, texts) => texts.map(m.asText)", [values + words]) == [expected]

@@ -20,8 +20,9 @@ _MONTH = (
     "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?"
     "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?"
 )
-_FIGURES = r"[\d\s.,:/%()$€+-]*"
-_VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_FIGURES}(({_MONTH}|am|pm|e){_FIGURES})?", re.IGNORECASE)
+_FIGURES = r"[\d\s.,:/%()$€£+-]*"
+_NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t(?=\d\d:)){_FIGURES})?([ap]m{_FIGURES})?"
+_VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 BLANK = "(blank)"
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
 HISTORY_COLUMNS = ("time_utc", *_PLAIN, "coins", "exact", "token", "token_id", "note")

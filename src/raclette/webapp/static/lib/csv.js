@@ -6,8 +6,9 @@
 const MONTH =
   "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?" +
   "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?";
-const FIGURES = "[\\d\\s.,:/%()$€+-]*";
-const VALUE = new RegExp(`^(true|false|wahr|falsch|(?=\\D*\\d)${FIGURES}((${MONTH}|am|pm|e)${FIGURES})?)$`, "i");
+const FIGURES = "[\\d\\s.,:/%()$€£+-]*";
+const NUMERIC = `${FIGURES}((${MONTH}|e|t(?=\\d\\d:))${FIGURES})?([ap]m${FIGURES})?`;
+const VALUE = new RegExp(`^(true|false|wahr|falsch|(?=\\D*\\d)${NUMERIC})$`, "i");
 
 /**
  * Keep a spreadsheet from reading a text such as "007" or "jan-2" as a number or date.
