@@ -111,9 +111,9 @@ def test_member_keeps_account_and_contacts_through_a_failed_join_and_a_recovery(
             maria.tab = tab
             visit(maria, f"{network.page}/{request}", "Amount")
             maria.enter({"To": bob["name"], "Amount": "2"}, "Pay 2 <T>")
-        for tab in tabs:
+        for tab, outcome in zip(tabs, ("Paid", "another one took its turn"), strict=True):
             maria.tab = tab
-            maria.use("Pay 2 <T>", "Paid")
+            maria.use("Pay 2 <T>", outcome)
         follow(maria, f"{request}).")
         maria.sees("Amount")
         maria.enter({"Amount": "5"}, "already paid 2 <T> of this request")
