@@ -68,7 +68,7 @@ def test_a_certificate_that_proves_more_than_was_decided_is_found() -> None:
 
     with pytest.raises(InvariantBroken, match=r"`proves` takes a quorum of vote of round \d+ as a proof"):
         list(questions(partial(world, Credulous, silent=0)))
-    assert len(list(questions(partial(world, Tomme, silent=0)))) == 2
+    assert len(list(questions(partial(world, Tomme, silent=0)))) == 3
 
 
 @pytest.mark.slow
