@@ -38,7 +38,7 @@ export const UNCERTAIN = /may still arrive|can still go through/;
 export const SCRIPT_ERROR = /is not (a function|defined|iterable)|Cannot (read|set) propert/;
 export const OTHER_CHOICE = /not recorded|another tab or device counts/;
 /** The elements that show the chain's state, unlike forms and notices. */
-export const FACTS = [".pill", ".facts", ".entries", ".balance", ".row", ".bubble", ".copyable code", ".spinner"];
+export const FACTS = [".pill", ".facts", ".entries", ".balance", ".row", ".bubble", "code", ".spinner"];
 /** The buttons that decide about a held act, or lead to the screen that a reload shows. */
 export const HOMEWARD = /^(Send now|Discard|Cancel|Close|Back|Join|Try again|Keep the earlier one)$|In this browser$/;
 /** The controls that a walk leaves out, since it follows one account. */
