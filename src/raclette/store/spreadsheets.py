@@ -21,7 +21,7 @@ _MONTH = (
     "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?"
 )
 _FIGURES = r"[\d\s.,:/%()$€£+-]*"
-_NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t(?=\d\d:)){_FIGURES})?([ap]m{_FIGURES})?"
+_NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
 _VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 BLANK = "(blank)"
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")

@@ -7,7 +7,7 @@ const MONTH =
   "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?" +
   "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?";
 const FIGURES = "[\\d\\s.,:/%()$€£+-]*";
-const NUMERIC = `${FIGURES}((${MONTH}|e|t(?=\\d\\d:))${FIGURES})?([ap]m${FIGURES})?`;
+const NUMERIC = `${FIGURES}((${MONTH}|e|t\\d\\d:)${FIGURES})?([ap]m${FIGURES})?`;
 const VALUE = new RegExp(`^(true|false|wahr|falsch|(?=\\D*\\d)${NUMERIC})$`, "i");
 
 /**
