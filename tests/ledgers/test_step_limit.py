@@ -292,6 +292,16 @@ def test_proposer_includes_action_behind_endless_ones():
     assert (proposed.included, len(proposed.refused)) == (sent[2:], 2)
 
 
+@pytest.fixture
+def _no_gc_callbacks():
+    """Suspend the callback that Hypothesis leaves behind. Its lines can count, as the manual says."""
+    callbacks = gc.callbacks.copy()
+    gc.callbacks.clear()
+    yield
+    gc.callbacks.extend(callbacks)
+
+
+@pytest.mark.usefixtures("_no_gc_callbacks")
 def test_steps_do_not_depend_on_caches_log_level_or_garbage():
     class Cycle:
         def __init__(self):

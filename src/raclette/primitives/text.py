@@ -192,11 +192,14 @@ def repeated_key(pairs: Sequence[tuple[str, Any]]) -> str:
 
 def _no_json(text: str, error: json.JSONDecodeError) -> TextError:
     """Convert a `json` error, naming the likely cause where its message would mislead."""
-    before, stopped = text[: error.pos].rstrip(), text[error.pos : error.pos + 1]
+    position = error.pos
+    if error.msg.startswith("Illegal trailing comma"):  # since 3.13, Python stops at the comma and not at the bracket
+        position = len(text) - len(text[position + 1 :].lstrip())
+    before, stopped = text[:position].rstrip(), text[position : position + 1]
     said = _strange(stopped) or f"not JSON: {_JSON_CAUSES.get(stopped, error.msg)}"
     if stopped in ("]", "}") and before.endswith(","):
         said = f"not JSON: trailing comma before {stopped}"
-    return TextError(said, error.lineno)
+    return TextError(said, text.count("\n", 0, position) + 1)
 
 
 def check_depth(text: str, depth_max: int) -> None:

@@ -38,7 +38,7 @@ class Memory:
 
     def _open(self, file: Path) -> None:
         file.parent.mkdir(parents=True, exist_ok=True)
-        self._database = sqlite3.connect(file, _PATIENCE_S, isolation_level=None, check_same_thread=False)
+        self._database = sqlite3.connect(file, timeout=_PATIENCE_S, isolation_level=None, check_same_thread=False)
         self._database.execute("pragma synchronous = off")
         self._database.execute(_TABLE)
         found = {}

@@ -82,6 +82,8 @@ def _load(context: ssl.SSLContext, pem: bytes) -> None:
             file.write(pem)
             file.flush()
             context.load_cert_chain(file.name)
+    except ssl.SSLError:  # an OSError too, but no fault of the folder
+        raise
     except OSError as error:
         why = f"{error.strerror or error}"
         raise ConfigError(f"TLS needs /proc or a folder for temporary files (TMPDIR says where): {why}") from error
