@@ -26,3 +26,7 @@ def test_pages_say_what_the_chain_has(role, seed, tmp_path, monkeypatch):
         (tmp_path / "plan.json").write_text(json.dumps(plan | {"seed": seed}))
         walk = subprocess.run([*WALK, tmp_path / "plan.json"], timeout=240)
     assert walk.returncode == 0, "the walk's steps are in its output"
+
+
+def test_two_tabs_that_join_at_once_sign_one_joining(tmp_path, monkeypatch):
+    test_pages_say_what_the_chain_has("newcomer", 28, tmp_path, monkeypatch)

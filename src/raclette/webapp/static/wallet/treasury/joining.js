@@ -77,7 +77,8 @@ async function signJoining(ticket, typed) {
   const { address } = memberAccount(ticket);
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
   const joining = { ...(await prepare(ticket, action("join", address))), name };
-  return store(joining);
+  // If another tab has signed meanwhile, both follow its joining.
+  return unsettled(ticket.address)[0] ?? store(joining);
 }
 
 /**
