@@ -78,7 +78,8 @@ async function signJoining(ticket, typed) {
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
   const joining = { ...(await prepare(ticket, action("join", address))), name };
   // If another tab has signed meanwhile, both follow its joining.
-  return unsettled(ticket.address)[0] ?? store(joining);
+  const [other] = unsettled(ticket.address);
+  return other ? { name, ...other } : store(joining);
 }
 
 /**
