@@ -33,8 +33,7 @@ def test_package_metadata_and_citation_have_the_version_of_the_code():
 def test_changelog_begins_with_this_version_and_descends():
     assert RELEASES[0][0] == VERSION
     numbers = [tuple(map(int, version.split("."))) for version, _ in RELEASES + OLDER_COMMITS]
-    # While a release is prepared, it is one of the three.
-    assert 3 in (len(RELEASES), len(_SECTIONS)), "see Releases in CONTRIBUTING.md"
+    assert len(RELEASES) == 3, "see Releases in CONTRIBUTING.md"
     assert numbers[-1] == (0, 1, 0)
     assert numbers == sorted(set(numbers), reverse=True)
 
