@@ -34,6 +34,8 @@ tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AR
 PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests upgrade-previous clients newest lowest site arm some-mutants
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
+# The long tests of the area `node` that measure wall time. They run last, with no other test beside them.
+TIMED := tests/live/test_slow_return.py
 RESULTS := build/release
 SEEDS ?= 1000
 PROTOCOL ?= pbft
@@ -192,7 +194,8 @@ test-all: $(VENV)/dev.stamp ## Run the quick tests, then the slow ones
 
 long: $(VENV)/dev.stamp ## Run the tests marked `long`, of one AREA or of all, with their outside programs; MORE_SEEDS=1 adds further seeds
 	.ci/programs $(PROGRAMS) $(foreach area,$(or $(AREA),$(AREAS)),$(PROGRAMS_$(area)))
-	$(call run_tests,1) -m long $(if $(AREA),$(call tests_of,$(AREA)))
+	$(call run_tests,1) -m long $(if $(AREA),$(call tests_of,$(AREA))) $(TIMED:%=--ignore=%)
+	$(if $(filter-out node,$(AREA)),,$(BIN)/python -m pytest -n 0 -rP -m long $(TIMED))
 
 pages: $(VENV)/dev.stamp ## Run the commands of README and docs/ on real networks (PAGE selects one page; ALL=1 includes slow commands)
 	RACLETTE_PAGES=$(if $(ALL),all,quick) $(BIN)/python -m pytest -s tests/cli/test_pages_run.py -k "$(PAGE)"

@@ -28,3 +28,15 @@ def test_release_fails_for_a_missing_program_goes_on_and_repeats_one_part(tmp_pa
     assert make("release", "PART=first") == (0, ["passed", "passed"])
     assert (tmp_path / "runs").read_text() == "ran\n"
     assert make("release", "PART=third") == (2, [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("area", "runs"), [("", 1), ("node", 1), ("web", 0)])
+def test_make_long_runs_the_timed_tests_alone(area, runs):
+    timed = "tests/live/test_slow_return.py"
+    command = ["make", "--dry-run", "-o", ".venv/dev.stamp", "long", f"AREA={area}"]
+    plan = subprocess.check_output(command, cwd=ROOT, env={"PATH": os.environ["PATH"]}, text=True)
+    parallel, *alone = re.findall(r"-m pytest (.*)", plan)
+    assert f"--ignore={timed}" in parallel
+    assert len(alone) == runs
+    assert all(words.startswith("-n 0 ") and words.endswith(f" {timed}") for words in alone)

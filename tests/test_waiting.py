@@ -21,7 +21,7 @@ EXCEPTIONS = {
     "live/test_kill_node.py:kill_again_and_again": "draws the moments of kills; any moment must pass",
     "live/test_kill_node.py:settled": "a deadline of a minute, whose message names the late nodes",
     "live/test_rolling_upgrade.py:until": "a deadline of minutes, whose message names the last answer",
-    "live/test_slow_return.py": "measures time on purpose, and runs only on request",
+    "live/test_slow_return.py": "measures time on purpose, so `make long` runs it alone",
     "rpc/test_load_throttle.py": "its loop has a virtual clock, which skips every wait",
     "rpc/test_repeated_requests.py": "outlasts a timer; a longer sleep passes, too",
     "rpc/test_websocket.py:test_a_connection_may_end_at_any_moment": "spreads the moments; any moment must pass",
