@@ -1,5 +1,6 @@
 // Checks of the requests of a browser wallet such as MetaMask: sent directly, and from Chromium if it is installed.
 import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
@@ -71,7 +72,7 @@ if (chromium)
     const home = mkdtempSync(join(tmpdir(), "clients-"));
     const extension = join(home, "extension");
     mkdirSync(extension);
-    let browser, server;
+    let browser, closed, server;
     try {
       const told = await new Promise((resolve, reject) => {
         server = createServer((request, response) => {
@@ -88,17 +89,19 @@ if (chromium)
           const quiet = ["background-networking", "component-update", "sync", "gpu", "quic"].map((name) => `--disable-${name}`);
           const root = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
           const words = ["--headless=new", "--no-first-run", ...quiet, ...root, `--user-data-dir=${join(home, "profile")}`, "--disable-features=DisableLoadExtensionCommandLineSwitch", `--load-extension=${extension}`, "about:blank"];
-          browser = spawn(chromium, words, { stdio: "ignore" }).on("exit", () => reject(new Error("the browser ended")));
+          browser = spawn(chromium, words, { stdio: ["ignore", "ignore", "pipe"] }).on("exit", () => reject(new Error("the browser ended")));
+          // Helper processes write to the profile after the browser's exit. They share this pipe, so "close" waits for them.
+          browser.stderr.resume();
+          closed = once(browser, "close");
         });
       });
       equal(told.filter((answer) => answer.error).length, 0);
       equal(told.length, FIRST.length);
     } finally {
       server?.close();
-      if (browser?.exitCode === null)
-        await new Promise((resolve) => browser.removeAllListeners("exit").on("exit", resolve).kill());
-      // The browser's helper processes may write for a moment longer.
-      rmSync(home, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
+      browser?.kill();
+      await closed;
+      rmSync(home, { recursive: true, force: true });
     }
   });
 process.exit();
