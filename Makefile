@@ -30,8 +30,8 @@ PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
 PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
-# The targets that `make release` runs. On two cores of a Xeon at 2 GHz, those before `some-mutants` take 160 minutes;
-# the longest of them, `upgrade-previous`, takes 16.
+# The targets that `make release` runs. On two cores of a Xeon at 2 GHz, they take 165 minutes;
+# the longest, `upgrade-previous`, takes 16.
 PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests upgrade-previous clients newest lowest site arm some-mutants
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
