@@ -98,7 +98,7 @@ def test_texts_for_users_name_topics_that_exist_and_no_files_of_a_checkout():
 
 @pytest.mark.slow
 def test_wheel_from_the_sdist_has_the_manual_and_the_fingerprint_of_the_clone(tmp_path):
-    """Of the code, it builds only what finds the manual: all of it would take many seconds."""
+    """Of the code, it builds only what finds the manual, and data files are empty: all would take many seconds."""
     clone, source = tmp_path / "clone", tmp_path / "clone" / "src" / "raclette"
     for folder in ("docs", "spec", "examples", "requirements"):
         shutil.copytree(ROOT / folder, clone / folder)
@@ -111,6 +111,11 @@ def test_wheel_from_the_sdist_has_the_manual_and_the_fingerprint_of_the_clone(tm
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).with_name("__init__.py").touch()
         shutil.copy(PACKAGE / name, source / name)
+    for file in PACKAGE.rglob("*"):
+        if file.is_file() and file.suffix not in (".py", ".pyc"):
+            stand_in = source / file.relative_to(PACKAGE)
+            stand_in.parent.mkdir(parents=True, exist_ok=True)
+            stand_in.touch()
 
     def run(code, folder):
         return subprocess.run(
