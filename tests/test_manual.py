@@ -16,6 +16,7 @@ import pytest
 from raclette.cli import manual
 from raclette.deploy.compose import BUILD_FILES
 from raclette.primitives.errors import Misuse
+from raclette.store.files import visible
 from raclette.version import MANUAL_FOLDER, fingerprint
 
 ROOT = Path(__file__).parents[1]
@@ -111,7 +112,7 @@ def test_wheel_from_the_sdist_has_the_manual_and_the_fingerprint_of_the_clone(tm
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).with_name("__init__.py").touch()
         shutil.copy(PACKAGE / name, source / name)
-    for file in PACKAGE.rglob("*"):
+    for file in visible(PACKAGE, "**/*"):
         if file.is_file() and file.suffix not in (".py", ".pyc"):
             stand_in = source / file.relative_to(PACKAGE)
             stand_in.parent.mkdir(parents=True, exist_ok=True)
