@@ -38,8 +38,11 @@ class Background:
         self._thread = threading.Thread(target=self._run, name=f"raclette-{name}", daemon=True)
         self._thread.start()
 
-    def run(self, work: Coroutine[Any, Any, T], timeout: float = CALL_SECONDS_MAX) -> T:
-        """Run `work` on the loop and return its result. Raises NotRunning, TimeoutError, and what it raises."""
+    def run(self, work: Coroutine[Any, Any, T], timeout: float | None = CALL_SECONDS_MAX) -> T:
+        """Run `work` on the loop and return its result, within `timeout` seconds unless that is None.
+
+        Raises NotRunning, TimeoutError, and what `work` raises.
+        """
         return self._result_of(self._hand_over(work), timeout)
 
     def check_thread(self) -> None:
@@ -58,10 +61,12 @@ class Background:
             self._closed = is_last
             return asyncio.run_coroutine_threadsafe(work, self._loop)
 
-    def _result_of(self, future: "Future[T]", timeout: float) -> T:
+    def _result_of(self, future: "Future[T]", timeout: float | None) -> T:
         try:
             return future.result(timeout)
         except FutureTimeout:
+            if timeout is None:
+                raise  # an error of the work itself
             future.cancel()
             raise TimeoutError(f"no answer of the peer's thread in {timeout:.0f} s") from None
         except CancelledError:

@@ -47,10 +47,18 @@ class PeerNode:
         self._is_stopped, self._is_closed = True, False
 
     def launch(self, prepare: Callable[[], None] = lambda: None) -> None:
-        """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError, and as `prepare`."""
+        """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError, and as `prepare`.
+
+        There is no deadline, since the work grows with the chain.
+        """
+        if self._folder is not None:
+            refuse_if_failed(self._folder)
+        self.node = open_node(self._config, self._store)
+        # The newest blocks are replayed in the caller's thread, where Ctrl-C can interrupt them.
+        self.node.chain.state(self.node.chain.head.hash)
         self.background = Background(self._name)
         try:
-            self.background.run(self._start(prepare))
+            self.background.run(self._start(prepare), timeout=None)
         except BaseException:
             self.background.close()
             raise
@@ -70,10 +78,7 @@ class PeerNode:
             self.launch()
 
     async def _start(self, prepare: Callable[[], None]) -> None:
-        if self._folder is not None:
-            refuse_if_failed(self._folder)
         async with AsyncExitStack() as ending:
-            self.node = open_node(self._config, self._store)
             self.host = LiveHost(
                 self.node,
                 self._links.new_transport(self.node, self.address),
