@@ -76,7 +76,8 @@ def end_of(prefix: bytes) -> bytes:
     return (int.from_bytes(prefix) + 1).to_bytes(len(prefix))
 
 
-def _keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[bytes]:
+def keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[bytes]:
+    """Return the sorted keys with this prefix after `changes`; `below` are those before."""
     found = dict.fromkeys(below, True)
     found |= {key: value is not None for key, value in changes.items() if key.startswith(prefix)}
     return sorted(key for key, is_there in found.items() if is_there)
@@ -115,7 +116,7 @@ class StateLayer:
 
     def keys(self, prefix: bytes) -> list[bytes]:
         """Return the existing keys with this prefix, sorted. Scans all changes over the base."""
-        return _keys_over(self._base.keys(prefix), self.difference(), prefix)
+        return keys_over(self._base.keys(prefix), self.difference(), prefix)
 
     def child(self, number: int, changes: Changes) -> "StateLayer":
         """Return the layer of the child block `number`, which made `changes`."""
@@ -186,7 +187,7 @@ class StateJournal:
         return key in self._read
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        return _keys_over(self._parent.keys(prefix), self._written, prefix)
+        return keys_over(self._parent.keys(prefix), self._written, prefix)
 
     def set(self, key: bytes, value: bytes | None) -> None:
         """Write a value. None or empty bytes remove the key, since a trie holds no empty values."""

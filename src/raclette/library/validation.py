@@ -1,15 +1,14 @@
 """Validation of submitted transactions and blocks, with results as `Answer`. Call it only on the node's thread."""
 
 from collections.abc import Callable, Iterable
-from functools import partial
-from itertools import islice, pairwise
+from itertools import pairwise
 
 from raclette.chain.block import Block
-from raclette.chain.ledger import BlockContext, Transaction
-from raclette.chain.next_block_fees import terms_after
+from raclette.chain.ledger import Transaction
 from raclette.chain.state import StateJournal, StateLayer
 from raclette.engine.contract import judged_at
 from raclette.library.answer import Answer, Status
+from raclette.library.pending_state import state_before
 from raclette.node.host import HostEffect
 from raclette.node.node import Node
 from raclette.node.sync.header_download import time_for
@@ -17,8 +16,6 @@ from raclette.primitives.errors import InvalidCertificate, PeerFault, Refused, U
 from raclette.primitives.signing import Ed25519Verifier
 
 _VERIFIER = Ed25519Verifier()
-# Pending transactions executed before a new one is checked: about a second's worth for a small program.
-WAITING_TRIED_MAX = 1_000
 
 
 def objection_to(node: Node, raw: bytes) -> Answer | None:
@@ -32,22 +29,9 @@ def objection_to(node: Node, raw: bytes) -> Answer | None:
         return Answer.refused(refusal)
     if transaction.hash in node.mempool:
         return Answer(Status.ACCEPTED, "already-known", transaction.hash)
-    state = node.chain.state(node.chain.head.hash)
-    waiting = list(islice(node.mempool.candidates(), WAITING_TRIED_MAX))
-    if not waiting or not isinstance(state, StateLayer):
+    if next(node.mempool.candidates(), None) is None:
         return None
-    head = node.chain.head
-    context = BlockContext(
-        head.number + 1,
-        head.timestamp,
-        head.beneficiary,
-        *terms_after(node.ledger, head),
-        parent_hash=head.hash,
-        block_hash=partial(node.chain.hash_before, head.hash),
-        is_ordered=True,  # all of them, also those that a proposer would leave for later blocks
-    )
-    journal = StateJournal(state)
-    return _after(node, context, waiting, journal, transaction)
+    return _admission(node, transaction, StateJournal(state_before(node, transaction)))
 
 
 def objection_after_head(node: Node, raw: bytes) -> Answer | None:
@@ -58,13 +42,6 @@ def objection_after_head(node: Node, raw: bytes) -> Answer | None:
         return Answer.refused(refusal)
     state = node.chain.state(node.chain.head.hash)
     return _admission(node, transaction, StateJournal(state)) if isinstance(state, StateLayer) else None
-
-
-def _after(
-    node: Node, context: BlockContext, waiting: list[Transaction], journal: StateJournal, transaction: Transaction
-) -> Answer | None:
-    node.ledger.execute(context, waiting, journal, strict=False)
-    return _admission(node, transaction, journal)
 
 
 def _admission(node: Node, transaction: Transaction, journal: StateJournal) -> Answer | None:
