@@ -81,8 +81,8 @@ def test_invalid_amount_is_refused_before_sending(shell: Shell, people: Wallet, 
 def test_unknown_recipient_is_refused_with_a_suggestion(shell: Shell, people: Wallet, node: World) -> None:
     assert shell.refusal(2, "send", "nobody", "1").startswith("unknown recipient 'nobody' (searched ")
     assert "digits; expected 40" in shell.refusal(2, "balance", "0x12")
-    for typed, meant in (("Bob", "bob"), (" alcie", "alice"), ("sampel-3", "sample-3"), ("Sample 3", "sample-3")):
-        assert shell.refusal(2, "send", typed, "1").endswith(f'and the peers); did you mean "{meant}"?')
+    for typed, meant in (("Bobb", "bob"), (" alcie", "alice"), ("sampel-3", "sample-3"), ("Sample 3", "sample-3")):
+        assert shell.refusal(2, "send", typed, "1").endswith(f'need a tracker); did you mean "{meant}"?')
 
 
 def test_non_utf8_arguments_are_refused_before_sending(shell: Shell, people: Wallet) -> None:

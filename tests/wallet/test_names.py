@@ -43,7 +43,7 @@ def test_the_directory_comes_before_the_tracker_and_the_wallet_before_both(
 def test_unresolvable_name_is_a_one_line_error(shell: Shell, people: Wallet, node: World) -> None:
     node.backend.known_peers["mute"] = peer(40, account=False)
     for name in ("mute", "nobody-at-all", "?!"):
-        assert "directory and the peers" in shell.refusal(2, "send", name, "1")
+        assert "directory; the names of peers need a tracker" in shell.refusal(2, "send", name, "1")
 
 
 def test_inbox_shows_names_from_the_directory(shell: Shell, people: Wallet, node: World) -> None:

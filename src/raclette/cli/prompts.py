@@ -1,11 +1,13 @@
 """Prompts for secrets and confirmations, and those of `raclette send` for recipient, amount and message."""
 
+import signal
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
 
 import typer
 
-from raclette.cli.output import fail, print_table, readable
+from raclette.cli.output import errors, fail, print_table, readable
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.recipients import Payee
 
@@ -38,8 +40,24 @@ def confirm(question: str) -> None:
     fail("not confirmed, so nothing was changed; --yes confirms without a question")
 
 
-def choose(people: list[Payee]) -> str:
-    """Show a numbered list and ask for one of it; return the name or the address that was typed."""
+def ask_which(title: str, choices: Sequence[str]) -> int:
+    """Show numbered choices on standard error, and ask until one is chosen; return its index."""
+    numbers = [str(number) for number in range(1, len(choices) + 1)]
+    for line in (f"{title}:", *(f"  {number}  {choice}" for number, choice in zip(numbers, choices, strict=True))):
+        errors.print(readable(line), markup=False, soft_wrap=True)
+    # Inside `asyncio.run`, Ctrl-C would only cancel the task, and leave the prompt waiting.
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        typed = ""
+        while typed not in numbers:
+            typed = ask(f"Which one (1 to {len(choices)})").strip()
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    return numbers.index(typed)
+
+
+def choose(people: list[Payee]) -> Payee | str:
+    """Show a numbered list and ask for one of it; return that row, or the name or address that was typed."""
     if people:
         rows = [
             (str(number), readable(person.name), person.address, "peer" if person.node_id else "wallet")
@@ -50,7 +68,7 @@ def choose(people: list[Payee]) -> str:
     while not typed:
         typed = str(typer.prompt("To (a number, a name or an address)", prompt_suffix=": ")).strip()
     if typed.isdecimal() and 0 < int(typed) <= len(people):
-        return people[int(typed) - 1].name
+        return people[int(typed) - 1]
     return typed
 
 
@@ -64,4 +82,4 @@ def ask_message() -> str:
     return str(typer.prompt("Message (Enter: none)", prompt_suffix=": ", default="", show_default=False))
 
 
-__all__ = ["ask", "ask_amount", "ask_message", "choose", "confirm", "is_terminal", "require_terminal"]
+__all__ = ["ask", "ask_amount", "ask_message", "ask_which", "choose", "confirm", "is_terminal", "require_terminal"]

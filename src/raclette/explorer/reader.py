@@ -29,11 +29,14 @@ from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.ledgers.traits import PAYMENTS
+from raclette.live.transport.limits import NAME_BYTES_MAX
 from raclette.node.view import Located
+from raclette.primitives.account_names import Meaning, PeerNames, Source, meanings_in, ranked
 from raclette.primitives.amounts import UNITS
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Misuse, RacletteError
-from raclette.primitives.spelling import parse_hex, same_text
+from raclette.primitives.keys import is_like_address
+from raclette.primitives.spelling import name_key, parse_hex
 from raclette.protocols import Declaration
 from raclette.rpc.block_votes import node_names
 from raclette.rpc.committees import Committees
@@ -146,6 +149,7 @@ class Reader:
         self.view = visit.context.view
         self.kept = kept
         self._names: dict[bytes, str] = {}
+        self._unclear: dict[bytes, bool] = {}
         self._units: dict[str, bool] = {}
         self._state: StateReader | None = None
 
@@ -262,25 +266,32 @@ class Reader:
         return found
 
     @cached_property
-    def _announced(self) -> dict[bytes, list[str]]:
-        found: dict[bytes, list[str]] = {}
-        own = self._host.get("tracker") or {}
-        for peer in (own, *own.get("peers", ())):
-            if peer.get("account"):
-                found.setdefault(bytes.fromhex(peer["account"][2:]), []).append(peer["name"])
-        return found
+    def _peers(self) -> PeerNames:
+        return PeerNames(self._host)
 
     def announced_names(self, address: bytes) -> list[str]:
         """Return the names of the nodes that give the tracker this account, except local and registered names.
 
         A peer can give any account, so show the address beside them.
         """
-        return [name for name in self._announced.get(address, ()) if self.whose(name) is None]
+        return [peer.name for peer in self._peers.announcing(address) if self.whose(peer.name) is None]
 
-    def announced_by(self, name: str) -> bytes | None:
-        """Return the account that the peer of this name gives the tracker, or None."""
-        key = same_text(name).casefold()
-        return next((who for who, names in self._announced.items() if key in map(str.casefold, names)), None)
+    async def meanings(self, name: str) -> list[Meaning]:
+        """Return all accounts that a name can mean, ignoring case, in order of precedence."""
+        asks = self._peers.has_tracker and len(name) <= NAME_BYTES_MAX and not is_like_address(name)
+        holder = await self.context.backend.find_peer(name) if asks else None  # it may be absent, and so not listed
+        return ranked([*self._given(name), *meanings_in(holder), *self._peers.called(name)])
+
+    def needs_address(self, address: bytes) -> bool:
+        """Return whether an account has no `name`, or one that also means another account."""
+        if address not in self._unclear:
+            name = self.name(address)
+            self._unclear[address] = not name or self.has_namesake(name, address)
+        return self._unclear[address]
+
+    def has_namesake(self, name: str, address: bytes) -> bool:
+        """Return whether the operator, the directory or a listed peer gives the name to another account."""
+        return any(one.address != address for one in (*self._given(name), *self._peers.called(name)))
 
     def own_name(self, address: bytes) -> str:
         """Return a contract's cached symbol or name. It can be spoofed, so show the address beside it."""
@@ -302,12 +313,17 @@ class Reader:
         return (self.ask("account", address) or {}).get("name") or ""
 
     def whose(self, name: str) -> bytes | None:
-        """Resolve an account name, ignoring case; return None if it is unknown."""
-        for address, called in self.kept.names.items():
-            if called.lower() == name.lower():
-                return address
-        known = self.ask("whois", name.lower())
-        return None if known is None else as_bytes(known["address"], 20)
+        """Resolve a name of the operator or the directory, ignoring case; return None if it is unknown."""
+        return next((one.address for one in self._given(name)), None)
+
+    def _given(self, name: str) -> list[Meaning]:
+        """Return the accounts to which the operator and the directory give a name."""
+        key = name_key(name)
+        found = [Meaning(own, Source.OPERATOR, who) for who, own in self.kept.names.items() if name_key(own) == key]
+        known = self.ask("whois", key)
+        if known is not None and (address := as_bytes(known["address"], 20)):
+            found.append(Meaning(key, Source.DIRECTORY, address))
+        return found
 
     # Nodes
 

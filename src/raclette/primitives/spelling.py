@@ -99,6 +99,11 @@ def same_text(text: str) -> str:
     return unicodedata.normalize("NFC", bare(text))
 
 
+def name_key(name: str) -> str:
+    """Return the key by which names are compared: case-folded and Unicode-normalised."""
+    return same_text(name.casefold())
+
+
 def parse_hex(text: str) -> bytes:
     """Parse hex digits with an optional 0x or 0X. Raises ValueError."""
     digits = bare(text).lower().removeprefix("0x")

@@ -34,10 +34,11 @@ class Election(NamedTuple):
 
 
 def node_names(own_id: bytes, host: Mapping[str, Any]) -> dict[str, str]:
-    """Return the names that nodes claim on their links or at the tracker, by hexadecimal id, from `host_info`."""
-    peers = [*(host.get("tracker") or {}).get("peers", ()), *host.get("links", ())]
+    """Return nodes' names at the tracker, else those on their links, by hexadecimal id, from `host_info`."""
+    tracker = host.get("tracker") or {}
+    peers = [*host.get("links", ()), *tracker.get("peers", ())]
     names = {peer["node_id"]: peer["name"] for peer in peers if peer.get("node_id") and peer["name"]}
-    return names | {own_id.hex(): host.get("name", "")}
+    return names | {own_id.hex(): tracker.get("name") or host.get("name", "")}
 
 
 def describe_node(node_id: bytes, names: Mapping[str, str]) -> dict[str, Any]:

@@ -104,6 +104,12 @@ class Wallet:
         """Return whether an account has this name or address."""
         return self._known(name) is not None
 
+    def check_readable(self, name: str) -> None:
+        """Raise ConfigError if the keystore of this name is damaged, so that no namesake takes its place."""
+        path = self.folder / f"{name}.json"
+        if _NAME.fullmatch(name) and path.exists():
+            self._read(path)
+
     def _known(self, name: str) -> Account | None:
         name = same_text(name)
         path = self.folder / f"{name}.json"

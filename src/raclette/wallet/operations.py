@@ -11,15 +11,17 @@ from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from
 from raclette.ledgers.traits import CONTRACTS, OUTPUTS, has_own_entries
-from raclette.primitives.errors import ConfigError, DecodeError, Refused
-from raclette.primitives.keys import AccountKey, checksum_address, is_like_address, parse_address
+from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.primitives.sealed_memos import open_sealed, seal
 from raclette.primitives.signing import Signer
-from raclette.primitives.spelling import NAME_MAX, as_name, bare, did_you_mean, one_slip_away, same_text
 from raclette.wallet import coins
 from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
-from raclette.wallet.folder import UnknownAccount, Wallet
+from raclette.wallet.folder import Wallet
+from raclette.wallet.names import ASKED_MAX as ASKED_MAX
+from raclette.wallet.names import Names
+from raclette.wallet.names import Recipient as Recipient
 from raclette.wallet.pending_transactions import (
     INCLUSION_TIMEOUT_S,
     LOOK_FIRST,
@@ -32,26 +34,13 @@ from raclette.wallet.pending_transactions import (
     equal_waiting,
 )
 from raclette.wallet.pruned_nodes import first_block
-from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
+from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.rpc_retries import SEND, is_refusal
-from raclette.wallet.verification import is_impersonated, is_public_key, read_bytes, verify
+from raclette.wallet.verification import is_impersonated, read_bytes
 
 # Signing attempts when other programs use the same account, and the refusals that call for another.
 NONCE_TRIES = 20
 _NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
-# Calls that nodes take in one batch.
-ASKED_MAX = 1_000
-
-
-class Recipient(NamedTuple):
-    """A payee. The public key (33 bytes) is None if unpublished; then no memo can be encrypted for it.
-
-    `name` is for display; if the wallet calls the account otherwise, it begins with that name: "bob (sample-1)".
-    """
-
-    address: bytes
-    public_key: bytes | None
-    name: str
 
 
 class DecryptedMemo(NamedTuple):
@@ -173,76 +162,8 @@ async def capabilities_for(client: RpcClient, verb: str) -> tuple[str, ...]:
 
 
 async def resolve(client: RpcClient, wallet: Wallet, who: str) -> Recipient:
-    """Resolve `who` as a wallet account, address, directory name or tracked peer, in this order. Raises ConfigError."""
-    if wallet.has(who):
-        account = wallet.find(who)
-        key = account.public_key or await _published_key(client, checksum_address(account.address))
-        return Recipient(account.address, key, who)
-    try:
-        address = parse_address(who)
-    except DecodeError as error:
-        return await _by_name(client, wallet, who, error)
-    return Recipient(address, await _published_key(client, checksum_address(address)), who)
-
-
-async def _by_name(client: RpcClient, wallet: Wallet, who: str, mistyped: DecodeError) -> Recipient:
-    """Resolve a name; `mistyped` is the error from parsing `who` as an address.
-
-    Address-like text that is too long for a name is never sent to the node: it could be a private key.
-    """
-    name, is_address = same_text(who), is_like_address(who)
-    found = None
-    if not is_address or len(name) <= NAME_MAX:
-        found = await _look_up(client, name)
-    if found is None and is_address:
-        raise ConfigError(str(mistyped))
-    if found is None:
-        hint = await _near(client, wallet, name)
-        raise UnknownAccount(
-            f"unknown recipient {who!r} (searched {wallet.folder}, the chain's directory and the peers){hint}"
-        )
-    address = parse_address(found["address"])
-    own = next((account.name for account in wallet.accounts() if account.address == address), None)
-    return Recipient(address, _key(found["publicKey"]), who if own is None else f"{own} ({bare(who)})")
-
-
-async def _look_up(client: RpcClient, name: str) -> Any:
-    """Call `raclette_resolve`. A page's port lacks it, as it also names peers, so ask only the directory there."""
-    try:
-        return await client.call("raclette_resolve", name)
-    except RpcError as error:
-        if not error.is_unknown_method:
-            raise
-    known = await client.call("raclette_query", "whois", [name])
-    with refusing_malformed("the query whois"):
-        found = None if known is None else {"address": known["address"], "publicKey": known["public_key"]}
-    verify("raclette_resolve", [name], found)
-    return found
-
-
-async def _near(client: RpcClient, wallet: Wallet, name: str) -> str:
-    """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
-    if hint := did_you_mean(name, [account.name for account in wallet.accounts()]):
-        return f"; {hint.rstrip()}"
-    near = as_name(name)
-    names = [near, *one_slip_away(near)][:ASKED_MAX] if near else []
-    try:
-        owners = await client.batch([("raclette_query", ("whois", [one])) for one in names])
-    except RpcError:
-        return ""
-    known = [one for one, owner in zip(names, owners, strict=True) if isinstance(owner, dict)]
-    return f'; did you mean "{known[0]}"?' if known else ""
-
-
-async def _published_key(client: RpcClient, address: str) -> bytes | None:
-    try:
-        return _key(await client.call("raclette_query", "public_key", [address]))
-    except RpcError:
-        return None  # a ledger without a directory
-
-
-def _key(value: Any) -> bytes | None:
-    return read_bytes(value) if is_public_key(value) else None
+    """Resolve an address or name by precedence; commands use `cli.names`, which asks or warns. Raises ConfigError."""
+    return await Names(client, wallet).resolve(who)
 
 
 async def send(

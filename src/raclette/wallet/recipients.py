@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from raclette.primitives.account_names import meanings_in
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
@@ -14,15 +15,16 @@ class Payee(NamedTuple):
     name: str
     address: str
     node_id: str = ""
+    public_key: bytes | None = None
 
 
 def peers_in(host: Mapping[str, Any]) -> list[Payee]:
     """Return the tracker's peers that have an account. `host` is that field of `raclette_nodeInfo`."""
     peers: list[dict[str, Any]] = (host.get("tracker") or {}).get("peers", [])
     return [
-        Payee(peer["name"], checksum_address(bytes.fromhex(peer["account"][2:])), peer["node_id"])
+        Payee(one.name, checksum_address(one.address), peer["node_id"], one.public_key)
         for peer in peers
-        if peer["account"]
+        for one in meanings_in(peer)
     ]
 
 

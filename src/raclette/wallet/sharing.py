@@ -25,7 +25,7 @@ from raclette.store.shared_folder import SharedFolder
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, as_url
 from raclette.wallet.download import Absent, Downloader, NotFetched, parse_link
-from raclette.wallet.folder import Wallet
+from raclette.wallet.names import Names
 from raclette.wallet.pruned_nodes import first_block, unless_pruned
 from raclette.wallet.received_files import Destination, Incoming
 from raclette.wallet.sending import Keeper
@@ -64,11 +64,11 @@ async def require_ledger(client: RpcClient) -> tuple[str, ...]:
     return capabilities
 
 
-async def reader_key(client: RpcClient, wallet: Wallet, name: str) -> bytes:
+async def reader_key(names: Names, name: str) -> bytes:
     """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
     if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
         return bytes.fromhex(key[1])
-    reader = await operations.resolve(client, wallet, name)
+    reader = await names.resolve(name)
     if reader.public_key is None:
         said = f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
         raise Refused("no-public-key", said)

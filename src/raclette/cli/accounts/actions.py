@@ -7,6 +7,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.keystores import signing_key
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, readable
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
@@ -98,7 +99,7 @@ def ask(
     async def work(client: RpcClient) -> Any:
         said = [argument_of(text) for text in arguments or ()]
         if place is not None and place < len(said) and await operations.ledger_of(client) in LEDGERS:
-            said[place] = checksum_address((await operations.resolve(client, Wallet(wallet), str(said[place]))).address)
+            said[place] = checksum_address((await names_at(client, Wallet(wallet)).resolve(str(said[place]))).address)
         return await client.call("raclette_query", question, said)
 
     reader = Reader(rpc, wallet, verify, fingerprint)

@@ -9,6 +9,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.listing import print_rows
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, readable
 from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
@@ -20,7 +21,6 @@ from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import history_csv
 from raclette.store.times import WITHOUT_ZONE, format_time
-from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
@@ -58,7 +58,7 @@ def history(
         period = Period(None, None, UTC)  # the machine's zone is unknown, but a whole history needs none
 
     async def work(client: RpcClient) -> list[dict[str, Any]]:
-        entries = await read_entries(client, (await operations.resolve(client, Wallet(wallet), name)).address)
+        entries = await read_entries(client, (await names_at(client, Wallet(wallet)).resolve(name)).address)
         if await currency_of(client) is not None:
             entries = await _across_recoveries(client, entries)
         if not (period.first or period.last):

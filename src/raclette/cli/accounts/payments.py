@@ -11,6 +11,7 @@ from raclette.cli import prompts
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import accounts_of, acting_account, signing_key, unlocked
+from raclette.cli.names import names_at
 from raclette.cli.output import (
     Json,
     console,
@@ -19,21 +20,22 @@ from raclette.cli.output import (
     print_json,
     print_table,
     readable,
-    short,
 )
 from raclette.cli.sending import Sender, awaited, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
-from raclette.cli.verified import Fingerprint, Reader, Verify
+from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.bank.directory import check_name
+from raclette.primitives.account_names import Meaning, Source, ranked
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.keys import checksum_address
+from raclette.primitives.keys import checksum_address, parse_address
 from raclette.primitives.spelling import bare, same_text
 from raclette.wallet import operations, recipients
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
+from raclette.wallet.names import Names, Recipient, describe
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import unless_pruned
 from raclette.wallet.rpc_errors import Unreachable
@@ -76,15 +78,17 @@ def send(
     Without arguments, lists recipients and prompts for the rest.
     """
     user_wallet, sending = Wallet(wallet), Sender("send", wallet, wait, again, payment_id)
+    who: recipients.Payee | str
     if name is None:
         prompts.require_terminal()
         acting_account(user_wallet, sender)  # fail on an ambiguous sender before prompting
-        name = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
+        who = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
         message = message or prompts.ask_message()
         wei = _ask_amount(rpc)
     elif not amount:
         raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
     else:
+        who = name
         try:
             wei = _read_amount(" ".join(amount), rpc)
         except ConfigError as error:
@@ -94,10 +98,10 @@ def send(
             raise
     bid = bidding(fee)
     key = signing_key(user_wallet, sender, rpc)
+    to = at_node(rpc, lambda client: _recipient(names_at(client, user_wallet), who))
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
-        to = await operations.resolve(client, user_wallet, name)
-        what = f"{show_money(wei, await currency_of(client))} to {bare(to.name)}"
+        what = f"{show_money(wei, await currency_of(client))} to {readable(bare(to.name))}"
 
         async def pay(keep: Keeper) -> Sent:
             return await operations.send(client, key, to, wei, message, await bid(client), again=keep.again, keep=keep)
@@ -106,6 +110,14 @@ def send(
 
     what, result = sending.run(rpc, work)
     tell(result, what, json)
+
+
+async def _recipient(names: Names, who: recipients.Payee | str) -> Recipient:
+    """Resolve typed text. A chosen row keeps its own address and key, whatever else its name means."""
+    if isinstance(who, str):
+        return await names.resolve(who)
+    address = parse_address(who.address)
+    return Recipient(address, who.public_key or await names.public_key(address), await names.label(who.name, address))
 
 
 def _ask_amount(rpc: str) -> int:
@@ -152,6 +164,9 @@ def register(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    yes: Annotated[
+        bool, typer.Option("--yes", "-y", help="Do not ask if a peer with another account has the name.")
+    ] = False,
 ) -> None:
     """Publish an account's name in the chain's directory, so that others can send it coins and messages.
 
@@ -169,6 +184,10 @@ def register(
         _refuse_two_candidates(user_wallet, name, rpc)
         sender = name
     key = signing_key(user_wallet, sender, rpc)
+    if not yes and (peers := at_node(rpc, lambda client: _displaced_peers(client, user_wallet, name, key.address))):
+        claims = ", ".join(map(describe, peers))
+        warn(readable(f"{name!r} already names {claims}; a registered name takes precedence in payments"))
+        prompts.confirm(f"Register {name} for {checksum_address(key.address)} permanently?")
 
     async def work(client: RpcClient) -> dict[str, Any]:
         if wei is None:
@@ -208,6 +227,14 @@ def register(
     tell(result, f"{name} is {checksum_address(key.address)}", json)
 
 
+async def _displaced_peers(client: RpcClient, user_wallet: Wallet, name: str, address: bytes) -> list[Meaning]:
+    """Return the other accounts that peers announce under a name, unless the directory has the name already."""
+    meanings = await names_at(client, user_wallet).claims(name)
+    if any(one.source is Source.DIRECTORY for one in meanings):
+        return []
+    return ranked(one for one in meanings if one.source is Source.PEER and one.address != address)
+
+
 def _refuse_two_candidates(user_wallet: Wallet, name: str, rpc: str) -> None:
     """Raise ConfigError if the default account, too, could take the name of the wallet's account `name`."""
     if not user_wallet.has_choice or (default := user_wallet.default()).address == user_wallet.find(name).address:
@@ -238,17 +265,17 @@ def inbox(
         raise ConfigError(f"{name!r} and --from {sender!r} both name the account that reads; accepted is one of them")
     user_wallet = Wallet(wallet)
     key = unlocked(user_wallet, name or sender)
-    names = {checksum_address(account.address): account.name for account in user_wallet.accounts()}
-
+    labels: dict[str, str] = {}
     firsts: list[int] = []
 
     async def work(client: RpcClient) -> list[operations.DecryptedMemo]:
         await operations.capabilities_for(client, "inbox")
         found = await operations.letters(client, key, firsts.append)
-        unknown = sorted({who for letter in found for who in letter[:2]} - set(names))
-        peers = {peer.address: peer.name for peer in await recipients.peers_known(client)} if unknown else {}
-        for who in unknown:
-            names[who] = await operations.name_of(client, who) or readable(peers.get(who, short(who)))
+        names = names_at(client, user_wallet, is_bulk=True)
+        for who in () if json else sorted({who for letter in found for who in letter[:2]}):
+            address = parse_address(who)
+            called = await names.name_of(address)
+            labels[who] = readable(await names.label(called, address)) if called else who
         return found
 
     found = at_node(rpc, work, user_wallet.folder)
@@ -261,7 +288,7 @@ def inbox(
     else:
         currency = at_node(rpc, currency_of)
         for letter in found:
-            sender_name, receiver_name = (names[who] for who in (letter.sender, letter.receiver))
+            sender_name, receiver_name = (labels[who] for who in (letter.sender, letter.receiver))
             line = f"block {letter.block}: {sender_name} to {receiver_name}, {show_money(letter.value, currency)}"
             console.print(line, style="dim", soft_wrap=True, markup=False)
             console.print("  " + readable(letter.text), soft_wrap=True, markup=False)
@@ -280,14 +307,15 @@ def balance(
 ) -> None:
     """Show balances."""
     user_wallet = Wallet(wallet)
-    wanted = names or [account.name for account in accounts_of(user_wallet)]
-
+    own = [] if names else accounts_of(user_wallet)
     shown: dict[str, str] = {}
 
     async def work(client: RpcClient) -> tuple[dict[str, int], Currency | None]:
+        lookup = names_at(client, user_wallet)
+        wanted = {account.name: Recipient(account.address, None, account.name) for account in own}
+        wanted |= {name: await lookup.resolve(name) for name in names or ()}
         found = {}
-        for name in wanted:
-            to = await operations.resolve(client, user_wallet, name)
+        for name, to in wanted.items():
             shown[name] = to.name
             found[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
         return found, await currency_of(client) if found and not json else None

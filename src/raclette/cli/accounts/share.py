@@ -8,6 +8,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key, unlocked
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -85,7 +86,8 @@ def share(
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await sharing.require_ledger(client)
-        public_keys = [await sharing.reader_key(client, user_wallet, name) for name in names]
+        lookup = names_at(client, user_wallet)
+        public_keys = [await sharing.reader_key(lookup, name) for name in names]
         chain_id, (digest, size), is_new = await operations.chain_id(client), sharing.hash_of(file), False
         file_key = sharing.file_key(key, chain_id, public_keys, file, digest) if names else None
         if not is_direct:

@@ -10,15 +10,15 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS
+from raclette.cli.names import names_at
 from raclette.cli.output import REFUSED, VERDICT_FAILED, WAITS, Json, fail, one_line_errors, print_json, print_pairs
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.ledgers import BUILT_IN
 from raclette.ledgers.traits import CONTRACTS, OUTPUTS, PAYMENTS
 from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
-from raclette.primitives.keys import checksum_address
+from raclette.primitives.keys import checksum_address, parse_address
 from raclette.primitives.spelling import bare
-from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
@@ -164,11 +164,12 @@ async def _traced_reason(client: RpcClient, wanted: str) -> str:
 
 
 async def _names(client: RpcClient, wallet: Wallet, found: Mapping[str, Any]) -> dict[str, str]:
-    """Return the parties' names: those in the wallet, else those in the chain's directory if the ledger has one."""
+    """Return the parties' names: each is shown beside its address."""
     names = {checksum_address(account.address): account.name for account in wallet.accounts()}
-    with suppress(RpcError, LookupError, TypeError):  # a custom ledger's `account` query may answer anything
+    lookup = names_at(client, wallet)
+    with suppress(RpcError):
         for address in (found["from"], found["to"]) if found["amount"] is not None else ():
-            if address and address not in names and (name := await operations.name_of(client, address)):
+            if address and address not in names and (name := await lookup.name_of(parse_address(address))):
                 names[address] = name
     return names
 

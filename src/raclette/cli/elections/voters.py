@@ -7,13 +7,13 @@ from typing import Annotated
 
 import typer
 
+from raclette.cli.names import names_at
 from raclette.cli.summaries import tell_summary
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare
 from raclette.primitives.tables import listing
 from raclette.store.table_files import read_table
-from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.voter_lists import voters_in
@@ -42,11 +42,12 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
     """Resolve voters to distinct addresses. Raises ConfigError for an unknown name."""
     found: dict[bytes, str] = {}
     repeated = []
+    names = names_at(client, wallet, is_bulk=True)
     for who in listed:
         try:
             address = parse_address(who)
         except DecodeError:
-            address = (await operations.resolve(client, wallet, who)).address
+            address = (await names.resolve(who)).address
         if address in found:
             repeated.append(f"{who} (as {found[address]})")
         found.setdefault(address, who)

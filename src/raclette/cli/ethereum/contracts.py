@@ -8,6 +8,7 @@ import typer
 from raclette.chain.transaction import sign_transaction
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.keystores import signing_key
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, errors, one_line_errors, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -45,7 +46,7 @@ async def _require_contracts(client: RpcClient) -> None:
 
 def _finder(client: RpcClient, user_wallet: Wallet) -> Find:
     async def find(who: str) -> bytes:
-        return (await operations.resolve(client, user_wallet, who)).address
+        return (await names_at(client, user_wallet).resolve(who)).address
 
     return find
 

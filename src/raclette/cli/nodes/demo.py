@@ -21,6 +21,7 @@ import typer
 from raclette.chain.genesis import sample_key
 from raclette.cli.commands import examples
 from raclette.cli.laboratory.load import ClosedLoop, percentiles
+from raclette.cli.names import names_at
 from raclette.cli.nodes.timeline import Timeline
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan, ProcessFailed
@@ -243,7 +244,7 @@ async def send_messages(network: LocalNetwork, keys: list[AccountKey], timeline:
 
     async def write(index: int) -> int:
         client = network.nodes[index % len(network.nodes)].client
-        to = await operations.resolve(client, empty_wallet, WRITERS[(index + 1) % len(WRITERS)])
+        to = await names_at(client, empty_wallet).resolve(WRITERS[(index + 1) % len(WRITERS)])
         text = f"message {index}: the cheese is melting"
         sent = await operations.send(client, keys[index % len(keys)], to, ETHER, text)
         receipt = await included(client, sent["hash"], INCLUSION_TIMEOUT_S)

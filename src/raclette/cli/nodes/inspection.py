@@ -11,6 +11,7 @@ from rich.text import Text
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS, lasting, moment, term_in_figures, whose_turn
+from raclette.cli.names import names_at
 from raclette.cli.nodes.block_votes import fetch_elections, print_elections
 from raclette.cli.nodes.committees import fetch_current, print_next
 from raclette.cli.output import (
@@ -26,15 +27,17 @@ from raclette.cli.output import (
     remark,
     short,
 )
-from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.node.health.conditions import HEALTHY, LEVEL, ROLES
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare, parse_number, text_in
 from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.parameter_types import UINT64_MAX
 from raclette.version import UNIDENTIFIED
 from raclette.wallet import recipients
 from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
 from raclette.wallet.rpc_errors import RpcError
 
@@ -208,7 +211,7 @@ def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
 
 @examples("raclette chain peers", "raclette chain peers --rpc http://127.0.0.1:8546 --json")
 @one_line_errors
-def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> None:
     """List a node's peers with their version, address, round-trip time and the account that each gave the tracker."""
     found = at_node(rpc, _peers)
     if json:
@@ -217,6 +220,7 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
     if not found:
         console.print("no peers")
         return
+    accounts = at_node(rpc, lambda client: _shown_accounts(client, Wallet(wallet), found))
     rows = [
         (
             readable(peer["name"]),
@@ -227,7 +231,7 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
             peer.get("first") or "",
             peer["score"],
             "yes" if peer["isValidator"] else "",
-            short(peer["account"] or ""),
+            accounts.get(peer["nodeId"], ""),
         )
         for peer in sorted(found, key=lambda peer: (peer["name"] or "", peer["nodeId"]))
     ]
@@ -240,10 +244,21 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
         remark("version", f"{version}: {'all peers' if len(names) == len(found) else ', '.join(names)}", "bold")
 
 
+async def _shown_accounts(client: RpcClient, wallet: Wallet, found: list[dict[str, Any]]) -> dict[str, str]:
+    """Return the peers' accounts by node id. An address is abbreviated only if the peer's name can be typed for it."""
+    names, shown = names_at(client, wallet, is_bulk=True), {}
+    for peer in found:
+        if account := peer["account"]:
+            is_clear = await names.label(peer["name"], parse_address(account)) == peer["name"]
+            shown[peer["nodeId"]] = short(account) if is_clear else account
+    return shown
+
+
 async def _peers(client: RpcClient) -> list[dict[str, Any]]:
     """Return `raclette_peers` plus `version`, `address` (listening, else source), `roundTripUs` and `account`.
 
-    Unknown values are None. A node of the first release does not know its peers' versions.
+    Unknown values are None. A node of the first release does not know its peers' versions, and up to 0.20
+    `raclette_peers` has the name that a peer wanted, even if the tracker lists it under another.
     """
     from raclette.live.addresses import host_and_port
 
@@ -257,7 +272,7 @@ async def _peers(client: RpcClient) -> list[dict[str, Any]]:
         link, record = links.get(peer["nodeId"], {}), tracked.get(peer["nodeId"], {})
         address = host_and_port(record["host"], record["port"]) if record.get("host") else link.get("address")
         about = {"address": address, "roundTripUs": link.get("round_trip_us"), "account": accounts.get(peer["nodeId"])}
-        found.append(peer | about | {"version": link.get("version")})
+        found.append(peer | about | {"name": record.get("name", peer["name"]), "version": link.get("version")})
     return found
 
 

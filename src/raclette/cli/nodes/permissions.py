@@ -9,6 +9,7 @@ from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -131,7 +132,7 @@ async def _lines(client: RpcClient, wallet: Wallet, lists: dict[str, Any]) -> li
 async def _subject(client: RpcClient, wallet: Wallet, who: str, *, is_node: bool) -> bytes:
     """Resolve an account, or parse a node id: peers choose their own names. Raises ConfigError."""
     if not is_node:
-        return (await operations.resolve(client, wallet, who)).address
+        return (await names_at(client, wallet).resolve(who)).address
     try:
         return parse_node_id(who)
     except ValueError as wrong:

@@ -12,14 +12,16 @@ from raclette.cli.listing import print_rows
 from raclette.cli.output import Json, one_line_errors, print_json
 from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
-from raclette.cli.shared_options import DEFAULT_RPC, DecimalComma, Rpc
+from raclette.cli.shared_options import DEFAULT_RPC, DecimalComma, Folder, Rpc
 from raclette.cli.summaries import tell_summary
+from raclette.cli.treasury.labels import member_labels
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import make_folder, write_file
 from raclette.store.spreadsheets import Amount, as_text, to_csv
 from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.treasury import read_treasury
 
@@ -44,6 +46,7 @@ def books(
     decimal_comma: DecimalComma = False,
     rpc: Rpc = DEFAULT_RPC,
     json: bool = Json,
+    wallet: Folder = None,
 ) -> None:
     """Show each member's opening balance, receipts, payments and closing balance in a period.
 
@@ -57,7 +60,6 @@ def books(
 
     currency, found = at_node(rpc, work)
     summary = [f"{period}: {found['count']:,} movements", *([] if found["closed"] else [OPEN])]
-    rows = [(one["name"] or one["address"], *(int(one[name]) for name in _SUMS)) for one in found["members"]]
     tell_summary(summary)
     if out is not None:
         _write(out, found, period, currency, ";" if decimal_comma else ",")
@@ -65,8 +67,10 @@ def books(
         days = {"since": period.first and str(period.first), "until": period.last and str(period.last)}
         print_json(days | {"zone": str(period.zone)} | found)
     elif out is None:
-        rows.append(("all members", *(sum(int(one[name]) for one in found["members"]) for name in _SUMS)))
-        print_rows(("member", *_SUMS), [(who, *map(currency.number, sums)) for who, *sums in rows], numbers=_SUMS)
+        labels = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), found["members"], "address"))
+        rows = [(labels[one["address"]], [int(one[name]) for name in _SUMS]) for one in found["members"]]
+        rows.append(("all members", [sum(int(one[name]) for one in found["members"]) for name in _SUMS]))
+        print_rows(("member", *_SUMS), [(who, *map(currency.number, sums)) for who, sums in rows], numbers=_SUMS)
 
 
 async def _read(client: RpcClient, seconds: range) -> dict[str, Any]:

@@ -19,7 +19,8 @@ from raclette.cli.results import file_for
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, From, Id, Rpc, Wait
 from raclette.cli.summaries import tell_summary
-from raclette.cli.treasury.acting import Yes, explained, preview, send_actions
+from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
+from raclette.cli.treasury.labels import member_labels
 from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Invite
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
@@ -177,6 +178,8 @@ def invitations(
     elif not found:
         console.print("this wallet has no invitations on this chain")
     elif csv is None:
+        labels = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), found, "member"))
+        rows = [_cells(one | {"name": labels.get(one["member"])}, currency) for one in found]
         print_rows(_COLUMNS, rows, numbers=("amount",))
 
 
@@ -244,5 +247,5 @@ async def _unused(client: RpcClient, tickets: Sequence[bytes]) -> list[bytes]:
 
 
 def _standing(invitation: dict[str, Any]) -> str:
-    user = invitation["name"] or invitation["member"]
+    user = invitation["member"] and named({"name": invitation["name"], "address": invitation["member"]})
     return f"the ticket {invitation['ticket']} is already {invitation['status']}" + (f", by {user}" if user else "")

@@ -10,6 +10,7 @@ from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
 from raclette.cli.keystores import acting_account, signing_key
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc, Wait
@@ -17,7 +18,6 @@ from raclette.cli.treasury.acting import Yes, explained, named, preview, send_ac
 from raclette.ledgers.community.treasury.actions import Action, Cancel, Claim, Recover, Refuse, verb_of
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import checksum_address, is_like_address, parse_address
-from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
@@ -175,7 +175,7 @@ def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, An
 
     async def work(client: RpcClient) -> tuple[Treasury, dict[str, Any]]:
         treasury = await read_treasury(client)
-        member = await read_member(client, (await operations.resolve(client, wallet, who)).address)
+        member = await read_member(client, (await names_at(client, wallet).resolve(who)).address)
         if member["successor"]:
             raise Refused("account-moved", f"{member['address']} is retired: it has moved to {member['successor']}")
         return treasury, member

@@ -10,13 +10,14 @@ from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
 from raclette.cli.listing import print_rows, write_rows
+from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, Rpc
 from raclette.cli.summaries import tell_summary
+from raclette.cli.treasury.labels import member_labels
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
 from raclette.store.spreadsheets import Amount
-from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.treasury import Treasury, present_names, read_member, read_members, read_treasury
@@ -29,7 +30,13 @@ _MEMBERS = ("name", "address", "status", "roles", "balance", "note")
 
 @examples("raclette treasury", "raclette treasury --csv circulation.csv")
 @one_line_errors
-def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json, decimal_comma: DecimalComma = False) -> None:
+def overview(
+    csv: Csv = None,
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+    decimal_comma: DecimalComma = False,
+    wallet: Folder = None,
+) -> None:
     """Show a community's currency, circulation, reserve and ceiling, and the latest changes of circulation.
 
     --csv and --json have all changes. See `raclette docs treasury-commands`.
@@ -63,7 +70,8 @@ def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json, decimal
         return
     _print_totals(treasury)
     if changes and csv is None:
-        _print_changes(changes, treasury.currency)
+        labels = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), changes[-CHANGES_SHOWN:], "account"))
+        _print_changes(changes, treasury.currency, labels)
 
 
 def changes_in(entries: Sequence[dict[str, Any]], treasury: Treasury) -> list[dict[str, Any]]:
@@ -105,12 +113,12 @@ def _print_totals(treasury: Treasury) -> None:
     print_pairs("", pairs)
 
 
-def _print_changes(changes: Sequence[dict[str, Any]], currency: Currency) -> None:
+def _print_changes(changes: Sequence[dict[str, Any]], currency: Currency, labels: dict[str, str]) -> None:
     rows = []
     for change in changes[-CHANGES_SHOWN:]:
         amount, after = int(change["amount"]), currency.number(int(change["circulation"]))
         signed = ("+" if amount > 0 else "-") + currency.number(abs(amount))
-        rows.append((moment(change["time"]), change["kind"], change["name"] or change["account"], signed, after))
+        rows.append((moment(change["time"]), change["kind"], labels[change["account"]], signed, after))
     console.print()
     print_rows(("time", "kind", "account", "change", "circulation"), rows, numbers=("change", "circulation"))
     if len(changes) > CHANGES_SHOWN:
@@ -133,7 +141,7 @@ def members(
         treasury = await read_treasury(client)
         if not who:
             return treasury.currency, await read_members(client, treasury)
-        accounts = [await operations.resolve(client, Wallet(wallet), one) for one in who]
+        accounts = [await names_at(client, Wallet(wallet)).resolve(one) for one in who]
         return treasury.currency, [await read_member(client, account.address) for account in accounts]
 
     currency, found = at_node(rpc, work)

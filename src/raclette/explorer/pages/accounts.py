@@ -7,6 +7,7 @@ from typing import NamedTuple
 from raclette.explorer.decoding import NamedValue, value_shown
 from raclette.explorer.history import gather
 from raclette.explorer.known_contracts import KnownContract
+from raclette.explorer.pages.search import show_meanings
 from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
 from raclette.ledgers.evm.abi import Entry, decode, encode
@@ -48,8 +49,9 @@ async def show(reader: Reader, name: str) -> PageContent:
     """Show an account by address; redirect if `name` is a name."""
     address = as_bytes(name, 20)
     if address is None:
-        address = reader.whose(name) or reader.announced_by(name) or find_name(reader, name)
-        return PageContent("", moved=f"address/0x{address.hex()}")
+        if not (meanings := await reader.meanings(name)):
+            raise _no_account(name)
+        return show_meanings(name, meanings)
     code = reader.code(address)
     known = await reader.contract(address) if code else None
     token = await reader.token(address) if code else None
@@ -90,11 +92,17 @@ def _pieces(reader: Reader, address: bytes) -> list[tuple[int, bytes | None]]:
 
 
 def find_name(reader: Reader, name: str) -> bytes:
-    """Resolve an account name to its address. Raises NotFound."""
+    """Resolve a name in a form. Raises NotFound, also if it has several accounts."""
     address = reader.whose(name)
     if address is None:
-        raise NotFound(f"There is no account {name[:80]!r}: expected an address or a registered name.")
+        raise _no_account(name)
+    if reader.has_namesake(name, address):
+        raise NotFound(f"Several accounts are called {name[:80]!r}: search for the name, and enter the address.")
     return address
+
+
+def _no_account(name: str) -> NotFound:
+    return NotFound(f"There is no account {name[:80]!r}: expected an address or a registered name.")
 
 
 def _sources(known: KnownContract | None) -> dict[str, str]:

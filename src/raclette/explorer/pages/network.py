@@ -4,6 +4,7 @@ import re
 
 from raclette.explorer.reader import Reader
 from raclette.explorer.rendering import PageContent
+from raclette.primitives.account_names import meanings_in
 from raclette.rpc.methods.raclette import peers, status
 
 
@@ -12,7 +13,10 @@ async def show(reader: Reader) -> PageContent:
     listed = None if "raclette_peers" in reader.context.withheld else peers(reader.context)
     if listed:
         listed = sorted(listed, key=lambda peer: (not peer["name"], _order(peer["name"]), peer["nodeId"]))
-    return PageContent("network.html", "Network", {"status": status(reader.context), "peers": listed})
+    found = status(reader.context)
+    records = (found["host"].get("tracker") or {}).get("peers", ())
+    accounts = {f"0x{record['node_id']}": one.address for record in records for one in meanings_in(record)}
+    return PageContent("network.html", "Network", {"status": found, "peers": listed, "accounts": accounts})
 
 
 def _order(name: str) -> str:

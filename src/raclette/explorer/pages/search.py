@@ -2,6 +2,7 @@
 
 from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
+from raclette.primitives.account_names import Meaning
 from raclette.primitives.spelling import bare
 
 
@@ -20,9 +21,16 @@ async def show(reader: Reader) -> PageContent:
         return PageContent("", moved=f"{kind}/0x{digest.hex()}")
     if (address := as_bytes(typed, 20)) is not None:
         return PageContent("", moved=f"address/0x{address.hex()}")
-    address = reader.whose(typed) or reader.announced_by(typed)
-    if address is None:
+    meanings = await reader.meanings(typed)
+    if not meanings:
         raise NotFound(
             f"Nothing here is called {typed[:80]!r}. Search for a block's number, a hash, an address or a name."
         )
-    return PageContent("", moved=f"address/0x{address.hex()}")
+    return show_meanings(typed, meanings)
+
+
+def show_meanings(name: str, meanings: list[Meaning]) -> PageContent:
+    """Redirect to the only account of a name, or list its several accounts."""
+    if len(meanings) > 1:
+        return PageContent("namesakes.html", name, {"namesakes": meanings})
+    return PageContent("", moved=f"address/0x{meanings[0].address.hex()}")

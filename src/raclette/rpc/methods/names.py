@@ -3,22 +3,19 @@
 from typing import Any
 
 from raclette.primitives.errors import Misuse
-from raclette.rpc.parameter_types import TEXT
+from raclette.primitives.spelling import name_key
+from raclette.rpc.parameter_types import BOOLEAN, TEXT
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 
-async def resolve(context: Context, name: str) -> dict[str, Any] | None:
-    """Resolve a name in the chain's directory, else among the tracker's peers; null if it has no account.
+async def resolve(context: Context, name: str, peers_only: bool = False) -> dict[str, Any] | None:
+    """Resolve a name in the chain's directory, else among the tracker's peers, ignoring case; null if unknown.
 
     `publicKey` is null if unknown; `source` is "directory" or "tracker". Directory names are agreed by consensus and
     permanent. Tracker names are self-declared: pay them only if you trust the tracker.
     """
-    view = context.view
-    state = view.state(view.head.hash)
-    try:
-        known = None if state is None else view.ledger.query("whois", [name], state)
-    except Misuse:
-        known = None  # a ledger without a directory
+    # A custom ledger's directory may have capitals.
+    known = None if peers_only else _whois(context, name) or _whois(context, name_key(name))
     if known is not None:
         return {"address": known["address"], "publicKey": known["public_key"], "source": "directory"}
     peer = await context.backend.find_peer(name)
@@ -27,12 +24,28 @@ async def resolve(context: Context, name: str) -> dict[str, Any] | None:
     return {"address": peer["account"], "publicKey": peer["account_key"], "source": "tracker"}
 
 
+def _whois(context: Context, name: str) -> Any:
+    view = context.view
+    state = view.state(view.head.hash)
+    try:
+        return None if state is None else view.ledger.query("whois", [name], state)
+    except Misuse:
+        return None  # a ledger without a directory
+
+
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     table.add(
         "raclette_resolve",
         Reads.NODE,
         Parameter("name", TEXT, about="An account's or a peer's name.", example="sample-1"),
+        Parameter(
+            "peersOnly",
+            BOOLEAN,
+            False,
+            about="Skip the directory, to find a peer with a registered name.",
+            example=False,
+        ),
         returns="object or null",
         example={"address": "0x" + "ab" * 20, "publicKey": "0x02" + "cd" * 32, "source": "directory"},
     )(resolve)

@@ -148,12 +148,11 @@ def node_info(context: Context) -> dict[str, Any]:
 
 
 def peers(context: Context) -> list[dict[str, Any]]:
-    """List connected peers: id, self-declared name (may be empty), height, score (0, less per fault), voting right.
+    """List connected peers: id, name (may be empty), height, score (0, less per fault), voting right.
 
-    A peer has pruned the blocks below its `first`.
+    The name is the one that the tracker lists, else self-declared. A peer has pruned the blocks below its `first`.
     """
-    links = context.backend.host_info().get("links", ())
-    names = {link["node_id"]: link["name"] for link in links}
+    names = node_names(context.view.node_id, context.backend.host_info())
     return [
         {
             "nodeId": hex_data(peer.node_id),

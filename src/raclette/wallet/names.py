@@ -1,0 +1,225 @@
+"""Lookup of account names in the wallet, in the chain's directory and among peers, and labels that lead back."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from raclette.primitives.account_names import Meaning, PeerNames, Source, means_only, preferred, ranked
+from raclette.primitives.errors import ConfigError, DecodeError
+from raclette.primitives.keys import checksum_address, is_like_address, parse_address
+from raclette.primitives.spelling import NAME_MAX, as_name, bare, did_you_mean, name_key, one_slip_away, same_text
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import UnknownAccount, Wallet
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
+from raclette.wallet.verification import is_public_key, read_bytes
+
+# Calls that nodes take in one batch.
+ASKED_MAX = 1_000
+
+# A function that picks one of a name's several accounts.
+Choose = Callable[[str, Sequence[Meaning]], Meaning]
+
+
+class Recipient(NamedTuple):
+    """A payee. The public key (33 bytes) is None if unpublished; then no memo can be encrypted for it.
+
+    `name` is for display. It includes the address if the name has several accounts. If the wallet calls the account
+    otherwise, it begins with that name: "bob (sample-1)".
+    """
+
+    address: bytes
+    public_key: bytes | None
+    name: str
+
+
+def with_address(name: str, address: bytes) -> str:
+    """Format a name that does not identify its account."""
+    return f"{name} ({checksum_address(address)})"
+
+
+def describe(meaning: Meaning) -> str:
+    """Format an account with the source of its name."""
+    return f"{checksum_address(meaning.address)} ({meaning.source}: {meaning.name})"
+
+
+def by_precedence(name: str, meanings: Sequence[Meaning]) -> Meaning:
+    """Choose among a name's accounts without asking. Raises ConfigError if only peers claim the name."""
+    if (first := preferred(meanings)) is None:
+        claims = ", ".join(map(describe, meanings))
+        raise ConfigError(f"several peers claim the name {name!r}: {claims}; accepted: one of these addresses")
+    return first
+
+
+class Names:
+    """The names that one command sees. It reads the wallet and the node's list of peers once.
+
+    `is_bulk` is for long lists. Trackers limit their questions, so an absent peer is then looked up only for a name
+    that neither wallet nor directory has. That changes no choice `by_precedence`.
+    """
+
+    def __init__(
+        self, client: RpcClient, wallet: Wallet, choose: Choose = by_precedence, *, is_bulk: bool = False
+    ) -> None:
+        self._client, self._wallet, self._choose, self._is_bulk = client, wallet, choose, is_bulk
+        self._peer_names: PeerNames | None = None
+
+    async def meanings(self, name: str) -> list[Meaning]:
+        """Return all accounts that a name can mean, ignoring case, in order of precedence."""
+        return ranked(await self.claims(name))
+
+    async def claims(self, name: str) -> list[Meaning]:
+        """Return the meanings of a name by each source, so an account can occur several times."""
+        name = same_text(name)
+        found = self._in_wallet(name)
+        if is_like_address(name) and len(name) > NAME_MAX:
+            return found  # never sent to the node: it could be a private key
+        peers = await self._peers()
+        try:
+            registered = await self._in_directory(name)
+        except FalseAnswer:
+            if not found:
+                raise
+            return found  # a custom ledger's `whois` may answer anything, and the wallet has precedence
+        found += registered
+        if not found or (peers.has_tracker and not self._is_bulk):
+            found += await self._at_tracker(name, is_registered=bool(registered))
+        return [*found, *peers.called(name)]
+
+    async def resolve(self, who: str) -> Recipient:
+        """Return the account of an address or name. Raises ConfigError."""
+        try:
+            address = parse_address(who)
+        except DecodeError as error:
+            if meanings := await self.meanings(who):
+                return await self._one_of(bare(who), meanings)
+            raise (ConfigError(str(error)) if is_like_address(who) else await self._unknown(who)) from None
+        return Recipient(address, await self.public_key(address), who)
+
+    async def public_key(self, address: bytes) -> bytes | None:
+        """Return an account's public key from the wallet, the directory or a listed peer; None if none has it."""
+        return (
+            _first_key([one for one in self._own if one.address == address])
+            or _key(await self._ask("raclette_query", "public_key", [checksum_address(address)]))
+            or _first_key((await self._peers()).announcing(address))
+        )
+
+    async def name_of(self, address: bytes) -> str | None:
+        """Return an account's name in the wallet, else in the directory, else as a listed peer. See `label`."""
+        if own := self._own_name(address):
+            return own
+        account = await self._ask("raclette_query", "account", [checksum_address(address)])
+        if isinstance(account, dict) and account.get("name"):  # a custom ledger's query may answer anything
+            return str(account["name"])
+        return next((peer.name for peer in (await self._peers()).announcing(address)), None)
+
+    async def label(self, name: str, address: bytes) -> str:
+        """Return the name alone if it means only this account, else with the address."""
+        # A peer's name can imitate another account's label.
+        is_clear = "(" not in name and means_only(await self.meanings(name), address)
+        return name if is_clear else with_address(name, address)
+
+    async def label_registered(self, name: str, address: bytes) -> str:
+        """Return the `label` of a name that the directory is known to give this account, without a call for each."""
+        known = Meaning(name, Source.DIRECTORY, address)
+        meanings = [*self._in_wallet(name), known, *(await self._peers()).called(name)]
+        return name if means_only(meanings, address) else with_address(name, address)
+
+    async def _one_of(self, name: str, meanings: Sequence[Meaning]) -> Recipient:
+        chosen = meanings[0]
+        if len(meanings) > 1:
+            chosen = self._choose(name, meanings)
+            name = with_address(name, chosen.address)
+        elif chosen.source is not Source.WALLET and (own := self._own_name(chosen.address)):
+            name = f"{own} ({name})"
+        return Recipient(chosen.address, chosen.public_key or await self.public_key(chosen.address), name)
+
+    @cached_property
+    def _own(self) -> list[Meaning]:
+        accounts = self._wallet.accounts()
+        return [Meaning(one.name, Source.WALLET, one.address, one.public_key or None) for one in accounts]
+
+    def _own_name(self, address: bytes) -> str | None:
+        return next((one.name for one in self._own if one.address == address), None)
+
+    def _in_wallet(self, name: str) -> list[Meaning]:
+        """Return the wallet's accounts of a name. Copied keystores can differ only in case: the exact one is first."""
+        key = name_key(name)
+        found = [one for one in self._own if name_key(one.name) == key]
+        if not found:
+            self._wallet.check_readable(key)
+        return sorted(found, key=lambda one: one.name != name)
+
+    async def _in_directory(self, name: str) -> list[Meaning]:
+        key = name_key(name)
+        known = await self._ask("raclette_query", "whois", [key])
+        if known is None:
+            return []
+        with refusing_malformed("the query whois", DecodeError):
+            return [Meaning(key, Source.DIRECTORY, parse_address(known["address"]), _key(known["public_key"]))]
+
+    async def _at_tracker(self, name: str, *, is_registered: bool) -> list[Meaning]:
+        """Return the peer that holds a name at the tracker, even if it is absent. A page's port tells of none."""
+        try:
+            found = await self._client.call("raclette_resolve", name, *([True] if is_registered else []))
+        except RpcError as error:
+            if error.is_unknown_method:
+                return []
+            if not (is_registered and _is_unsupported(error)):
+                raise
+            # Up to 0.20, nodes lack the second parameter. Their tracker ignores a space, and their directory does not.
+            found = await self._client.call("raclette_resolve", f"{name} ")
+        if found is None:
+            return []
+        source = Source.PEER if found.get("source") == "tracker" else Source.DIRECTORY
+        return [Meaning(name, source, parse_address(found["address"]), _key(found["publicKey"]))]
+
+    async def _peers(self) -> PeerNames:
+        if self._peer_names is None:
+            status = await self._ask("raclette_status") or {}
+            with refusing_malformed("raclette_status", DecodeError):
+                self._peer_names = PeerNames(status.get("host", {}))
+        return self._peer_names
+
+    async def _ask(self, method: str, *parameters: Any) -> Any:
+        """Return a call's result; None if the port lacks the method, or the ledger the query. Raises RpcError."""
+        try:
+            return await self._client.call(method, *parameters)
+        except RpcError as error:
+            if _is_unsupported(error):
+                return None
+            raise
+
+    async def _unknown(self, who: str) -> UnknownAccount:
+        if (await self._peers()).has_tracker:
+            searched = f"{self._wallet.folder}, the chain's directory and the peers"
+        else:
+            searched = f"{self._wallet.folder} and the chain's directory; the names of peers need a tracker"
+        return UnknownAccount(f"unknown recipient {who!r} (searched {searched}){await self._near(same_text(who))}")
+
+    async def _near(self, name: str) -> str:
+        """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
+        if hint := did_you_mean(name, [one.name for one in self._own]):
+            return f"; {hint.rstrip()}"
+        near = as_name(name)
+        names = [near, *one_slip_away(near)][:ASKED_MAX] if near else []
+        with suppress(RpcError):
+            owners = await self._client.batch([("raclette_query", ("whois", [one])) for one in names])
+            if known := [one for one, owner in zip(names, owners, strict=True) if isinstance(owner, dict)]:
+                return f'; did you mean "{known[0]}"?'
+        return ""
+
+
+def _is_unsupported(error: RpcError) -> bool:
+    """Return whether a node refuses this kind of call. Other errors, as of a busy node, say nothing about a name."""
+    from raclette.rpc import errors  # not where a command only prints its help
+
+    return error.code in (errors.METHOD_NOT_FOUND, errors.INVALID_PARAMETERS, errors.SERVER_ERROR)
+
+
+def _key(value: Any) -> bytes | None:
+    return read_bytes(value) if is_public_key(value) else None
+
+
+def _first_key(meanings: Sequence[Meaning]) -> bytes | None:
+    return next((one.public_key for one in meanings if one.public_key), None)
