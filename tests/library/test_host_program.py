@@ -145,7 +145,7 @@ def test_logger_writes_only_warnings_without_a_configuration(capsys: pytest.Capt
     log.info("quiet")
     log.warning("loud", why="test")
     out, error = capsys.readouterr()
-    assert (out, error.split()[-3:], error.count("\n")) == ("", ["loud", "component=peer", "why=test"], 1)
+    assert (out, error) == ("", "warning: loud (why: test)\n")
     assert not structlog.is_configured()
 
 

@@ -201,7 +201,7 @@ def test_monitor_expects_peers_lost_without_goodbye_but_not_a_joined_tracker() -
         await until(lambda: not bob.transport.links(), "alice has said goodbye")
         assert missed() == 0
 
-        tracker = SimpleNamespace(tracker_id=alice.id, joined=False, trouble="")
+        tracker = SimpleNamespace(tracker_id=alice.id, joined=False, trouble="", online=lambda count_max: (0, ()))
         bob.host.tracker_handler = tracker  # type: ignore[assignment]  # what is asked here
         bob.transport.want(address_of(alice.transport))
         assert missed() == 1

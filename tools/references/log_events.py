@@ -58,6 +58,7 @@ _MEANINGS = {
     "ledger-failed": "The ledger raised an unexpected exception for a submitted transaction.",
     "link-down": "A link to a peer ended.",
     "link-refused": "A connection did not become a link.",
+    "listens-on-loopback": "A library peer cannot have its port on all interfaces, so other machines cannot dial it.",
     "link-up": "A link to a peer was established; `dialled` if this side opened it.",
     "new-head": "The chain has a new head. `removed` counts the blocks that a reorganisation dropped. "
     "While many certified blocks await their import, only every thousandth is logged.",

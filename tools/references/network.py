@@ -281,6 +281,20 @@ then asks for bodies. Headers, transactions and bodies are RLP, as in Ethereum.
 """
 TRACKER = """A tracker keeps the peers' records, assigns neighbours to new peers, and announces joins and departures.
 Peers also send `Announce` to each other, to pass on addresses; nodes that do not support this ignore it.
+
+Nodes and the library's peers keep three invariants, with the default limits:
+
+1. **Peers link if either can reach the other.** Under the policy `all`, two peers of one tracker link within 30 s if
+   both have a free place, in any order of joining. The newcomer dials at once, and the other peer after a second or
+   two. Under the other policies, a peer with fewer links than its policy gives keeps trying listed peers; if the
+   tracker names no policy, a peer without any link does.
+2. **An address that Raclette chose is valid now, for its reader.** At each connection to the tracker, a peer announces
+   its own end of that connection, and sets `locate`. The tracker adds the other end as `seen_at`, or `127.0.0.1` for
+   its own machine. Readers try both, and read loopback as the host at which they reach the tracker. A peer listens
+   only on loopback if its tracker does. An address that the user has set is announced as it is, without `locate`.
+3. **A peer without a link says so** within 30 s, with the cause and the remedy, while its tracker lists other peers.
+
+There is no relay, hole punching or UPnP: peers that cannot reach each other need a third that both can reach.
 """
 
 

@@ -235,7 +235,9 @@ class NetworkSection(Section):
         "the address yet, the node listens there as soon as it has; so at the other addresses below.",
     )
     advertise: OptionalHostPort = Field(
-        default="", description="Where others dial this node. Default: `listen`, unless that is a wildcard."
+        default="",
+        description="Where others dial this node. Default: `listen`; if that is a wildcard, the address is found anew "
+        "at each connection to the tracker.",
     )
     peers: tuple[Peer, ...] = Field(
         default=(),

@@ -15,8 +15,8 @@ from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
 from raclette.live.logs import Logger
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
-from raclette.node.health.condition_rules import RULES
-from raclette.node.health.conditions import JOINING, Conditions, Facts, LeaderChanges
+from raclette.node.health.condition_rules import RULES, explain_isolation
+from raclette.node.health.conditions import JOINING, Conditions, Facts, LeaderChanges, Unreached
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import SECOND
@@ -33,7 +33,7 @@ LOOK_INTERVAL = 1 * SECOND
 COUNTS_INTERVAL = 10 * SECOND
 # Lag from which the event loop counts as stalled. Less is normal when all cores are busy, as with mining.
 STANDSTILL_SECONDS = 0.1
-# Different reasons for missing links that one line names.
+# Different reasons for missing links, and listed peers, that one line names.
 REASONS_MAX = 3
 # Digits of a node id in a line for people.
 ID_DIGITS = 16
@@ -116,6 +116,10 @@ class HealthMonitor:
         word = f"{held[0].name}: {held[0].detail}" if held else self.conditions.word
         return self.conditions.is_ready, word
 
+    def isolation(self) -> str:
+        """Return cause and remedy if the node has no link now, although its tracker lists peers; else ""."""
+        return explain_isolation(self._gather(self._host.now()))
+
     def _look(self, now: int) -> None:
         before, self.facts = self.facts, self._gather(now)
         if before.now:
@@ -191,7 +195,8 @@ class HealthMonitor:
                 cloned=clones.cloned(),
                 clock_offset=host.transport.clock_offset,
             )
-        missed = self._missed(facts, obstacles)
+        unreached = None if facts.peers else self._unreached()
+        missed = max(self._missed(facts, obstacles), 0 if unreached is None else unreached.listed)
         free, size = _disk_of(host.settings.data_dir)
         return replace(
             facts,
@@ -205,7 +210,19 @@ class HealthMonitor:
             disk_free=free,
             disk_size=size,
             stood_still=self._stood_still,
+            unreached=unreached,
         )
+
+    def _unreached(self) -> Unreached | None:
+        """Describe the peers that the tracker lists, for a node without a link; None if there are none."""
+        handler, transport = self._host.tracker_handler, self._host.transport
+        if handler is None or not isinstance(transport, TlsTransport):
+            return None
+        link = transport.live_link(handler.tracker_id)
+        if link is None or not (online := handler.online(REASONS_MAX))[0]:
+            return None
+        announced = "" if transport.finds_address or transport.hello.host == link.local_host else transport.hello.host
+        return Unreached(*online, transport.port, announced, link.local_host)
 
     def _missed(self, facts: Facts, obstacles: Mapping[bytes, str]) -> int:
         """Count the peers that should be linked and are not."""
@@ -241,7 +258,7 @@ class HealthMonitor:
 
 
 def _plain(reason: str) -> str:
-    return _PLAIN.get(reason.partition(":")[0], reason)
+    return _PLAIN.get(reason.partition(":")[0], reason.removeprefix("dial-OSError: "))
 
 
 def _most_frequent(reasons: Iterable[str]) -> tuple[str, ...]:

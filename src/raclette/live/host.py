@@ -128,6 +128,9 @@ class TrackerHandler(Protocol):
     def trouble(self) -> str:
         """The tracker's reason for a refusal; empty if none is known."""
 
+    def online(self, count_max: int) -> tuple[int, tuple[str, ...]]:
+        """Return how many other peers the tracker lists, and name and address of some."""
+
     def on_tracker_up(self, hello: PeerHello) -> bool:
         """Handle a new link to a tracker; return False if it is not ours."""
 

@@ -1,4 +1,4 @@
-"""Structured logging to standard error, as console text or JSON lines.
+"""Structured logging to standard error, as console text, sentences or JSON lines.
 
 A JSON log also takes the records of Python's `logging` (RPC server, explorer, asyncio, libraries), warnings and
 uncaught exceptions of threads, so that every line is JSON.
@@ -20,6 +20,7 @@ from typing import Any, TextIO, cast
 import orjson
 import structlog
 
+from raclette.live.log_sentences import as_sentence
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
 from raclette.store.slow_work_notice import disable_notice
 
@@ -138,7 +139,7 @@ class _StandardError:
 
 _STANDARD_ERROR = _StandardError()
 _WARNINGS_ONLY: Any = structlog.make_filtering_bound_logger(logging.WARNING)
-_PLAIN = (structlog.processors.add_log_level, structlog.processors.TimeStamper(fmt="iso", utc=True), PlainText())
+_PLAIN = (structlog.processors.add_log_level, structlog.processors.format_exc_info, as_sentence)
 
 
 def _let_go() -> None:
@@ -151,8 +152,18 @@ def _let_go() -> None:
                 os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 
 
-def set_up_logs(level: str = "info", style: str = "console", stream: TextIO | None = None, **always: Any) -> None:
-    """Call once, before anything logs. `always` is part of every line (the node's name). Raises ConfigError."""
+def set_up_logs(
+    level: str = "info",
+    style: str = "console",
+    stream: TextIO | None = None,
+    *,
+    for_person: bool = False,
+    **always: Any,
+) -> None:
+    """Call once, before anything logs. `always` is part of every line (the node's name). Raises ConfigError.
+
+    A console log `for_person` has sentences instead of events, except at the level `debug` and in the journal.
+    """
     if level not in LEVELS:
         raise ConfigError(f"log.level: {level!r}; accepted: {', '.join(LEVELS)}")
     if style not in FORMATS:
@@ -171,6 +182,8 @@ def set_up_logs(level: str = "info", style: str = "console", stream: TextIO | No
             structlog.processors.format_exc_info,
             structlog.processors.JSONRenderer(_to_json),
         ]
+    elif for_person and level != "debug" and not _is_journal(stream):
+        processors += [structlog.processors.format_exc_info, as_sentence]
     else:
         processors.append(structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText())
     if _is_journal(stream):

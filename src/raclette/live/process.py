@@ -6,7 +6,7 @@ RPC is a higher layer, so the command line starts it on the result of `prepare_p
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -122,8 +122,6 @@ def _tracker_client(
         chain_id=node.view.chain_id,
         name=config.node.name,
         account_key=bytes.fromhex(config.node.account_key),
-        host=transport.hello.host,
-        port=transport.hello.port,
     )
     configured = frozenset(peer.node_id for peer in config.peers)
     return TrackerClient(
@@ -354,8 +352,6 @@ def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tr
     for first, *others in places.values():
         transport.want(first, *others)
     if tracker is not None:
-        # The transport knows its port only now that it listens.
-        tracker.membership = replace(tracker.membership, host=transport.hello.host, port=transport.hello.port)
         host.tracker_handler = tracker
         tracker.start()
 

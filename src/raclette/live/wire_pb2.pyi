@@ -127,7 +127,7 @@ class SnapshotPart(_message.Message):
     def __init__(self, id: _Optional[bytes] = ..., size: _Optional[int] = ..., offset: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class PeerRecord(_message.Message):
-    __slots__ = ("chain_id", "node_id", "name", "account_key", "host", "port", "sequence", "signature")
+    __slots__ = ("chain_id", "node_id", "name", "account_key", "host", "port", "sequence", "signature", "seen_at")
     CHAIN_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -136,6 +136,7 @@ class PeerRecord(_message.Message):
     PORT_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     SIGNATURE_FIELD_NUMBER: _ClassVar[int]
+    SEEN_AT_FIELD_NUMBER: _ClassVar[int]
     chain_id: int
     node_id: bytes
     name: str
@@ -144,7 +145,8 @@ class PeerRecord(_message.Message):
     port: int
     sequence: int
     signature: bytes
-    def __init__(self, chain_id: _Optional[int] = ..., node_id: _Optional[bytes] = ..., name: _Optional[str] = ..., account_key: _Optional[bytes] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., sequence: _Optional[int] = ..., signature: _Optional[bytes] = ...) -> None: ...
+    seen_at: str
+    def __init__(self, chain_id: _Optional[int] = ..., node_id: _Optional[bytes] = ..., name: _Optional[str] = ..., account_key: _Optional[bytes] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., sequence: _Optional[int] = ..., signature: _Optional[bytes] = ..., seen_at: _Optional[str] = ...) -> None: ...
 
 class TrackerFrame(_message.Message):
     __slots__ = ("join", "joined", "leave", "announce", "ack", "alive", "resolve", "resolved", "list", "listed")
@@ -171,20 +173,24 @@ class TrackerFrame(_message.Message):
     def __init__(self, join: _Optional[_Union[Join, _Mapping]] = ..., joined: _Optional[_Union[Joined, _Mapping]] = ..., leave: _Optional[_Union[Leave, _Mapping]] = ..., announce: _Optional[_Union[Announce, _Mapping]] = ..., ack: _Optional[_Union[Ack, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., resolve: _Optional[_Union[Resolve, _Mapping]] = ..., resolved: _Optional[_Union[Resolved, _Mapping]] = ..., list: _Optional[_Union[List, _Mapping]] = ..., listed: _Optional[_Union[Listed, _Mapping]] = ...) -> None: ...
 
 class Join(_message.Message):
-    __slots__ = ("record",)
+    __slots__ = ("record", "locate")
     RECORD_FIELD_NUMBER: _ClassVar[int]
+    LOCATE_FIELD_NUMBER: _ClassVar[int]
     record: PeerRecord
-    def __init__(self, record: _Optional[_Union[PeerRecord, _Mapping]] = ...) -> None: ...
+    locate: bool
+    def __init__(self, record: _Optional[_Union[PeerRecord, _Mapping]] = ..., locate: _Optional[bool] = ...) -> None: ...
 
 class Joined(_message.Message):
-    __slots__ = ("neighbours", "refused", "detail")
+    __slots__ = ("neighbours", "refused", "detail", "policy")
     NEIGHBOURS_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
     neighbours: _containers.RepeatedCompositeFieldContainer[PeerRecord]
     refused: str
     detail: str
-    def __init__(self, neighbours: _Optional[_Iterable[_Union[PeerRecord, _Mapping]]] = ..., refused: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
+    policy: str
+    def __init__(self, neighbours: _Optional[_Iterable[_Union[PeerRecord, _Mapping]]] = ..., refused: _Optional[str] = ..., detail: _Optional[str] = ..., policy: _Optional[str] = ...) -> None: ...
 
 class Leave(_message.Message):
     __slots__ = ("sequence", "signature")

@@ -152,6 +152,14 @@ class PeerBook:
         self._add(page)
         batch.put(Table.PEERS, PAGE_PREFIX + page.record.node_id, page.encode())
 
+    def release_name(self, record: PeerRecord, batch: Batch) -> bytes | None:
+        """Remove another peer that has this record's name, and return its id."""
+        owner = self._names.get(name_key(record.name))
+        if owner is None or owner == record.node_id:
+            return None
+        self._remove(self._pages[owner], batch)
+        return owner
+
     def forget_before(self, time: int, batch: Batch) -> None:
         """Remove those away since before `time`; their names are free again."""
         for page in [page for page in self._pages.values() if not page.listed and page.seen < time]:

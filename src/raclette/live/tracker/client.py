@@ -1,7 +1,8 @@
 """The tracker client: registers this peer, learns of others, and resolves names.
 
 Records are stored, so peers find each other without the tracker. Each is verified by its own signature: a tracker can
-hide peers but not invent them.
+hide peers but not invent them. Newcomers dial at once; the others dial listed peers that stay unlinked, since only
+one of two peers may be able to reach the other.
 """
 
 import asyncio
@@ -9,22 +10,26 @@ import itertools
 import os
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from random import SystemRandom
 from typing import Any
 
 from raclette.live import wire_pb2 as wire
+from raclette.live.addresses import host_and_port
 from raclette.live.logs import Logger
+from raclette.live.peer_addresses import is_loopback
 from raclette.live.tracker.book import PeerBook
 from raclette.live.tracker.messages import NEIGHBOURS_MAX, PAGE_RECORDS, encode, parse
 from raclette.live.tracker.neighbours import PLACES, Neighbours, in_random_order
+from raclette.live.tracker.policy import THIRD_MIN, NeighbourPolicy
 from raclette.live.tracker.records import PeerRecord, leave_digest, name_key
-from raclette.live.transport.contract import PeerAddress, PeerHello, Role, Service, Transport
+from raclette.live.transport.contract import PeerAddress, PeerHello, Role, Service
 from raclette.live.transport.limits import NAME_BYTES_MAX
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Lane
 from raclette.primitives import rlp
-from raclette.primitives.errors import PeerFault
+from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.keys import address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Signer
 from raclette.primitives.units import MINUTE
@@ -47,8 +52,12 @@ _USEFUL_KEY = b"useful"
 USEFUL_MAX = 8
 # Validators that a non-validator dials: an attacker cannot forge one.
 VALIDATORS_MIN = 4
-# How often unreachable neighbours are replaced and useful peers are noted.
-REVIEW_SECONDS = 30.0
+# How often useful peers are noted, and how often missing links are dialled and unreachable neighbours replaced.
+REVIEW_SECONDS, LOOK_SECONDS = 30.0, 1.0
+# A look that is this late means that this process was suspended, not that its neighbours were away.
+PAUSE_SECONDS = 10.0
+# Where the tracker's policy is kept.
+_POLICY_KEY = b"policy"
 # Where the number of our last record is kept.
 _SEQUENCE_KEY = b"sequence"
 # The largest sequence number.
@@ -66,14 +75,14 @@ ANSWER_SECONDS = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """How this peer is known: `host` and `port` as others dial it, `account_key` 33 bytes or empty."""
+    """How this peer is known: `account_key` is 33 bytes or empty. Without `host`, the transport tells the address."""
 
     tracker: PeerAddress
     chain_id: int
     name: str
     account_key: bytes
-    host: str
-    port: int
+    host: str = ""
+    port: int = 0
 
 
 class TrackerClient:
@@ -83,7 +92,7 @@ class TrackerClient:
         self,
         membership: Membership,
         signer: Signer,
-        transport: Transport,
+        transport: TlsTransport,
         store: Store,
         *,
         is_validator: Callable[[bytes], bool] = lambda node_id: False,
@@ -109,7 +118,13 @@ class TrackerClient:
         self._is_validator = is_validator
         self._configured = configured
         self._usefulness = usefulness
-        self._neighbours = Neighbours(transport, places - len(configured) - 1)
+        self._neighbours = Neighbours(transport, places - len(configured) - 1, clock=_loop_time, locate=self._locate)
+        self._policy = _read_policy((store.get(Table.PEERS, _POLICY_KEY) or b"").decode(errors="replace"))
+        # Peers that were listed here before the last join, and that the tracker has not named since.
+        self._unconfirmed: set[bytes] = set()
+        self._has_whole_list = False
+        self._has_joined = False
+        self._noted_at = 0.0
         self._book = PeerBook(store, membership.chain_id, DIRECTORY_MAX)
         self._questions: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
         self._numbers = itertools.count(1)
@@ -133,10 +148,11 @@ class TrackerClient:
         before = [address for address in self._addresses() if not neighbours or address.node_id in neighbours]
         # The tracker fills the other half, if there are too many.
         places = self._neighbours.places_max
-        self._neighbours.choose(before, count=places if len(before) <= places else places // 2)
+        count = places if len(before) <= places else places // 2
+        self._neighbours.choose(before, count=min(count, self._dials_max))
         loop = asyncio.get_running_loop()
         self._alone = loop.call_later(ALONE_SECONDS, self._reach_out)
-        self._reviewing = loop.call_later(REVIEW_SECONDS, self._review)
+        self._reviewing, self._noted_at = loop.call_later(LOOK_SECONDS, self._review), loop.time()
 
     def stop(self) -> None:
         """Tell the tracker that we leave."""
@@ -189,7 +205,7 @@ class TrackerClient:
 
     async def refresh(self) -> int:
         """Read the tracker's whole list into the directory, from a random place on; how many records came."""
-        begin = os.urandom(NODE_ID_BYTES)
+        begin, self._has_whole_list = os.urandom(NODE_ID_BYTES), True
         count = await self._read_list(begin, b"\xff" * NODE_ID_BYTES, DIRECTORY_MAX)
         return count + await self._read_list(b"", begin, DIRECTORY_MAX - count)
 
@@ -199,6 +215,7 @@ class TrackerClient:
         while count < count_max:
             answer = await self._ask(list=wire.List(question=next(self._numbers), after=after))
             if answer is None:
+                self._has_whole_list = False
                 break
             records = [record for record in answer.listed.records[:PAGE_RECORDS] if after < record.node_id <= last]
             for message in records:
@@ -222,6 +239,16 @@ class TrackerClient:
     def trouble(self) -> str:
         """Why we are no member; empty if we are, or if only the link is missing."""
         return "" if self.joined else self._told
+
+    def online(self, count_max: int) -> tuple[int, tuple[str, ...]]:
+        """Return how many other peers the tracker lists, and name and address of some; none while we are no member."""
+        peers = [node_id for node_id in self._book.listed() if self.joined and node_id not in self._unconfirmed]
+        labels = []
+        for record in map(self._book.record, peers[:count_max]):
+            found = record.addresses(self.membership.tracker.host)
+            where = f"at {host_and_port(found[0].host, found[0].port)}" if found else "without an address"
+            labels.append(f"{record.name} {where}")
+        return len(peers), tuple(labels)
 
     def on_tracker_up(self, hello: PeerHello) -> bool:
         """Join, if it is our tracker."""
@@ -271,16 +298,20 @@ class TrackerClient:
         batch = Batch()
         batch.put(Table.PEERS, _SEQUENCE_KEY, self._sequence.to_bytes(8, "big"))
         self._store.write(batch)
+        host, port = membership.host, membership.port
+        if not host:
+            host, port = self._transport.renew_address(self.tracker_id)
         record = PeerRecord(
             chain_id=membership.chain_id,
             node_id=self._signer.public_key,
             name=self.name,
             account_key=membership.account_key,
-            host=membership.host,
-            port=membership.port,
+            host=host,
+            port=port,
             sequence=self._sequence,
         )
-        self._say(join=wire.Join(record=record.signed(self._signer).to_wire()))
+        is_found = not membership.host and self._transport.finds_address
+        self._say(join=wire.Join(record=record.signed(self._signer).to_wire(), locate=is_found))
 
     def _on_joined(self, said: wire.Joined) -> None:
         if said.refused == "stale" != self.refusal and (known := _KNOWN.search(said.detail)) is not None:
@@ -305,6 +336,16 @@ class TrackerClient:
         self.joined, self._told = True, ""
         self.refusal = "" if self.name == self.membership.name else "name-taken"
         _log.info("tracker-joined", name=self.name, neighbours=len(said.neighbours))
+        self._policy, self._unconfirmed = _read_policy(said.policy), set(self._book.listed())
+        self._link_with(said)
+        self._has_joined = True
+        # Names of all, also of those that joined before us and are no neighbours.
+        if self._reading is not None:
+            self._reading.cancel()
+        self._reading = asyncio.get_running_loop().create_task(self._read_directory())
+
+    def _link_with(self, said: wire.Joined) -> None:
+        """Dial the neighbours that the tracker has chosen, and keep them for the next start."""
         before, told, neighbours = self._addresses(), [], []
         for message in said.neighbours[:NEIGHBOURS_MAX]:
             record = self._learn(message)
@@ -314,21 +355,27 @@ class TrackerClient:
             if self._is_needed(record.node_id):
                 self._reserve(record)
             elif record.address is not None and record.node_id not in self._configured:
-                self._neighbours.move(record.address)
                 told.append(record.address)
         # If the tracker names more peers than can be dialled, it does not get to choose them all.
-        self._neighbours.choose(told, *([before] if len(told) > self._neighbours.places_max else []))
+        sources = [told, before] if len(told) > self._neighbours.places_max else [told]
+        # Each restart of the tracker would otherwise add links.
+        self._neighbours.choose(*sources, count=self._dials_max if self._has_joined else None)
         batch = Batch()
         batch.put(Table.PEERS, _NEIGHBOURS_KEY, rlp.encode(neighbours))
+        batch.put(Table.PEERS, _POLICY_KEY, str(self._policy or "").encode())
         self._store.write(batch)
-        # Names of all, also of those that joined before us and are no neighbours.
-        if self._reading is not None:
-            self._reading.cancel()
-        self._reading = asyncio.get_running_loop().create_task(self._read_directory())
 
     async def _read_directory(self) -> None:
-        """Learn the names of all peers, and link with some validators."""
-        await self.refresh()
+        """Learn all peers, link with some validators, and delist the peers that have left in our absence."""
+        while self.joined:
+            await self.refresh()
+            self._link_with_validators()
+            await asyncio.sleep(ANSWER_SECONDS)  # a restarted tracker may not know a peer that is being dialled
+            if self._has_whole_list:
+                self._delist(self._unconfirmed - self._neighbours.linked())
+                return
+
+    def _link_with_validators(self) -> None:
         validators = [address for address in self._addresses() if self._is_validator(address.node_id)]
         lacking = VALIDATORS_MIN - sum(address.node_id in self._neighbours for address in validators)
         for address in in_random_order(validators, SystemRandom()):
@@ -341,13 +388,36 @@ class TrackerClient:
         records = (self._book.record(node_id) for node_id in self._book.listed() if node_id not in self._configured)
         return [record.address for record in records if record.address is not None]
 
+    def _locate(self, address: PeerAddress) -> tuple[PeerAddress, ...]:
+        """Return all addresses of a listed peer, as they are valid from here."""
+        page = self._book.page(address.node_id)
+        return (page is not None and page.record.addresses(self.membership.tracker.host)) or (address,)
+
+    def _is_beside_tracker(self, node_id: bytes) -> bool:
+        return is_loopback(self._book.record(node_id).seen_at)
+
+    @property
+    def _dials_max(self) -> int:
+        """How many listed peers the tracker's policy lets this one dial; all if it is unknown."""
+        listed = self._book.listed_count
+        return listed if self._policy is None else self._policy.count(listed)
+
     def _review(self) -> None:
-        loop = asyncio.get_running_loop()
-        if self._reviewing is not None and loop.time() - self._reviewing.when() > REVIEW_SECONDS:
-            self._neighbours.excuse()
-        self._reviewing = loop.call_later(REVIEW_SECONDS, self._review)
-        self._neighbours.review(self._addresses)
-        self._note_useful()
+        loop, neighbours = asyncio.get_running_loop(), self._neighbours
+        if self._reviewing is not None and loop.time() - self._reviewing.when() > PAUSE_SECONDS:
+            neighbours.excuse()
+        self._reviewing = loop.call_later(LOOK_SECONDS, self._review)
+        for page in map(self._book.page, neighbours.abandoned()):
+            if page is not None and page.record.address is not None:
+                neighbours.move(page.record.address)
+        neighbours.review(self._addresses, self._is_beside_tracker)
+        if self._policy is not None:
+            neighbours.fill(self._addresses, self._dials_max, is_all=self._policy.kind == "all")
+        elif not neighbours.linked():  # an older tracker does not name its policy
+            neighbours.fill(self._addresses, THIRD_MIN)
+        if loop.time() - self._noted_at >= REVIEW_SECONDS:
+            self._noted_at = loop.time()
+            self._note_useful()
 
     def _note_useful(self) -> None:
         """Keep the ids of the most useful linked peers for the next start."""
@@ -375,11 +445,8 @@ class TrackerClient:
         record = PeerRecord.from_wire(said.record, self.membership.chain_id)
         if said.gone:
             self._forget(record)
-        elif self._learn(said.record) is not None:
-            if self._is_needed(record.node_id):
-                self._reserve(record)
-            elif record.address is not None:
-                self._neighbours.move(record.address)
+        elif self._learn(said.record) is not None and self._is_needed(record.node_id):
+            self._reserve(record)
         self._say(ack=wire.Ack(ids=[said.id]))
 
     def _learn(self, message: wire.PeerRecord) -> PeerRecord | None:
@@ -391,27 +458,43 @@ class TrackerClient:
             return None
         if record.node_id == self._signer.public_key:
             return None
+        self._unconfirmed.discard(record.node_id)
         page = self._book.page(record.node_id)
         if page is not None and page.listed and page.record == record:
             return record
-        if self._book.objection(record) is not None:
+        objection = self._book.objection(record)
+        if objection is not None and objection.reason != "name-taken":
             return None
         batch = Batch()
+        # The tracker assigns names: it has forgotten the former owner, as one without a folder does at each start.
+        if (former := self._book.release_name(record, batch)) is not None:
+            self._stop_dialling(former)
         self._book.enter(record, time.time_ns(), batch)
         self._store.write(batch)
+        if record.address is not None:
+            self._neighbours.move(record.address)
         return record
 
     def _forget(self, record: PeerRecord) -> None:
-        """Delist a peer. Validators are still dialled, since consensus needs them as soon as they return."""
+        """Delist a peer that has left, unless it has returned since."""
         page = self._book.page(record.node_id)
-        if page is None or not page.listed or page.record.sequence > record.sequence:
-            return
+        if page is not None and page.listed and page.record.sequence <= record.sequence:
+            self._delist([record.node_id])
+
+    def _delist(self, peers: Iterable[bytes]) -> None:
         batch = Batch()
-        self._book.strike(page, batch)
-        self._book.forget_before(time.time_ns() - 60 * MINUTE, batch)
-        self._store.write(batch)
-        if not self._is_needed(record.node_id) and record.node_id not in self._configured:
-            self._neighbours.forget(record.node_id)
+        for page in map(self._book.page, peers):
+            if page is not None and page.listed:
+                self._book.strike(page, batch)
+                self._stop_dialling(page.record.node_id)
+        if len(batch):
+            self._book.forget_before(time.time_ns() - 60 * MINUTE, batch)
+            self._store.write(batch)
+
+    def _stop_dialling(self, node_id: bytes) -> None:
+        """Give a peer up. Validators are still dialled, since consensus needs them as soon as they return."""
+        if not self._is_needed(node_id) and node_id not in self._configured:
+            self._neighbours.forget(node_id)
 
     def _is_needed(self, node_id: bytes) -> bool:
         return self._is_validator(node_id) and self._is_validator(self._signer.public_key)
@@ -444,6 +527,18 @@ class TrackerClient:
         question = self._questions.get(number)
         if question is not None and not question.done():
             question.set_result(said)
+
+
+def _loop_time() -> float:
+    return asyncio.get_running_loop().time()
+
+
+def _read_policy(text: str) -> NeighbourPolicy | None:
+    """Return a tracker's policy; None if it names none, or one of a later release."""
+    try:
+        return NeighbourPolicy.parse(text)
+    except (ConfigError, ValueError):  # ValueError: a number of thousands of digits
+        return None
 
 
 def _with_id(name: str, node_id: bytes) -> str:

@@ -71,11 +71,12 @@ class Started(NamedTuple):
 
 
 class LinkUp(NamedTuple):
-    """A peer is linked. It shares a budget with its `network`; empty: with no other peer."""
+    """A peer is linked from the host `source`. It shares a budget with its `network`; empty: with no other peer."""
 
     now: int
     peer: bytes
     network: str = ""
+    source: str = ""
 
 
 class LinkDown(NamedTuple):
@@ -140,6 +141,7 @@ class _Link:
     allowed: int
     allowed_at: int
     network: str
+    source: str
     stale: bool = False
     sweeps: int = 0
 
@@ -185,8 +187,8 @@ class TrackerMachine:
                 self.book.touch_all(event.now)
                 self._carry(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
-            case LinkUp(now, peer, network):
-                self._links[peer] = _Link(self._requests_burst, now, network or peer.hex())
+            case LinkUp(now, peer, network, source):
+                self._links[peer] = _Link(self._requests_burst, now, network or peer.hex(), source)
                 self._carry(self.outbox.up(now, peer))
             case LinkDown(_, peer):
                 self._links.pop(peer, None)
@@ -262,6 +264,7 @@ class TrackerMachine:
         record = PeerRecord.from_wire(said.record, self.chain_id)
         if record.node_id != peer:
             raise PeerFault("wrong-key", "the record belongs to another node")
+        record = replace(record, seen_at=link.source if said.locate and record.host else "")
         page = self.book.page(peer)
         # A clock that was ahead would lock its node out, so "stale" names the sequence number to exceed. Older versions
         # just send another stale record; it is accepted, since the link proves that it comes from the key's owner.
@@ -284,7 +287,7 @@ class TrackerMachine:
     def _welcome(self, peer: bytes) -> None:
         others = [other for other in self.book.listed() if other != peer]
         neighbours = [self.book.record(other).to_wire() for other in self._policy.choose(others, self._random)]
-        self._say(peer, joined=wire.Joined(neighbours=neighbours))
+        self._say(peer, joined=wire.Joined(neighbours=neighbours, policy=str(self._policy)))
 
     def _enter(self, record: PeerRecord, *, is_news: bool) -> None:
         batch = Batch()

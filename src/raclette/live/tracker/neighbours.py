@@ -12,14 +12,15 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from random import Random, SystemRandom
 
 from raclette.live.addresses import network_of
-from raclette.live.transport.contract import PeerAddress, Transport
+from raclette.live.transport.contract import PeerAddress, Role
+from raclette.live.transport.tls_transport import TlsTransport
 
 # Peers dialled at most, unless the configuration says otherwise (`network.max_peers`).
 PLACES = 64
 # Share of the slots that is reserved for validators and useful peers.
 RESERVED = 4
-# A chosen peer without a link for so long is replaced, if another one is known.
-UNREACHABLE_SECONDS = 60.0
+# A chosen peer without a link for so long is replaced, if another one is known; sooner if the node has no link at all.
+UNREACHABLE_SECONDS, ISOLATED_SECONDS = 60.0, 20.0
 
 
 def in_random_order(addresses: Collection[PeerAddress], random: Random) -> Iterator[PeerAddress]:
@@ -54,13 +55,15 @@ class Neighbours:
 
     def __init__(
         self,
-        transport: Transport,
+        transport: TlsTransport,
         places: int,
         *,
         clock: Callable[[], float] = time.monotonic,
         random: Random | None = None,
+        locate: Callable[[PeerAddress], Sequence[PeerAddress]] = lambda address: (address,),
     ) -> None:
-        """Dial at most `places` peers, reserved ones included."""
+        """Dial at most `places` peers, reserved ones included. `locate` returns all addresses of a peer."""
+        self._locate = locate
         self._transport = transport
         self._places = places
         self._clock = clock
@@ -71,6 +74,8 @@ class Neighbours:
         self._unreachable: set[bytes] = set()
         # Slots that were filled when there were enough candidates.
         self._target = 0
+        # The peers that `fill` found unlinked at its last call.
+        self._awaited: set[bytes] = set()
 
     def __contains__(self, node_id: bytes) -> bool:
         return node_id in self._chosen or node_id in self._reserved
@@ -85,9 +90,9 @@ class Neighbours:
         self._chosen.pop(address.node_id, None)
         self._reserved.add(address.node_id)
         if self._chosen and len(self._reserved) + len(self._chosen) > self._places:
-            linked = self._linked()
+            linked = self.linked()
             self.forget(min(self._random.sample(list(self._chosen), len(self._chosen)), key=linked.__contains__))
-        self._transport.want(address)
+        self._dial(address)
 
     def choose(self, *sources: Sequence[PeerAddress], count: int | None = None) -> None:
         """Fill free places, at most `count` in all, with peers drawn from each source in turn."""
@@ -98,14 +103,30 @@ class Neighbours:
             address = next((one for one in order if one.node_id not in self), None)
             if address is not None:
                 self._chosen[address.node_id] = self._clock()
-                self._transport.want(address)
+                self._dial(address)
                 orders.append(order)
         self._target = max(self._target, len(self._chosen))
+
+    def fill(self, known: Callable[[], Sequence[PeerAddress]], links: int, *, is_all: bool = False) -> None:
+        """Dial further peers, until the node has so many `links` or attempts; with `is_all`, while places are free.
+
+        A peer is dialled only if it was unlinked at the last call too, since a newcomer usually dials first.
+        """
+        linked, count = self.linked(), self.places_max
+        if not is_all:
+            count = min(count, links - len(linked - self._chosen.keys()))
+        unlinked = [one for one in known() if one.node_id not in linked] if len(self._chosen) < count else []
+        self.choose([one for one in unlinked if one.node_id in self._awaited], count=count)
+        self._awaited = {one.node_id for one in unlinked}
+
+    def abandoned(self) -> set[bytes]:
+        """Return the neighbours that the transport does not dial, because another component has given them up."""
+        return (self._reserved | self._chosen.keys()) - {address.node_id for address in self._transport.wanted}
 
     def move(self, address: PeerAddress) -> None:
         """Dial a peer that is dialled already at another address."""
         if address.node_id in self:
-            self._transport.want(address)
+            self._dial(address)
 
     def forget(self, node_id: bytes) -> None:
         """Stop dialling this peer."""
@@ -117,11 +138,17 @@ class Neighbours:
         """Reset the unreachability timers after this process was suspended."""
         self._chosen = dict.fromkeys(self._chosen, self._clock())
 
-    def review(self, known: Callable[[], Sequence[PeerAddress]]) -> None:
-        """Replace peers that cannot be reached, and those that have left, by others from `known`. Call now and then."""
-        now, linked = self._clock(), self._linked()
+    def review(
+        self, known: Callable[[], Sequence[PeerAddress]], is_open: Callable[[bytes], bool] = lambda peer: False
+    ) -> None:
+        """Replace peers that cannot be reached, and those that have left, by others from `known`. Call now and then.
+
+        A node without a link gives every other place to a peer that `is_open`: one that it can probably reach.
+        """
+        now, linked = self._clock(), self.linked()
         self._chosen.update(dict.fromkeys(self._chosen.keys() & linked, now))
-        silent = [peer for peer, since in self._chosen.items() if now - since > UNREACHABLE_SECONDS]
+        patience = UNREACHABLE_SECONDS if linked else ISOLATED_SECONDS
+        silent = [peer for peer, since in self._chosen.items() if now - since > patience]
         free = self._target - len(self._chosen) + len(silent)
         if free <= 0:
             return
@@ -133,7 +160,12 @@ class Neighbours:
         for peer in self._random.sample(silent, min(len(silent), len(fresh))):
             self.forget(peer)
             self._unreachable.add(peer)
-        self.choose(fresh, count=self._target)
+        likely = [] if linked else [address for address in fresh if is_open(address.node_id)]
+        self.choose(likely, fresh, count=self._target)
 
-    def _linked(self) -> set[bytes]:
-        return {link.hello.node_id for link in self._transport.links()}
+    def linked(self) -> set[bytes]:
+        """Return the linked peers, without the tracker."""
+        return {link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE}
+
+    def _dial(self, address: PeerAddress) -> None:
+        self._transport.want(*self._locate(address))

@@ -29,10 +29,17 @@ class NeighbourPolicy(NamedTuple):
             f'tracker.neighbours: {text!r}; accepted: "all", "third", "fanout:1" to "fanout:{NEIGHBOURS_MAX}"'
         )
 
+    def __str__(self) -> str:
+        return f"{self.kind}:{self.fanout}" if self.fanout else self.kind
+
+    def count(self, others: int) -> int:
+        """Return with how many of so many other peers a peer should link."""
+        wanted = {"all": others, "fanout": self.fanout, "third": max(THIRD_MIN, (others + 2) // 3)}[self.kind]
+        return min(wanted, others)
+
     def choose(self, others: Sequence[bytes], random: Random) -> list[bytes]:
         """Return a random selection of `others` (given in a defined order), at most NEIGHBOURS_MAX."""
-        wanted = {"all": len(others), "fanout": self.fanout, "third": max(THIRD_MIN, (len(others) + 2) // 3)}[self.kind]
-        pool, count = list(others), min(wanted, len(others), NEIGHBOURS_MAX)
+        pool, count = list(others), min(self.count(len(others)), NEIGHBOURS_MAX)
         for at in range(count):  # not all are shuffled: thousands may join at once
             drawn = at + random.below(len(pool) - at)
             pool[at], pool[drawn] = pool[drawn], pool[at]

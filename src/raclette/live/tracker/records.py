@@ -7,6 +7,7 @@ where payments to that name go.
 from dataclasses import dataclass, replace
 
 from raclette.live import wire_pb2 as wire
+from raclette.live.peer_addresses import hosts_to_dial
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.controls import check_host, heard_name
 from raclette.primitives.errors import DecodeError, PeerFault
@@ -25,6 +26,7 @@ class PeerRecord:
     """A peer's signed record; `sequence` grows with each one of the same node.
 
     `account_key` is 33 bytes (compressed secp256k1) or empty. An empty `host` with `port` 0 cannot be dialled.
+    `seen_at` is the tracker's unsigned addition: the host from which the peer has joined.
     """
 
     chain_id: int
@@ -35,6 +37,7 @@ class PeerRecord:
     port: int
     sequence: int
     signature: bytes = b""
+    seen_at: str = ""
 
     @property
     def digest(self) -> bytes:
@@ -60,6 +63,11 @@ class PeerRecord:
         """Where to dial the peer, if anywhere."""
         return PeerAddress(self.node_id, self.host, self.port) if self.host else None
 
+    def addresses(self, tracker_host: str) -> tuple[PeerAddress, ...]:
+        """Return where a reader dials the peer, the likeliest first, if it reaches the tracker at `tracker_host`."""
+        hosts = hosts_to_dial(self.host, self.seen_at, tracker_host) if self.host else ()
+        return tuple(PeerAddress(self.node_id, host, self.port) for host in hosts)
+
     def signed(self, signer: Signer) -> "PeerRecord":
         """Return a copy with the signature."""
         return replace(self, signature=signer.sign(self.digest))
@@ -75,6 +83,7 @@ class PeerRecord:
             port=self.port,
             sequence=self.sequence,
             signature=self.signature,
+            seen_at=self.seen_at,
         )
 
     @classmethod
@@ -91,6 +100,8 @@ class PeerRecord:
                 raise DecodeError("bad-record", "account key of the wrong size")
             address_of(message.account_key)
         check_host(message.host, message.port)
+        if message.seen_at:
+            check_host(message.seen_at, message.port)
         record = cls(
             chain_id=message.chain_id,
             node_id=message.node_id,
@@ -100,6 +111,7 @@ class PeerRecord:
             port=message.port,
             sequence=message.sequence,
             signature=message.signature,
+            seen_at=message.seen_at,
         )
         if not verifier.holds(Claim(record.node_id, record.digest, record.signature)):
             raise PeerFault("bad-signature", f"record of {record.node_id.hex()[:16]}")

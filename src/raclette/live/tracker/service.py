@@ -29,6 +29,7 @@ from raclette.live.tracker.machine import (
 )
 from raclette.live.tracker.outbox import Write
 from raclette.live.transport.contract import LocatesPeers, PeerHello, Service, Transport
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Flush, Lane
 from raclette.primitives.units import MINUTE, SECOND
 from raclette.store.contract import Store
@@ -95,7 +96,8 @@ class TrackerHost:
     def on_up(self, hello: PeerHello) -> None:
         """Report a new link to the machine."""
         network = self.transport.network(hello.node_id) if isinstance(self.transport, LocatesPeers) else ""
-        self._happen(LinkUp(self._time(), hello.node_id, network))
+        source = self.transport.source(hello.node_id) if isinstance(self.transport, TlsTransport) else ""
+        self._happen(LinkUp(self._time(), hello.node_id, network, source))
 
     def on_down(self, peer: bytes, reason: str) -> None:
         """Report a lost link to the machine."""

@@ -1,16 +1,18 @@
 """Outbound connections: one task per wanted peer dials until it is linked, and again when the link is lost.
 
 Waits double from `redial_first` to `redial_last`, with jitter, and reset after a link that lasted. A peer's configured
-and learned addresses are tried in turn.
+and learned addresses are tried in turn, with one wait after all of them.
 """
 
 import asyncio
+import os
 import random
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 
+from raclette.live.addresses import host_and_port
 from raclette.live.deadlines import LIBRARY_SECONDS, patient_timeout
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.limits import TransportLimits
@@ -115,6 +117,8 @@ class Dialer:
                 continue
             else:
                 turn += 1
+                if turn % len(places):
+                    continue
             await asyncio.sleep(wait * self._spread.uniform(0.5, 1.0))
             wait = min(last, 2 * wait)
 
@@ -175,8 +179,16 @@ class Dialer:
         except TimeoutError:
             link.abort("dial-timeout")
         except (OSError, ssl.SSLError, UnicodeError) as error:
-            link.abort(f"dial-{type(error).__name__}")
+            link.abort(_reason_of(error, address))
         finally:
             if link.hello is None and not link.closed.done():
                 link.abort("dial-cancelled")
         return False
+
+
+def _reason_of(error: Exception, address: PeerAddress) -> str:
+    """Return the reason of a failed dial; with the system's words where the error's class says nothing."""
+    reason = f"dial-{type(error).__name__}"
+    if type(error) is not OSError or not error.errno:
+        return reason
+    return f"{reason}: {os.strerror(error.errno).lower()} ({host_and_port(address.host, address.port)})"

@@ -70,9 +70,10 @@ class TransportLimits:
     network_bytes_per_second: int = 32 * MEBIBYTE
     # Largest frame after the hello.
     frame_bytes_max: int = FRAME_BYTES_MAX
-    # Waits between dials: doubled from the first to the last, and spread by up to half to avoid lockstep.
+    # Waits between dials: doubled from the first to the last, and spread by up to half to avoid lockstep. The last
+    # wait and the timeouts of two addresses fit into the 30 s in which a tracker's peers must link.
     redial_first: int = SECOND // 4
-    redial_last: int = 30 * SECOND
+    redial_last: int = 15 * SECOND
     # How long a stopping process lets queued frames leave.
     farewell_timeout: int = 2 * SECOND
     # Peers that are dialled until they answer, and bans that are remembered.

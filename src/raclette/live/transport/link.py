@@ -217,6 +217,11 @@ class Link(asyncio.Protocol):
         return plain_ip(str(name[0])) if name else ""
 
     @property
+    def remote_host(self) -> str:
+        """The other end's IP address; empty before the connection."""
+        return self.address.rpartition(":")[0]
+
+    @property
     def hello_instance(self) -> bytes:
         """The id of the peer's process; empty before its hello."""
         return self.hello.instance if self.hello is not None else b""

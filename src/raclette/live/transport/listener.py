@@ -56,8 +56,16 @@ class Listener:
     def open(self, host: str, port: int, *, awaits_address: bool = False) -> int:
         """Listen and return the bound port. For `awaits_address` see `sockets.bind`. Raises ConfigError."""
         self._socket = bind(host, port, awaits_address=awaits_address)
-        self._spawn(self._accept_loop(self._socket))
+        self._accepting = self._spawn(self._accept_loop(self._socket))
         return int(self._socket.getsockname()[1])
+
+    async def release(self) -> None:
+        """Free the port for another `open`. Handshakes and links go on."""
+        if self._socket is not None:
+            listener = self._socket
+            self._accepting.cancel()
+            await asyncio.wait([self._accepting])  # the loop holds the socket until then
+            listener.close()
 
     def close(self) -> None:
         """Stop accepting connections. Established links stay."""

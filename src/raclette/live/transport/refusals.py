@@ -8,7 +8,7 @@ import re
 from collections import OrderedDict
 from typing import TypeAlias
 
-from raclette.live.transport.contract import ChainIdentity
+from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.limits import TRANSPORT_VERSION
 from raclette.primitives.errors import PeerFault
 
@@ -24,22 +24,28 @@ _HASH_DIGITS = 16
 
 # Peers whose last refusal is remembered, on either way; the oldest are forgotten first.
 REMEMBERED_MAX = 4_096
+# Addresses of one peer whose last refusal is remembered.
+_ADDRESSES_MAX = 8
 
 Difference: TypeAlias = tuple[str, str]
+# The dialled address, or None for inbound connections -> its last reason.
+_Reasons: TypeAlias = dict[PeerAddress | None, str]
 
 
 class RefusalMemory:
     """The last reason for a failed connection with each peer, outbound and inbound."""
 
     def __init__(self) -> None:
-        self._dialled: OrderedDict[bytes, str] = OrderedDict()
-        self._came: OrderedDict[bytes, str] = OrderedDict()
+        self._dialled: OrderedDict[bytes, _Reasons] = OrderedDict()
+        self._came: OrderedDict[bytes, _Reasons] = OrderedDict()
 
-    def is_news(self, peer: bytes, reason: str, *, dialled: bool) -> bool:
+    def is_news(self, peer: bytes, reason: str, *, dialled: bool, address: PeerAddress | None = None) -> bool:
         """Record a reason; return False if it is unchanged, since a peer that is down is dialled for hours."""
         memory = self._dialled if dialled else self._came
-        before = memory.pop(peer, None)
-        memory[peer] = reason
+        reasons = memory[peer] = memory.pop(peer, {})
+        before, reasons[address] = reasons.get(address), reason
+        if len(reasons) > _ADDRESSES_MAX:
+            del reasons[next(iter(reasons))]
         if len(memory) > REMEMBERED_MAX:
             memory.popitem(last=False)
         return before != reason
@@ -50,9 +56,11 @@ class RefusalMemory:
         self._came.pop(peer, None)
 
     def why(self, peer: bytes) -> str:
-        """Return the most informative known reason; a chain mismatch takes precedence over a failed dial."""
-        came = self._came.get(peer, "")
-        return came if came.partition(":")[0] in _WORDS else self._dialled.get(peer, came)
+        """Return the most informative reason: a chain mismatch, else the peer's refusal, else the first address's."""
+        came = self._came.get(peer, {}).get(None, "")
+        if came.partition(":")[0] in _WORDS:
+            return came
+        return min(self._dialled.get(peer, {}).values(), key=lambda why: not why.startswith("refused-"), default=came)
 
 
 def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:

@@ -16,6 +16,7 @@ from dataclasses import replace
 
 from raclette.live.clock import agree_on_offset
 from raclette.live.logs import Logger
+from raclette.live.peer_addresses import WILDCARDS, host_as_seen, host_to_announce
 from raclette.live.transport.bootstrap import Bootstrap
 from raclette.live.transport.clones import Clones
 from raclette.live.transport.contract import (
@@ -55,10 +56,6 @@ _WATCH_SECONDS_MAX = 1.0
 _DRAIN_SECONDS = 0.01
 # Reason of a link that the admission rule refuses or ends.
 NOT_PERMITTED = "not-permitted"
-# Addresses that reach only the same machine.
-LOOPBACKS = ("127.0.0.1", "::1")
-# Link-local addresses are valid only with an interface name, which differs between machines.
-LINK_LOCAL = "fe80:"
 
 
 class TlsTransport:
@@ -128,7 +125,7 @@ class TlsTransport:
         self._values = handler if isinstance(handler, ValuesPeers) else None
         if self._listen is not None:
             self.port = self._listener.open(*self._listen, awaits_address=self._awaits_address)
-            if self._advertise is None and self._listen[0] not in ("0.0.0.0", "::"):
+            if self._advertise is None and self._listen[0] not in WILDCARDS:
                 self.hello = replace(self.hello, host=self._listen[0], port=self.port)
         self._watcher = asyncio.get_running_loop().create_task(self._watch())
 
@@ -251,13 +248,29 @@ class TlsTransport:
         link = self._links.get(peer)
         return link.network if link is not None else ""
 
+    def source(self, peer: bytes) -> str:
+        """Return the host from which a peer is linked, loopback if that is this machine; empty without a link."""
+        link = self._links.get(peer)
+        return host_as_seen(link.local_host, link.remote_host) if link is not None else ""
+
+    @property
+    def finds_address(self) -> bool:
+        """Whether its links tell its address, because it listens on all interfaces and has none to advertise."""
+        return self._advertise is None and self._listen is not None and self._listen[0] in WILDCARDS
+
     def reachable_at(self) -> tuple[str, int]:
-        """Return our advertised address, or else a link's local one, preferably not loopback; ("", 0) if none."""
-        if self.hello.host or self._listen is None:
+        """Return the address that was set, or else a link's local one, preferably not loopback; ("", 0) if none."""
+        if not self.finds_address:
             return self.hello.host, self.hello.port
-        hosts = {link.local_host for link in self._links.values()} - {""}
-        host = min(hosts, key=lambda host: (host in LOOPBACKS, host.startswith(LINK_LOCAL), host), default="")
+        host = host_to_announce(link.local_host for link in self._links.values())
         return (host, self.port) if host else ("", 0)
+
+    def renew_address(self, tracker: bytes) -> tuple[str, int]:
+        """Return the address to announce to a linked tracker. One that is found here also goes into later hellos."""
+        link = self._links.get(tracker)
+        if self.finds_address and link is not None and link.local_host:
+            self.hello = replace(self.hello, host=link.local_host, port=self.port)
+        return self.hello.host, self.hello.port
 
     @property
     def clock_offset(self) -> int | None:
@@ -381,7 +394,8 @@ class TlsTransport:
         """Tell the handler of a peer that was not linked before."""
         self.counters.links_made += 1
         self._refusals.forget(link.node_id)
-        _log.info("link-up", peer=link.node_id.hex()[:16], address=link.address, dialled=link.dialled is not None)
+        peer, dialled = link.node_id.hex()[:16], link.dialled is not None
+        _log.info("link-up", peer=peer, name=_name_of(link), address=link.address, dialled=dialled)
         if link.hello is not None and self._handler is not None:
             self._handler.on_up(link.hello)
 
@@ -445,7 +459,7 @@ class TlsTransport:
         count_reason(self.counters.links_lost, slug)
         if slug == "twin":
             self.clones.reported(peer)
-        _log.info("link-down", peer=peer.hex()[:16], reason=link.reason)
+        _log.info("link-down", peer=peer.hex()[:16], name=_name_of(link), reason=link.reason)
         if self._handler is not None:
             self._handler.on_down(peer, slug)
 
@@ -460,7 +474,7 @@ class TlsTransport:
         self._count_refusal(slug)
         dialled = link.dialled is not None
         peer = link.dialled.node_id if link.dialled is not None else link.node_id
-        if not peer or self._refusals.is_news(peer, link.reason, dialled=dialled):
+        if not peer or self._refusals.is_news(peer, link.reason, dialled=dialled, address=link.dialled):
             _log.info("link-refused", peer=str(link.dialled or link.address), reason=link.reason)
 
     def _count_refusal(self, reason: str) -> None:
@@ -493,3 +507,8 @@ class TlsTransport:
                 if refusal := self._refusal(link):
                     link.close(NOT_PERMITTED, refusal)
                 link.watch(now)
+
+
+def _name_of(link: Link) -> str:
+    """Return the name that a peer has given itself, or else the beginning of its id."""
+    return link.hello.name if link.hello is not None and link.hello.name else link.node_id.hex()[:16]

@@ -35,7 +35,8 @@ _OTHER_VERSION = ("wrong-version",)
 _FORK_MANUAL = "`raclette docs troubleshooting#nodes-have-different-final-blocks`"
 _RESET_MANUAL = "`raclette docs troubleshooting#a-reset-is-half-done`"
 _START_VALIDATORS = (
-    "Start the validators (or miners, where these elect) that are down, and see that they reach each other."
+    "Start the validators (or miners, where these elect) that are down, and see that they reach each other and that "
+    "their clocks agree."
 )
 _MOVED = "If the node has moved to another folder or machine, stop this copy and disable its service instead."
 # Reasons for which a reachable tracker refuses a node.
@@ -151,15 +152,38 @@ def _isolated(facts: Facts, past: FactHistory) -> str | None:
         return _cut_off(facts, past)
     if _differs(facts, _OTHER_CHAIN + _OTHER_VERSION):
         return None
+    return _no_link(facts)
+
+
+def _no_link(facts: Facts) -> str:
     why = f": {'; '.join(facts.refusals)}" if facts.refusals else ""
+    if (unreached := facts.unreached) is not None:
+        more = ", …" if unreached.listed > len(unreached.some) else ""
+        why += f"; the tracker lists {', '.join(unreached.some)}{more}"
     return f"no link to any of {_count(facts.peers_expected, 'peer')}{why}"
 
 
-def _help_permission(facts: Facts) -> str | None:
-    """Return the advice for a node whose links fail for lack of a permission."""
-    if not any("not-permitted" in refusal for refusal in facts.refusals):
+def _help_link(facts: Facts) -> str | None:
+    """Return the advice for a node that lacks a permission, or that reaches its tracker but none of the peers."""
+    if any("not-permitted" in refusal for refusal in facts.refusals):
+        return "Ask for the permission that the reason names (raclette docs permissions); the node keeps dialling."
+    if (unreached := facts.unreached) is None or any("banned" in refusal for refusal in facts.refusals):
         return None
-    return "Ask for the permission that the reason names (raclette docs permissions); the node keeps dialling."
+    advice = (
+        "If they still run, firewalls or NAT block both directions. Start a peer on the tracker's machine, or let TCP "
+        f"port {unreached.port} through this machine's firewall."
+    )
+    if not unreached.announced:
+        return advice
+    return (
+        f"This peer is set to the address {unreached.announced}, but reaches the tracker from {unreached.actual}: "
+        f"check `advertise` and `listen` in node.toml, or the program's `host`. {advice}"
+    )
+
+
+def explain_isolation(facts: Facts) -> str:
+    """Return cause and remedy for a node that reaches none of its tracker's peers, without a rule's delay; or ""."""
+    return f"This peer has {_no_link(facts)}. {_help_link(facts) or ''}".rstrip() if facts.unreached else ""
 
 
 def _lost_record(facts: Facts, past: FactHistory) -> str | None:
@@ -370,9 +394,9 @@ def _help_enroll(facts: Facts) -> str | None:
     if facts.has_vote or not facts.draws:
         return None
     return (
-        "Let an account vote through it: `raclette node enroll data/node.key`, which names the block from which "
-        "the vote "
-        "counts. If that is done, wait for this block; if the node is only to follow, active = false."
+        "Let an account vote through it: `raclette node enroll data/node.key`, typed in the node's folder, names the "
+        "block from which the vote counts. If that is done, wait for this block; if the node is only to follow, "
+        "active = false."
     )
 
 
@@ -384,6 +408,9 @@ def _slow(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:
+    # A sole validator needs no peer, so it is not isolated, and no stranger at its tracker can make it unready.
+    if facts.unreached is not None and not _needs_peers(facts):
+        return _no_link(facts)
     # A lost quorum is reported by its own rule.
     if not facts.unlinked or (facts.reach < facts.quorum and not past.stands):
         return None
@@ -470,7 +497,7 @@ RULES = (
         "Check the network, whether its peers run, and their addresses in its configuration; bans end by themselves.",
         is_ready=False,
         begins_after=RESTART,
-        advise=_help_permission,
+        advise=_help_link,
     ),
     Rule(
         "reset-missing",
@@ -562,6 +589,7 @@ RULES = (
         _missing_links,
         "Start those nodes, or fix their connections to this one. Meanwhile other validators relay their votes.",
         begins_after=RESTART,
+        advise=lambda facts: _help_link(facts) if facts.unreached else None,
     ),
     Rule(
         "no-tracker",

@@ -57,6 +57,20 @@ class OpenReset(NamedTuple):
     lacks_earlier: bool = False
 
 
+class Unreached(NamedTuple):
+    """The number of peers that the tracker lists while this node has no link, and name and address of `some`.
+
+    The node listens at `port`. `announced` is the host that its user has set, if the node reaches the tracker from
+    another one, `actual`.
+    """
+
+    listed: int
+    some: tuple[str, ...]
+    port: int
+    announced: str = ""
+    actual: str = ""
+
+
 class LeaderChanges(NamedTuple):
     """Number of leaders `given_up` for lack of progress, counted from 0 in each `term`."""
 
@@ -158,6 +172,8 @@ class Facts:
     stood_still: int = 0
     # This node's reset, until its term has a final block.
     reset: OpenReset | None = None
+    # The peers that its tracker lists, while it has no link with any.
+    unreached: Unreached | None = None
 
 
 class FactHistory(NamedTuple):

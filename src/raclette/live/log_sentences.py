@@ -1,0 +1,39 @@
+"""Log events as sentences, for a person's terminal: all warnings and errors, and the few other events that matter."""
+
+from typing import Any
+
+import structlog
+
+_SENTENCES = {
+    "condition-began": "{name}: {detail}. {advice}",
+    "condition-ended": 'The state "{name}" has ended.',
+    "tracker-joined": "This peer has joined the tracker as {name}.",
+    "tracker-name-taken": "The name {name} is taken by another key at the tracker, so this peer is called {instead}. "
+    "To keep a name, start from the same folder each time.",
+    "tracker-refused": "The tracker refuses this peer ({reason}): {detail}",
+    "link-up": "Linked with {name} at {address}.",
+    "link-down": "The link with {name} has ended ({reason}).",
+    "peer-joined": "{name} has joined, and listens at {at}.",
+    "peer-left": "{name} has left.",
+    "peer-silent": "{name} no longer answers.",
+    "unsafe-genesis": "{what}",
+}
+# The health state `slow` reports a stall that matters.
+_OMITTED = "slow-loop"
+_CONTEXT = ("event", "level", "timestamp", "component", "exception")
+
+
+def as_sentence(logger: Any, method: str, event: structlog.typing.EventDict) -> str:
+    """Render an event for structlog. Raises DropEvent for one that does not concern a person."""
+    name, level = str(event["event"]), event["level"]
+    is_trouble = level not in ("debug", "info")
+    if name == _OMITTED or not (is_trouble or name in _SENTENCES):
+        raise structlog.DropEvent
+    try:
+        text = _SENTENCES[name].format_map(event)
+    except KeyError:
+        fields = "; ".join(f"{key}: {value}" for key, value in event.items() if key not in _CONTEXT)
+        text = f"{name} ({fields})" if fields else name
+    # Peers have written some of the values.
+    text = "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
+    return "\n".join(filter(None, (f"{level}: {text}" if is_trouble else text, event.get("exception"))))
