@@ -8,7 +8,9 @@ On one machine:
 On several machines, with a tracker on babylon1:
 
     python voting.py --tracker babylon1:7044 --be-tracker      # on babylon1
-    python voting.py ann --listen 0.0.0.0:7045 --tracker babylon1:7044
+    python voting.py ann --tracker babylon1:7044               # on any machine
+
+If all voters' machines have firewalls, also run one peer on babylon1.
 
 The votes end with the last peer, unless one keeps its chain: python voting.py ann --folder ann
 
@@ -79,6 +81,8 @@ class VotingMachine:
         """Ask for options until the user quits."""
         threading.Thread(target=self.watch, daemon=True).start()
         while True:
+            if isolation := self.peer.isolation:
+                print(f"Warning: votes and tally are not shared with the other voters. {isolation}")
             option = input("Enter option ('a' add record, 'd' display tally, 'q' quit): ").strip()
             if option == "q":
                 return
@@ -87,6 +91,8 @@ class VotingMachine:
                 self.mining(make_vote(voter, input("Enter choice: ").strip()))
             elif option == "d":
                 print("\n".join(tally_votes(self.peer.get_data())) or "No votes yet")
+            elif option:
+                print(f"Unknown option {option!r}")
 
     def mining(self, vote: dict[str, str]) -> None:
         """Add a vote and wait for its block."""
@@ -120,7 +126,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Vote in an election shared by all instances of this program.")
     parser.add_argument("name", nargs="?", default="me", help="your name among the peers")
     parser.add_argument("peer", nargs="?", default="", metavar="HOST:PORT", help="a peer to join")
-    parser.add_argument("--listen", default="127.0.0.1:0", metavar="HOST:PORT", help="default: %(default)s")
+    parser.add_argument("--listen", metavar="HOST:PORT", help="default: loopback, or as widely as the tracker")
     parser.add_argument("--tracker", default="", metavar="HOST:PORT", help="a tracker that knows the peers")
     parser.add_argument("--be-tracker", action="store_true", help="run as that tracker until Enter is pressed")
     parser.add_argument("--folder", help="keep this peer's key and chain here (default: in memory)")
@@ -130,13 +136,14 @@ def main() -> None:
         with Tracker(port=port, valid=is_valid_vote) as tracker:
             input(f"tracker listens at port {tracker.address[1]}; press Enter to stop it\n")
         return
-    host, port = address(options.listen)
+    host, port = address(options.listen) if options.listen else (None, 0)
     with Peer(
         options.name, valid=is_valid_vote, host=host, port=port, tracker=options.tracker, folder=options.folder
     ) as peer:
+        tracker_name = peer.connect() if options.tracker else ""
         print(f"{options.name} listens at {peer.address[0]}:{peer.address[1]}", flush=True)
         if options.tracker:
-            print(f"joined {peer.connect()}", flush=True)
+            print(f"joined {tracker_name}", flush=True)
         if options.peer:
             print(f"linked with {peer.connect(*address(options.peer))}", flush=True)
         VotingMachine(peer).start_voting()

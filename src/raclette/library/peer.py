@@ -29,6 +29,7 @@ from raclette.library.peer_transport import CONNECT_SECONDS
 from raclette.library.values import Record, Valid, encode_value
 from raclette.live.addresses import parse_host_port
 from raclette.live.logs import Logger
+from raclette.live.peer_addresses import LOOPBACK
 from raclette.live.transport.controls import check_name
 from raclette.node.config import node_config
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
@@ -66,7 +67,7 @@ class Peer:
         identity: Identity | None = None,
         folder: str | Path | None = None,
         chain: Blockchain | None = None,
-        host: str = "127.0.0.1",
+        host: str | None = None,
         port: int = 0,
         active: bool = True,
         tracker: str | tuple[str, int] = "",
@@ -78,6 +79,9 @@ class Peer:
         peers. `folder` stores key and chain (default: memory). `chain` is one to start from. Without `active` it
         neither mines nor votes. `tracker` ("host:port" or a tuple) is where `connect()` asks for peers. With `wait`,
         `add_data` returns after the block unless its call says otherwise.
+
+        Without `host` it listens on loopback, and on all interfaces once it joins a tracker that other machines can
+        reach.
         """
         try:
             self.name = check_name(name)
@@ -102,7 +106,7 @@ class Peer:
         # Transactions accepted here, by hash: `outcome` explains why no block contains one.
         self._submitted: dict[bytes, bytes] = {}
         known = identity_of(self.genesis, self._ledger)
-        self._links = PeerLinks(self.name, self.identity, known, tracker)
+        self._links = PeerLinks(self.name, self.identity, known, tracker, has_host=host is not None)
         config = node_config(
             self.genesis,
             self.identity.signer,
@@ -120,7 +124,8 @@ class Peer:
             if self._folder is None
             else open_store(self._folder / "db", known.chain_id, known.genesis_hash)
         )
-        self._live = PeerNode(self.name, config, store, self._folder, self._links, (host, port))
+        listen = LOOPBACK if host is None else host, port
+        self._live = PeerNode(self.name, config, store, self._folder, self._links, listen)
         try:
             self._live.launch(lambda: self._take_over(chain))
         except BaseException:
@@ -150,7 +155,7 @@ class Peer:
     @property
     def address(self) -> tuple[str, int]:
         """Where others `connect`: host and port."""
-        return self._live.address
+        return self._links.address(self._live.address)
 
     def connect(
         self, host: str = "", port: int = 0, node_id: bytes | str | None = None, *, timeout: float = CONNECT_SECONDS
@@ -194,6 +199,11 @@ class Peer:
     def peer_list(self) -> list[Neighbour]:
         """The same as `peers`."""
         return self.peers
+
+    @property
+    def isolation(self) -> str:
+        """The cause and the remedy while the peer has no link, although its tracker lists others; else empty."""
+        return self._live.call(lambda: self._live.host.watch.isolation(), str)
 
     # Data
 

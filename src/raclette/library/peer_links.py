@@ -13,6 +13,7 @@ from raclette.library.peer_transport import POLL_SECONDS, PeerTransport, identif
 from raclette.live.addresses import host_and_port
 from raclette.live.connect_permission import node_admission
 from raclette.live.host import LiveHost
+from raclette.live.peer_addresses import hosts_to_dial
 from raclette.live.peer_exchange import PeerExchange
 from raclette.live.transport.contract import ChainIdentity, LinkStatus, PeerAddress, Role
 from raclette.node.node import Node
@@ -40,8 +41,17 @@ class Neighbour(NamedTuple):
 class PeerLinks:
     """The network side of a peer. Call its methods on the peer's thread."""
 
-    def __init__(self, name: str, identity: Identity, chain: ChainIdentity, tracker: str | tuple[str, int]) -> None:
-        """Raise ConfigError if `tracker` is neither empty nor an address."""
+    def __init__(
+        self,
+        name: str,
+        identity: Identity,
+        chain: ChainIdentity,
+        tracker: str | tuple[str, int],
+        *,
+        has_host: bool = True,
+    ) -> None:
+        """Raise ConfigError if `tracker` is neither empty nor an address. `has_host`: the program has set one."""
+        self._has_host = has_host
         self._name, self._identity, self._chain = name, identity, chain
         self.tracker_at = tracker_address(tracker)
         # From `disconnect()` until `connect`.
@@ -57,7 +67,7 @@ class PeerLinks:
         """Create the transport for the node's next run."""
         self._node, self._has_caught_up = node, False
         self.transport = PeerTransport(self._identity.seed, self._chain, listen=listen, name=self._name)
-        self.transport.is_offline = self.is_offline
+        self.transport.is_offline, self.transport.follows_tracker = self.is_offline, not self._has_host
         self.transport.admission = node_admission(node, self._named, lambda: self._membership.tracker_id)
         return self.transport
 
@@ -72,6 +82,10 @@ class PeerLinks:
         ending.callback(self._exchange.stop)
         ending.callback(self._membership.leave)
 
+    def address(self, listen: tuple[str, int]) -> tuple[str, int]:
+        """Return the address for others: `listen`, unless the peer has found its own. Any thread may call this."""
+        return listen if self._has_host else (self.transport.hello.host, listen[1])
+
     def neighbours(self) -> list[Neighbour]:
         """Return the linked peers, without the tracker."""
         links = [link for link in self.transport.links() if link.hello.role is Role.NODE]
@@ -82,7 +96,9 @@ class PeerLinks:
         if link.dialled:
             return link.address
         said = self._exchange.record_of(link.hello.node_id) or link.hello
-        return host_and_port(said.host, said.port) if said.host else ""
+        if not said.host:
+            return ""
+        return host_and_port(hosts_to_dial(said.host, "", self.transport.source(link.hello.node_id))[0], said.port)
 
     async def connect(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
         """Go online and link with the peer at `host`, else with the tracker; return its name. Raises NotConnected."""
@@ -128,7 +144,7 @@ class PeerLinks:
         before = self.transport.counters.refusals.copy()
         try:
             async with asyncio.timeout(timeout):
-                node_id = node_id or (await identify(self._identity.seed, host, port))[0]
+                node_id = node_id or await identify(self._identity.seed, host, port)
                 if node_id == self._identity.node_id:
                     raise NotConnected(f"{host}:{port} is this peer itself")
                 self._readmit(node_id)

@@ -108,18 +108,13 @@ class TrackerMembership:
         """
         if self._client is not None and self._transport.live_link(self._client.tracker_id) is not None:
             return
-        node_id, own_host = await identify(self._identity.seed, host, port)
+        node_id = await identify(self._identity.seed, host, port)
         if self._key not in (None, node_id):
             raise PeerFault("wrong-key", f"its node id is {node_id.hex()}, not the one given to connect")
         if self._client is not None and self._client.tracker_id == node_id:
             return
         self._stop_client()
-        if self._transport.hello.host:
-            own_host = self._transport.hello.host
-        tracker = PeerAddress(node_id, host, port)
-        membership = Membership(
-            tracker, self._chain_id, self._transport.hello.name, b"", own_host, self._transport.port
-        )
+        membership = Membership(PeerAddress(node_id, host, port), self._chain_id, self._transport.hello.name, b"")
         self._host.tracker_handler = self._client = TrackerClient(
             membership, self._identity.signer, self._transport, self._store, usefulness=self._host.usefulness
         )

@@ -1,12 +1,17 @@
-"""The transport of a `Peer`: it can go offline, identify the node at an address, and explain a refusal."""
+"""The transport of a `Peer`: it can go offline, listen as widely as its tracker, and explain a refusal."""
 
 import asyncio
 from collections import Counter
 
+from raclette.live.logs import Logger
+from raclette.live.peer_addresses import LOOPBACK, is_loopback, listen_host_of_member
+from raclette.live.sockets import EVERYWHERE
 from raclette.live.transport.link import Link
 from raclette.live.transport.tls import context_for, node_id_of
 from raclette.live.transport.tls_transport import NOT_PERMITTED, TlsTransport
-from raclette.primitives.errors import PeerFault
+from raclette.primitives.errors import ConfigError, PeerFault
+
+_log = Logger("peer")
 
 CONNECT_SECONDS = 10.0
 # Interval at which a caller of `connect` checks whether the link is up.
@@ -22,6 +27,30 @@ class PeerTransport(TlsTransport):
     """A transport that refuses every link while it `is_offline`."""
 
     is_offline = False
+    # Whether the program has left the choice of the host to the peer.
+    follows_tracker = False
+    _moving: asyncio.Task[None] | None = None
+
+    def renew_address(self, tracker: bytes) -> tuple[str, int]:
+        """Listen on all interfaces if other machines can reach the tracker; return the address to announce."""
+        link = self.live_link(tracker)
+        if self.follows_tracker and not self.finds_address and link is not None and link.hello is not None:
+            # The hello of a tracker that listens on all interfaces has no host.
+            host = listen_host_of_member(link.remote_host, link.hello.host or EVERYWHERE)
+            if not is_loopback(host):
+                self._listen = host, self.port
+                self._moving = asyncio.create_task(self._listen_at(host))
+        return super().renew_address(tracker)
+
+    async def _listen_at(self, host: str) -> None:
+        await self._listener.release()
+        if self._stopping:
+            return
+        try:
+            self._listener.open(host, self.port)
+        except ConfigError as error:
+            _log.warning("listens-on-loopback", why=f"{error}; give the peer another port")
+            self._listener.open(LOOPBACK, self.port)
 
     def admit(self, link: Link) -> bool:
         if self.is_offline:
@@ -36,12 +65,11 @@ class PeerTransport(TlsTransport):
         return next((f"{reason}: {_PERMANENT[reason]}" for reason in new if reason in _PERMANENT), "")
 
 
-async def identify(seed: bytes, host: str, port: int) -> tuple[bytes, str]:
-    """Return the authenticated node id at the address, and our own address. Raises OSError, PeerFault."""
+async def identify(seed: bytes, host: str, port: int) -> bytes:
+    """Return the authenticated node id at the address. Raises OSError, PeerFault."""
     context = context_for(seed, server=False)
     _, writer = await asyncio.open_connection(host, port, ssl=context, server_hostname="raclette")
     try:
-        key = node_id_of(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
-        return key, str(writer.get_extra_info("sockname")[0])
+        return node_id_of(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
     finally:
         writer.close()

@@ -1,8 +1,12 @@
 """`Tracker`: peer discovery service for one chain, on its own thread."""
 
+import asyncio
 import atexit
+import socket
+import sys
+import threading
 from collections.abc import Mapping, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +15,8 @@ from raclette.library.background_loop import Background, NotRunning
 from raclette.library.genesis import identity_of, make_genesis, make_ledger
 from raclette.library.identity import Identity
 from raclette.library.values import Valid
+from raclette.live.addresses import host_and_port
+from raclette.live.peer_addresses import WILDCARDS
 from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.service import TrackerHost
@@ -66,10 +72,34 @@ class Tracker:
         book = self._host.machine.book
         return self._background.call(lambda: sorted(book.record(node_id).name for node_id in book.listed()))
 
-    def start_listening(self) -> None:
-        """Start; return when peers can join. Raises ConfigError if the port is taken."""
-        if self._background is not None:
-            return
+    def start_listening(self, *, wait: bool = False) -> None:
+        """Start; return when peers can join. Raises ConfigError if the port is taken.
+
+        With `wait`, print where it listens, serve until Ctrl-C or `close`, and then return closed. Without it, the
+        tracker ends with its program.
+        """
+        if self._background is None:
+            self._launch()
+        if wait:
+            self._serve()
+
+    def _serve(self) -> None:
+        """Serve until the tracker ends. Raises its failure."""
+        host, port = self.address
+        where = host_and_port(host, port)
+        if host in WILDCARDS:
+            where = f"port {port} of all addresses of this machine ({socket.gethostname()})"
+        try:
+            with suppress(KeyboardInterrupt):
+                print(f"{self._name} listens at {where}; Ctrl-C stops it", flush=True)
+                self._ended.wait()
+        finally:
+            self.close()
+        if self._host.failure is not None:
+            raise self._host.failure
+
+    def _launch(self) -> None:
+        self._ended = threading.Event()
         self._background = Background(self._name)
         try:
             self._background.run(self._start())
@@ -77,7 +107,7 @@ class Tracker:
             self._background.close()
             self._background = None
             raise
-        atexit.register(self.close)
+        atexit.register(self._close_at_exit)
 
     async def _start(self) -> None:
         chain, folder = self._chain, self._folder
@@ -93,14 +123,22 @@ class Tracker:
             self._host = TrackerHost(machine, self._transport, store)
             ending.push_async_callback(self._host.stop)
             await self._host.start()
+            self._running = asyncio.create_task(self._host.wait())
+            self._running.add_done_callback(lambda _: self._ended.set())
             self._ending = ending.pop_all()
 
     def close(self) -> None:
         """Stop listening. Idempotent."""
-        if self._background is not None:
-            self._background.close(self._ending.aclose)
+        if (background := self._background) is not None:
+            background.close(self._ending.aclose)
             self._background = None
-            atexit.unregister(self.close)
+            atexit.unregister(self._close_at_exit)
+
+    def _close_at_exit(self) -> None:
+        self.close()
+        if not self._transport.counters.links_made:
+            advice = "to keep it serving, call start_listening(wait=True)"
+            print(f"{self._name} ends with its program, before any peer has joined; {advice}", file=sys.stderr)
 
     def __enter__(self) -> "Tracker":
         self.start_listening()
