@@ -29,6 +29,7 @@ from raclette.protocols import PROTOCOLS
 
 FILE = ROOT / "docs" / "project" / "five-designs.md"
 PAGE = FILE.read_text("utf-8")
+# Design C has tests of its own below, and tests/rooms runs "On several machines".
 SECTIONS = {text.split()[0].rstrip("."): text for text in PAGE.split("\n## ")[1:]}
 SPAN = re.compile("`([^`]+)`")
 # The recipient, message and amount for the prompts of `send`, which asks again after a wrong amount.
@@ -164,7 +165,7 @@ class Student:
 @pytest.mark.parametrize(
     "is_full", [pytest.param(False, id="short"), pytest.param(True, id="full", marks=pytest.mark.long)]
 )
-@pytest.mark.parametrize("section", [name for name in SECTIONS if name != "C"])
+@pytest.mark.parametrize("section", [name for name in SECTIONS if name not in ("C", "On")])
 def test_rows_of_a_design_run_on_its_network(
     section: str, is_full: bool, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -17,8 +17,9 @@ from typing import NamedTuple, Protocol
 from raclette.chain.genesis import Genesis
 from raclette.deploy.extension_files import copy_into, own_code
 from raclette.deploy.local_network import write_toml
-from raclette.deploy.network_folders import PEER_PORT, RPC_PORT, is_loopback, listen_host, write_service
+from raclette.deploy.network_folders import PEER_PORT, RPC_PORT, write_service
 from raclette.deploy.ports import claim_port
+from raclette.deploy.sample_faucet import sample_payer
 from raclette.deploy.state_sync import Display, Synced, SyncOptions, check_file, sync_state
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile, load_config
@@ -26,6 +27,7 @@ from raclette.live.database_swap import finish_swap
 from raclette.live.keyfile import load_key, load_or_create_key
 from raclette.live.logs import set_up_logs
 from raclette.live.open_database import OpenDatabase, chain_identity, open_origin, read_genesis
+from raclette.live.peer_addresses import hosts_to_dial, is_loopback, listen_host, listen_host_of_member
 from raclette.live.resets import read_reset, stored_resets, write_reset
 from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.controls import check_name
@@ -48,6 +50,7 @@ from raclette.wallet.pins import Pins
 # An account that is made because the wallet has none.
 ACCOUNT = "me"
 GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
+FAUCET_KEY = "sample-faucet.key"
 # In the wallet's folder: the folders that `join` has made, one a line. It only serves to choose unused ports.
 JOINED = "joined"
 # In the wallet's folder: the key of a node that a network has refused, until `join` succeeds with it.
@@ -68,6 +71,8 @@ class Joined(NamedTuple):
     has_terms: bool = False
     resets: Sequence[Border] = ()
     synced: Synced = Synced("blocks", "the protocol has no snapshots")
+    # Whether an account can let the node vote with its stake.
+    enrolls: bool = False
 
 
 class Dialogue(Display, Protocol):
@@ -89,6 +94,7 @@ def join_network(
     reset_files: Sequence[Path] = (),
     sync: SyncOptions = SyncOptions(),  # noqa: B008
     user: Dialogue,
+    wallet_folder: Path | None = None,
 ) -> Joined:
     """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
 
@@ -97,9 +103,9 @@ def join_network(
     it. Raises PeerFault ("wrong-genesis": another fingerprint), ConfigError, StoreRefused; then nothing is
     stored, except `WAITING_KEY`, and a node with block 0 only if the last step fails: `state_sync.sync_state`.
     """
-    set_up_logs("warning")
+    set_up_logs("warning", for_person=True)
     _check_name(name)
-    wallet = Wallet()
+    wallet = Wallet(wallet_folder)
     if account and not wallet.has(account):
         wallet.check_free(account)
     where = host_and_port(*address)
@@ -119,6 +125,8 @@ def join_network(
         if not {*resets} <= {*joined.resets}:
             raise ConfigError(f"{folder} has a node that lacks a reset of this chain: see `raclette validators reset`")
         _check_resets(source, joined.resets, f"give it to `raclette validators reset --file` for {folder}")
+        for warning in _address_warnings(joined, source):
+            user.say(f"warning: {warning}")
         return _synced(joined, source, sync, user)
     _check_resets(source, resets, "add --reset FILE")
     _check_choice(wallet, account)
@@ -161,7 +169,8 @@ def join_network(
 
 def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
     """Give the node a snapshot, if it can take one and that is the better way."""
-    named = _reachable((*source.first.nodes, *source.first.peers), is_here=is_loopback(source.ip))
+    listed = (node._replace(host=hosts_to_dial(node.host, "", source.ip)[0]) for node in source.first.nodes)
+    named = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
     peers = _reachable((*named, *joined.config.peers), is_here=True)
     synced = sync_state(joined.config, source, peers, options, user)
     known = {joined.node_id, *(peer.node_id for peer in joined.config.peers)}
@@ -287,7 +296,10 @@ def _check_choice(wallet: Wallet, name: str) -> None:
 def _account(wallet: Wallet, name: str, user: Dialogue) -> Account:
     if name or not wallet.accounts():
         name = name or ACCOUNT
-        return wallet.find(name) if wallet.has(name) else wallet.create(name, user.new_passphrase())
+        if wallet.has(name):
+            return wallet.find(name)
+        user.say(f"Creating the account {name}; its passphrase protects its key in {wallet.folder}.")
+        return wallet.create(name, user.new_passphrase())
     return wallet.default()
 
 
@@ -330,7 +342,16 @@ def _existing(folder: Path, chain: ChainIdentity) -> Joined:
     node_id = Ed25519Signer(load_or_create_key(config.key_path)).public_key
     protocol = find_protocol(read_genesis(config.node.genesis).protocol)
     resets = list(stored_resets(config.node.data_dir, chain.genesis_hash).values())
-    return Joined(folder, chain, node_id, config, is_new=False, has_terms=has_terms(protocol), resets=resets)
+    return Joined(
+        folder,
+        chain,
+        node_id,
+        config,
+        is_new=False,
+        has_terms=has_terms(protocol),
+        resets=resets,
+        enrolls=protocol.enrolls,
+    )
 
 
 def _fetch(source: GenesisSource, file: Path, user: Dialogue) -> None:
@@ -374,10 +395,10 @@ def _write(
     protocol = find_protocol(rules.protocol)
     is_here = is_loopback(source.ip)
     others = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
-    tracker = _reachable([source.tracker] if source.tracker else [], is_here=is_here)
-    port = claim_port(PEER_PORT, taken)
-    # A tracker passes on the advertised address, not the connection's source address.
-    advertise = {} if is_here or not tracker else {"advertise": host_and_port(source.own_ip, port)}
+    tracker, listen = _find_tracker(source)
+    payer = None if is_loopback(listen) else sample_payer(rules, owner.address)
+    if payer is not None:
+        create_file(draft / FAUCET_KEY, f"{payer.secret.hex()}\n".encode(), 0o600)
     write_toml(
         draft / CONFIG,
         {
@@ -393,16 +414,49 @@ def _write(
                 **({} if trusted is None else {"trust": str(trusted)}),
             },
             "network": {
-                "listen": host_and_port(listen_host(source.ip), port),
-                **advertise,
+                "listen": host_and_port(listen, claim_port(PEER_PORT, taken)),
                 "peers": [str(peer) for peer in others],
-                "tracker": str(tracker[0]) if tracker else "",
+                "tracker": str(tracker or ""),
             },
             "rpc": {"listen": f"127.0.0.1:{claim_port(RPC_PORT, taken)}"},
+            **({} if payer is None else {"faucet": {"key_file": FAUCET_KEY}}),
         },
     )
     for own in own_code(rules.protocol, rules.ledger):
         copy_into(draft, own)
+
+
+def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
+    """Return the address of the source's tracker from here, if it has one, and the host at which a member listens."""
+    tracker = source.tracker
+    if tracker is not None and not source.is_tracker and is_loopback(tracker.host):
+        # It runs on the source's machine, and only its own answer tells whether other machines reach it.
+        host = hosts_to_dial(tracker.host, "", source.node.host)[0]
+        with suppress(PeerFault):
+            answer = asyncio.run(contact(host, tracker.port, source.seed))
+            if answer.node.node_id == tracker.node_id:
+                source = answer
+    if source.is_tracker and source.first.tracker is not None:
+        return source.node, listen_host_of_member(source.ip, source.first.tracker.host)
+    if tracker is None or is_loopback(tracker.host):
+        return tracker if is_loopback(source.ip) else None, listen_host(source.ip)
+    return tracker, listen_host(tracker.host if is_loopback(source.ip) else source.ip)
+
+
+def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:
+    """Yield the addresses of an existing folder that look outdated. They stay, since its user may have set them."""
+    network, file = joined.config.network, joined.folder / CONFIG
+    if not source.is_tracker:
+        return
+    if network.advertise and parse_host_port(network.advertise)[0] != source.own_ip:
+        yield (
+            f"the node announces {network.advertise}, but reaches the tracker from {source.own_ip}; unless you have "
+            f"chosen that address, delete the line `advertise` in {file}"
+        )
+    host, port = parse_host_port(network.listen)
+    if is_loopback(host) and not is_loopback(wider := _find_tracker(source)[1]):
+        setting = f'listen = "{host_and_port(wider, port)}"'
+        yield f"other machines can reach the tracker, but not this node; for that, set {setting} in {file}"
 
 
 def _write_service(draft: Path, place: Path) -> None:

@@ -16,6 +16,7 @@ from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_bl
 from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.deploy.moved_ports import MovedPort, port_warnings
+from raclette.deploy.network_folders import PEER_PORT, TRACKER_PORT
 from raclette.deploy.ports import avoid_ports, can_listen, free_port, hold_port
 from raclette.ledgers.bank.bank import FREE_GAS
 from raclette.ledgers.permissions import ADMIN, ISSUE, ORGANISE, PERMISSIONS
@@ -173,8 +174,14 @@ class PersistentNetwork(LocalNetwork):
             self._moves.append(MovedPort(listener, wanted, other))
         return other
 
+    def _peer_port(self, config: Path, usual: int) -> int:
+        """Return a process's last port for peers; else the `usual` one if a firewall has to admit it, or 0 for any."""
+        return _last_port(config) or (usual if self.plan.open_at else 0)
+
     def _write_tracker_config(self, folder: Path) -> None:
-        self.tracker_port = self._prefer("tracker", _last_port(folder / "tracker.toml"), self.tracker_port)
+        self.tracker_port = self._prefer(
+            "tracker", self._peer_port(folder / "tracker.toml", TRACKER_PORT), self.tracker_port
+        )
         super()._write_tracker_config(folder)
 
     def _make_genesis(self) -> Genesis:
@@ -182,7 +189,7 @@ class PersistentNetwork(LocalNetwork):
 
     def _member(self, index: int) -> LocalNode:
         node = super()._member(index)
-        node.port = self._prefer("peer", _last_port(node.folder / "node.toml"), node.port)
+        node.port = self._prefer("peer", self._peer_port(node.folder / "node.toml", PEER_PORT + index), node.port)
         port = self._prefer("RPC", self._first_rpc_port and self._first_rpc_port + index, node.rpc_port)
         if port != node.rpc_port:
             node.serve_at(port, node.metrics_port)

@@ -26,13 +26,18 @@ def lan_address(named: str = "") -> str:
                 probe.bind((named, 0))
                 return named
         raise ConfigError(f"--lan-address is {quoted(named)}; accepted: an IPv4 address of this machine")
-    for address in _own_addresses():
-        if not (address.is_global or address.is_loopback or address.is_unspecified):
+    for address in own_addresses():
+        if not address.is_global:
             return str(address)
     raise ConfigError(
         "--lan: this machine has no private IPv4 address; connect it to the phones' network, or name an address with "
         "--lan-address"
     )
+
+
+def own_addresses() -> Iterator[IPv4Address]:
+    """Yield this machine's IPv4 addresses besides loopback, first that of the default route."""
+    return (address for address in _own_addresses() if not (address.is_loopback or address.is_unspecified))
 
 
 def _own_addresses() -> Iterator[IPv4Address]:

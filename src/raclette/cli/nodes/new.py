@@ -94,7 +94,14 @@ def network(
     ledger: Annotated[
         str, typer.Option(help="Ledger: see `raclette ledger list`. --currency extends bank to community.")
     ] = DEFAULT_LEDGER,
-    coins: Annotated[int, typer.Option(min=1, max=10**12, help="Initial supply in coins.")] = Plan.coins,
+    coins: Annotated[
+        int,
+        typer.Option(
+            min=1,
+            max=10**12,
+            help="Initial coins of the account `owner`; under proof of stake, of each machine's account.",
+        ),
+    ] = Plan.coins,
     put: Put = None,
     chain_id: Annotated[
         int | None, typer.Option(min=1, max=CHAIN_ID_MAX, help="Chain id (default: one that no other chain has).")
@@ -336,7 +343,13 @@ def _how_to_start(found: CreatedNetwork, plan: Plan) -> str:
     if plan.tracker is not None:
         lines += _how_to_track(found, plan.tracker)
     if plan.machines:
-        lines += [*_how_to_start_nodes(found, plan.machines), "", f"Or copy {found.folder / found.newcomer} to it."]
+        lines += _how_to_start_nodes(found, plan.machines)
+    else:
+        lines.append("Then let peers join, one by one. On each machine:")
+    entrance = plan.tracker or plan.machines[0]
+    lines += ["", f"  raclette join {_address(entrance)} --fingerprint {_fingerprint(found)}", ""]
+    if plan.machines:
+        lines.append(f"Or copy {found.folder / found.newcomer} to it.")
     return "\n".join([*lines, "More: raclette docs create-a-network"])
 
 
@@ -368,17 +381,13 @@ def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path])
 
 
 def _how_to_track(found: CreatedNetwork, tracker: Machine) -> list[str]:
-    """Start the tracker, then join it."""
+    """Return the instructions for starting the tracker."""
     folder = found.folder / found.tracker
     here = f"raclette node tracker --config {folder / 'tracker.toml'}"
     return [
         "Start the tracker first:",
         "",
         f"  {here if is_loopback(tracker.host) else start_line(found, found.tracker, tracker.ssh)}",
-        "",
-        "Then let peers join, one by one. On each machine:",
-        "",
-        f"  raclette join {host_and_port(tracker.host, tracker.port)} --fingerprint {_fingerprint(found)}",
         "",
     ]
 
@@ -393,8 +402,6 @@ def _how_to_start_nodes(found: CreatedNetwork, machines: Sequence[Machine]) -> l
         "",
         "Without SSH or systemd: copy a folder, and in it: raclette node --config node.toml",
         "To add a machine later, type there:",
-        "",
-        f"  raclette join {_address(machines[0])} --fingerprint {_fingerprint(found)}",
     ]
 
 

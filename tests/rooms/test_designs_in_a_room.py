@@ -1,0 +1,99 @@
+"""The section "On several machines" of five-designs.md, on a server and three laptops that all have firewalls."""
+
+import re
+from pathlib import Path
+
+import pytest
+from room import soon
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+
+PAGE = (Path(__file__).parents[2] / "docs" / "project" / "five-designs.md").read_text("utf-8")
+SECTION = PAGE.partition("\n## On several machines\n")[2].partition("\n## ")[0]
+# Design -> the commands for the server, and those for each laptop.
+ROWS = {
+    design: [re.findall("`([^`]+)`", cell) for cell in cells]
+    for design, *cells in re.findall(r"^\| ([A-E]) \| (.*) \| (.*) \|$", SECTION, re.M)
+}
+
+
+@pytest.fixture
+def hosts(room):
+    server, *laptops = room.add("server"), room.add("ann"), room.add("ben"), room.add_behind_nat("cem")
+    for laptop in laptops:
+        laptop.drop_incoming()
+    return server, *laptops
+
+
+def typed(line, host, other=""):
+    return line.replace("SERVER", "server").replace("NAME", host.name).replace("OTHER", other)
+
+
+def coins(host):
+    (wei,) = host.ask("raclette balance").values()
+    return int(wei) / 10**18
+
+
+@pytest.mark.parametrize("design", [*"ADE", "nakamoto"])
+def test_newcomers_join_get_money_and_pay_by_the_lines_that_up_prints(hosts, design):
+    server, *laptops = hosts
+    (up,), on_page = ROWS.get(design) or ([ROWS["A"][0][0].replace("ballot", design)], ROWS["A"][1])
+    banner = server.start(up).shows("their keys are public").shows("After a kill").text
+    join, register, send = re.findall(r"^  (raclette .*)", banner.partition("On each laptop")[2], re.M)
+    assert [join.replace(server.address, "SERVER")] == on_page
+    assert all(f"`{line}`" in SECTION for line in (register, send))
+    opened = {one for one in server.listeners() if not one.startswith("127.0.0.1:")}
+    assert opened == {f"0.0.0.0:{port}" for port in range(7044, 7049)}
+
+    for laptop in laptops:
+        laptop.start(typed(join, laptop)).shows("JSON-RPC").shows("Linked with node-")
+        laptop.run(typed(register, laptop))
+    ann, _, cem = laptops
+    sent = ann.ask(typed(send, ann, "cem"))
+    assert sent["succeeded"]
+    soon(lambda: coins(cem) > 11 and "error" not in cem.ask(f"raclette chain tx {sent['hash']}"), "the payment at cem")
+
+
+def test_design_b_pays_a_peer_by_name_with_a_message(hosts):
+    server, ann, _, cem = hosts
+    (create, tracker, own), (join,) = ROWS["B"]
+    server.run(typed(create, server) + " --set initial_difficulty=100000")
+    server.start(tracker).shows("listening")
+    server.start(typed(own, server)).shows("JSON-RPC")
+    for laptop in hosts[1:]:
+        laptop.start(typed(join, laptop)).shows("JSON-RPC").shows("Linked with teacher")
+    for line in ("chain mine", "send cem 1 --message 'for the cheese'", "chain mine"):
+        ann.run(f"raclette {line}")
+    soon(lambda: "for the cheese" in cem.run("raclette inbox"), "the message")
+
+
+def test_design_c_holds_one_election(hosts):
+    server, *laptops = hosts
+    (tracker, own), (vote,) = ROWS["C"]
+    for host in hosts:
+        host.run("sh -c 'raclette docs voting.py > voting.py'")
+    server.start(typed(tracker, server)).shows("listens")
+    server.start(typed(own, server)).shows("Enter option")
+    first, *others = [laptop.start(typed(vote, laptop)).shows("Enter option") for laptop in laptops]
+    first.enter("a", "7", "brie").shows("Vote of 7 added")
+    for prompt in others:
+        soon(lambda prompt=prompt: "brie: 1" in prompt.enter("d").text, "the vote")
+        prompt.enter("a", "7", "tomme").shows("duplicate")
+
+
+def test_design_c_runs_its_tracker_and_peers_as_whole_programs(room):
+    server, ann, ben = room.add("server"), room.add("ann"), room.add("ben")
+    tracker, peer = (re.search(rf"`({name}\([^`]*data_crit[^`]*)`", PAGE)[1] for name in ("Tracker", "Peer"))
+    head = "from raclette import Peer, Tracker\ndef data_crit(record, past): return not len(past)\n"
+    serving = server.start(f"python -c '{head}{tracker}'").shows("port 7044")
+    ann.drop_incoming()
+    program = f"""{head}
+name = input()
+peer = {peer.replace("host:port", "server:7044")}
+peer.connect()
+peer.wait_until(lambda: name == "ann" or peer.get_data(), timeout=100)
+input(f"answer {{int(peer.add_data(name))}}")
+"""
+    ann.start(f"python -c '{program}'").enter("ann").shows("answer 1")
+    ben.start(f"python -c '{program}'").enter("ben").shows("answer -1")
+    assert serving.interrupt() == 0
