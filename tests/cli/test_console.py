@@ -1,9 +1,12 @@
 """Tests of `raclette console`: it runs one command per line, and only `quit` or the end of input ends it."""
 
+import subprocess
+from itertools import product
+
 import pytest
 
 from cli.shell import BALANCE, Shell, World, up_here
-from raclette.cli.accounts.console import SHORTCUTS, completion
+from raclette.cli.accounts.console import SHORTCUTS, completion, has_message, split_line
 from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
 
@@ -131,3 +134,23 @@ def test_interrupted_command_ends_a_script(shell: Shell, people: Wallet, monkeyp
     monkeypatch.setattr("raclette.cli.verified.at_node", interrupt)
     outcome = shell("console", typed="balance bob\naccounts\n")
     assert (outcome.code, outcome.out) == (130, "")
+
+
+@pytest.mark.slow
+def test_console_splits_lines_as_the_shell_does() -> None:
+    pieces = ("a", " ", "\t", "#", "'# b'", '" #\\""', "''", "\\#", "\\ ", "\\\\")
+    lines = ["".join(chosen) for chosen in product(pieces, repeat=4)] + ["a # bob's", 'a #"']
+    script = "".join(f"printf '<%s>' first {line}\necho\n" for line in lines)
+    printed = subprocess.run(["sh"], input=script, capture_output=True, text=True, check=True).stdout
+    assert ["".join(f"<{word}>" for word in split_line(f"first {line}")) for line in lines] == printed.splitlines()
+
+
+def test_console_reads_lines_that_end_in_a_carriage_return(shell: Shell, people: Wallet, node: World) -> None:
+    outcome = shell("console", "--json", typed="balance bob\rbalance alice\r")
+    assert (outcome.code, len(outcome.out.splitlines())) == (0, 2)
+
+
+@pytest.mark.parametrize("option", ["-m hi", "-mhi", "--message=hi", '--mesage "hi', "\u2014message hi"])
+def test_console_keeps_no_message_in_its_history(option: str) -> None:
+    assert has_message(f"send bob 1 {option}")
+    assert not has_message("send ann-marie 1 --from bob")

@@ -3,9 +3,10 @@
 A line is split as in a shell, and runs as that command with the console's node and wallet.
 """
 
+import re
 import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from io import BufferedReader, TextIOWrapper
 from pathlib import Path
@@ -49,6 +50,23 @@ _NEEDS = {"send": PAYMENTS, "balance": PAYMENTS, "inbox": MESSAGES, "contract": 
 # Commands that run until they are stopped, and keep the process's signal handlers and logging afterwards.
 _SERVERS = ("up", "dev", "node", "node tracker", "join")
 _QUIT = ("quit", "exit")
+# A word, whose quotes and backslashes may enclose spaces and `#`. An unclosed quote is left for `shlex` to refuse.
+_WORD = re.compile(r"""(?:'[^']*'?|"(?:\\.|[^"\\])*"?|\\.?|[^ \t\r\n'"\\])+""", re.DOTALL)
+
+
+def split_line(line: str) -> list[str]:
+    """Split a line as a shell does, without expansions: only an unquoted `#` that starts a word begins a comment.
+
+    Raises ValueError for an unclosed quote.
+    """
+    line = with_plain_signs(line)
+    comment = next((word.start() for word in _WORD.finditer(line) if word[0].startswith("#")), None)
+    return shlex.split(line[:comment])
+
+
+def has_message(line: str) -> bool:
+    """Return whether a line, even a mistyped one, may hold a message that only its recipient should read."""
+    return any(word.startswith(("-m", "--mes")) for word in with_plain_signs(line).split())
 
 
 class Prompt:
@@ -64,7 +82,7 @@ class Prompt:
         for line in lines:
             try:
                 check_typed(line)
-                words = shlex.split(with_plain_signs(line), comments=True)
+                words = split_line(line)
             except TextError as error:
                 self.code = self._wrong(f"that line is {error}")
                 continue
@@ -166,14 +184,14 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
     """Open an interactive prompt; `help` lists its commands. Reads standard input if that is not a terminal.
 
     A failing line prints its error and the console continues; the exit code is that of the last failure. Ctrl-C ends
-    a script. A passphrase is requested once.
+    a script. A passphrase is requested once. The history omits lines with a message.
     """
     prompt = Prompt(rpc, wallet, json)
     with user_wallet.remembered():
         if sys.stdin.isatty():
             console.print(f"node {rpc}; `help` lists the commands", markup=False, soft_wrap=True)
-            with _history(user_wallet.default_folder().parent / "history"):
-                prompt.run(_typed())
+            with _history(user_wallet.default_folder().parent / "history") as remember:
+                prompt.run(_typed(remember))
         else:
             prompt.run(_piped(sys.stdin), is_script=True)
             if prompt.code:
@@ -184,7 +202,8 @@ def _piped(stream: TextIO) -> Iterator[str]:
     """Yield lines as they arrive, decoded as in `primitives.text`. Invalid UTF-8 affects only its own line."""
     if isinstance(stream, TextIOWrapper):
         encoding = encoding_of(_beginning(stream.buffer))
-        stream.reconfigure(encoding=encoding, errors="surrogateescape" if encoding.startswith("utf-8") else "replace")
+        errors = "surrogateescape" if encoding.startswith("utf-8") else "replace"
+        stream.reconfigure(encoding=encoding, errors=errors, newline=None)
     for line in stream:
         yield line.removeprefix("\ufeff")
 
@@ -199,11 +218,14 @@ def _beginning(stream: BinaryIO) -> bytes:
     return data
 
 
-def _typed() -> Iterator[str]:
+def _typed(remember: Callable[[str], None]) -> Iterator[str]:
     """Yield typed lines. Ctrl-C discards a line, Ctrl-D ends input."""
     while True:
         try:
-            yield input(PROMPT)
+            line = input(PROMPT)
+            if line.strip() and not has_message(line):
+                remember(line)
+            yield line
         except KeyboardInterrupt:
             console.print()
         except EOFError:
@@ -212,12 +234,12 @@ def _typed() -> Iterator[str]:
 
 
 @contextmanager
-def _history(file: Path) -> Iterator[None]:
-    """Enable line editing, completion of commands and persistent history."""
+def _history(file: Path) -> Iterator[Callable[[str], None]]:
+    """Enable line editing, completion of commands and persistent history; yield the function that adds a line."""
     try:
         import readline
     except ImportError:  # not on every system
-        yield
+        yield lambda line: None
         return
     readline.set_completer_delims(" ")
     readline.set_completer(lambda _, index: completion(readline.get_line_buffer()[: readline.get_endidx()], index))
@@ -226,9 +248,11 @@ def _history(file: Path) -> Iterator[None]:
     readline.set_history_length(HISTORY_LINES_MAX)
     with suppress(OSError):
         readline.read_history_file(file)
+    readline.set_auto_history(False)  # it would also keep the answers to a command's prompts
     try:
-        yield
+        yield readline.add_history
     finally:
+        readline.set_auto_history(True)
         with suppress(OSError):
             file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             readline.write_history_file(file)
