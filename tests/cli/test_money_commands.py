@@ -8,12 +8,14 @@ from hypothesis import strategies as st
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
+from raclette.cli.connection import at_node
 from raclette.primitives.amounts import WEI_MAX, format_amount, parse_amount
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import bare
 from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
+from raclette.wallet.rpc_errors import RpcError
 
 
 @pytest.mark.slow
@@ -143,3 +145,13 @@ def test_whatever_is_typed_is_an_exact_amount_or_refused(text: str) -> None:
             parse_amount(text)
     else:
         assert parse_amount(text) == int(exact[1] or 0) * ETHER + int((exact[2] or "").ljust(18, "0"))
+
+
+def test_refusal_gives_the_cost_of_pending_payments_in_coins() -> None:
+    amounts = f"balance {50 * ETHER}, queued cost {30 * ETHER}, tx cost {24 * ETHER}, overshot {4 * ETHER}"
+
+    async def overspend(client):
+        raise RpcError(-32000, f"insufficient funds for gas * price + value: {amounts}")
+
+    with pytest.raises(RpcError, match=r"50 at hand, of which pending transactions take 30, 24 needed$"):
+        at_node("http://127.0.0.1:1", overspend)

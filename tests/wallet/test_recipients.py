@@ -74,3 +74,18 @@ def test_inbox_names_a_peer_that_only_the_tracker_knows(shell: Shell, people: Wa
 def test_block_shows_the_text_that_its_genesis_carries(shell: Shell, node: World) -> None:
     assert "(RacletteCheese)" in shell("block", "0", COLUMNS="160").out
     assert "(RacletteCheese)" not in shell("block", "0", "--json").out
+
+
+@pytest.mark.slow
+def test_send_asks_again_for_a_mistyped_recipient_and_passphrase(shell, people, tracked, monkeypatch) -> None:
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
+    asked = shell("send", typed="bobb\nbob\n\n2\nfondu\nfondue\n", RACLETTE_PASSPHRASE=None)
+    assert "unknown recipient 'bobb'" in asked.err
+    assert "2 to bob: in block 1" in asked.out
+    refused = shell("send", "bob", "1", typed="a\nb\nc\nfondue\n", RACLETTE_PASSPHRASE=None)
+    assert (refused.err.count("try again"), "wrong passphrase for account" in refused.err) == (2, True)
+
+
+def test_status_shows_the_name_that_the_tracker_has_given(shell, tracked) -> None:
+    tracked.backend.host_info()["tracker"]["name"] = "test-0123abcd"
+    assert "test-0123abcd (the name test is taken at the tracker)" in shell("status", COLUMNS="160").out

@@ -16,7 +16,9 @@ from raclette.wallet.rpc_errors import FalseAnswer, RpcError, last_node
 R = TypeVar("R")
 Client = TypeVar("Client", bound=RpcClient)
 
-_TOO_LITTLE = re.compile(r"insufficient funds.*?(?:balance|have) (\d+),? (?:tx cost|want) (\d+)")
+_TOO_LITTLE = re.compile(
+    r"insufficient funds.*?(?:balance|have) (\d+),? (?:queued cost (\d+), )?(?:tx cost|want) (\d+)"
+)
 
 
 def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | None = None) -> R:
@@ -64,5 +66,6 @@ def _in_coins(error: RpcError) -> RpcError:
     found = _TOO_LITTLE.search(str(error))
     if found is None:
         return error
-    held, needed = (format_amount(int(wei)) for wei in found.groups())
-    return RpcError(error.code, f"insufficient funds: {held} at hand, {needed} needed", error.data)
+    held, queued, needed = (format_amount(int(wei or 0)) for wei in found.groups())
+    pending = f", of which pending transactions take {queued}" if int(found[2] or 0) else ""
+    return RpcError(error.code, f"insufficient funds: {held} at hand{pending}, {needed} needed", error.data)

@@ -1,6 +1,7 @@
 """A command's access to the wallet's accounts: choice of the account, and prompts for its passphrase."""
 
 import os
+from collections.abc import Callable
 
 import typer
 
@@ -13,6 +14,7 @@ from raclette.cli.shared_options import DEFAULT_RPC
 from raclette.cli.verified import warn
 from raclette.deploy.running_networks import running_networks
 from raclette.primitives.keys import AccountKey
+from raclette.primitives.keystore import WrongPassphrase
 from raclette.wallet.folder import (
     PASSPHRASE_VARIABLE,
     SAMPLE_PASSPHRASE,
@@ -22,6 +24,8 @@ from raclette.wallet.folder import (
     typed_passphrase,
 )
 from raclette.wallet.pins import node_of
+
+PASSPHRASE_TRIES = 3
 
 
 def ask_new_passphrase() -> str:
@@ -76,10 +80,21 @@ def acting_account(user_wallet: Wallet, name: str | None) -> Account:
     return user_wallet.default()
 
 
+def _opened(user_wallet: Wallet, account: Account, ask: Callable[[], str]) -> AccountKey:
+    """Do `Wallet.opened`; a terminal is asked again after a wrong passphrase."""
+    is_typed = prompts.is_terminal() and PASSPHRASE_VARIABLE not in os.environ
+    for _ in range(PASSPHRASE_TRIES - 1 if is_typed else 0):
+        try:
+            return user_wallet.opened(account, ask)
+        except WrongPassphrase:
+            errors.print("That passphrase is wrong; try again.")
+    return user_wallet.opened(account, ask)
+
+
 def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:
     """Return an account's key for a use that sends nothing to a node. Raises as `Wallet.opened`."""
     account = acting_account(user_wallet, name)
-    return user_wallet.opened(account, lambda: ask_passphrase(f"Passphrase of {readable(account.name)}"))
+    return _opened(user_wallet, account, lambda: ask_passphrase(f"Passphrase of {readable(account.name)}"))
 
 
 def signing_key(user_wallet: Wallet, name: str | None, rpc: str, fingerprint: bytes | None = None) -> AccountKey:
@@ -96,7 +111,7 @@ def signing_key(user_wallet: Wallet, name: str | None, rpc: str, fingerprint: by
         chain = at_node(rpc, lambda client: check_chain(client, folder, fingerprint))
         return ask_passphrase(f"Passphrase of {described(chain)}")
 
-    key = user_wallet.opened(account, ask)
+    key = _opened(user_wallet, account, ask)
     chain = at_node(rpc, lambda client: accept_chain(client, folder, fingerprint))
     if rpc == DEFAULT_RPC and (networks := running_networks()) and not any(one.has(rpc) for one in networks):
         errors.print(f"note: signing as {described(chain)}, not on `raclette up`", markup=False, soft_wrap=True)

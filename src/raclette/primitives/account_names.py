@@ -8,10 +8,7 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from raclette.primitives.keys import address_of
-from raclette.primitives.spelling import name_key, parse_hex
-
-# Digits of the node id that a peer appends to its name if that is taken at the tracker.
-NAME_ID_DIGITS = 8
+from raclette.primitives.spelling import NAME_ID_DIGITS, name_key, parse_hex
 
 
 class Source(StrEnum):

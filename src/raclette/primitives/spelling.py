@@ -99,6 +99,10 @@ def same_text(text: str) -> str:
     return unicodedata.normalize("NFC", bare(text))
 
 
+# Digits of the node id that a peer appends to its name if that is taken at the tracker.
+NAME_ID_DIGITS = 8
+
+
 def name_key(name: str) -> str:
     """Return the key by which names are compared: case-folded and Unicode-normalised."""
     return same_text(name.casefold())

@@ -3,6 +3,7 @@
 import re
 import shlex
 from contextlib import suppress
+from functools import partial
 from typing import Annotated, Any
 
 import typer
@@ -35,7 +36,7 @@ from raclette.wallet import operations, recipients
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
-from raclette.wallet.names import Names, Recipient, describe
+from raclette.wallet.names import Recipient, describe
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import unless_pruned
 from raclette.wallet.rpc_errors import Unreachable
@@ -78,11 +79,11 @@ def send(
     Without arguments, lists recipients and prompts for the rest.
     """
     user_wallet, sending = Wallet(wallet), Sender("send", wallet, wait, again, payment_id)
-    who: recipients.Payee | str
+    who: Recipient | str
     if name is None:
         prompts.require_terminal()
         acting_account(user_wallet, sender)  # fail on an ambiguous sender before prompting
-        who = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
+        who = _ask_recipient(rpc, user_wallet)
         message = message or prompts.ask_message()
         wei = _ask_amount(rpc)
     elif not amount:
@@ -98,7 +99,7 @@ def send(
             raise
     bid = bidding(fee)
     key = signing_key(user_wallet, sender, rpc)
-    to = at_node(rpc, lambda client: _recipient(names_at(client, user_wallet), who))
+    to = at_node(rpc, partial(_recipient, user_wallet, who)) if isinstance(who, str) else who
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
         what = f"{show_money(wei, await currency_of(client))} to {readable(bare(to.name))}"
@@ -112,8 +113,19 @@ def send(
     tell(result, what, json)
 
 
-async def _recipient(names: Names, who: recipients.Payee | str) -> Recipient:
+def _ask_recipient(rpc: str, user_wallet: Wallet) -> Recipient:
+    """List the known recipients, and ask until the answer names an account."""
+    people = at_node(rpc, lambda client: recipients.payable(client, user_wallet))
+    while True:
+        try:
+            return at_node(rpc, partial(_recipient, user_wallet, prompts.choose(people)))
+        except ConfigError as error:
+            errors.print(readable(str(error)), markup=False, soft_wrap=True)
+
+
+async def _recipient(user_wallet: Wallet, who: recipients.Payee | str, client: RpcClient) -> Recipient:
     """Resolve typed text. A chosen row keeps its own address and key, whatever else its name means."""
+    names = names_at(client, user_wallet)
     if isinstance(who, str):
         return await names.resolve(who)
     address = parse_address(who.address)

@@ -112,10 +112,12 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
     """Return the summary lines of the status."""
     host, final, pool = found["host"], found["finalized"]["number"], found["mempool"]
     name = host.get("name") or short(found["nodeId"])
+    listed = (host.get("tracker") or {}).get("name", name)
+    called = name if listed == name else f"{listed} (the name {name} is taken at the tracker)"
     names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {found["nodeId"]: name}
     height, behind = found["height"], found["height"] - final
     shown = {
-        "node": f"{name}, up for {lasting(host.get('uptime_s', 0))}",
+        "node": f"{called}, up for {lasting(host.get('uptime_s', 0))}",
         "version": readable(found["version"]),
         "chain": f"id {found['chainId']}, protocol {found['protocol']}, ledger {found['ledger']}",
         "head": f"block {height:,}" + (f", {_age(found['timestamp'])}" if height else ", the genesis"),

@@ -143,6 +143,8 @@ def _spread(entry: Mapping[str, Any]) -> str:
     """Describe the 95 % interval of several runs, and say if some runs had no measurement."""
     low, high = ("" if entry[end] is None else say(entry[end], entry["unit"]) for end in ("low", "high"))
     parts = [f"95 % interval: {low} to {high}"] if low != high else []
+    if parts and entry["runs"] == 2:  # Student's factor is then 12.7
+        parts = ["mean of two runs, too few for a useful interval"]
     if entry["runs"] < entry["of"]:
         parts.append(f"measured in only {entry['runs']} of {entry['of']} runs")
     return "; ".join(parts)

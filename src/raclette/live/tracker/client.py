@@ -32,6 +32,7 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.keys import address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Signer
+from raclette.primitives.spelling import NAME_ID_DIGITS
 from raclette.primitives.units import MINUTE
 from raclette.store.contract import Batch, Store, Table
 
@@ -64,8 +65,6 @@ _SEQUENCE_KEY = b"sequence"
 SEQUENCE_MAX = 2**64 - 1
 # How a tracker names, in the details of "stale", the number that ours must exceed.
 _KNOWN = re.compile(r"known is ([0-9]{1,20})$")
-# Digits of the node id in the name of a peer whose own name is taken.
-NAME_ID_DIGITS = 8
 # The list is read more slowly after so many records: trackers answer 100 requests at once and 20 a second, and earlier
 # versions of them cut the link of a peer that asks more.
 UNPACED_RECORDS, PAGE_SECONDS = 40 * PAGE_RECORDS, 0.06

@@ -13,7 +13,7 @@ from raclette.live.transport.controls import check_host, heard_name
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.keys import COMPRESSED_KEY_BYTES, address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Claim, Ed25519Verifier, Signer, Verifier, digest_of
-from raclette.primitives.spelling import same_text
+from raclette.primitives.spelling import name_key as name_key
 
 RECORD_DOMAIN = "raclette/peer-record"
 LEAVE_DOMAIN = "raclette/peer-leave"
@@ -116,11 +116,6 @@ class PeerRecord:
         if not verifier.holds(Claim(record.node_id, record.digest, record.signature)):
             raise PeerFault("bad-signature", f"record of {record.node_id.hex()[:16]}")
         return record
-
-
-def name_key(name: str) -> str:
-    """Return the key by which names are compared: case-folded and Unicode-normalised."""
-    return same_text(name.casefold())
 
 
 def leave_digest(chain_id: int, node_id: bytes, sequence: int) -> bytes:
