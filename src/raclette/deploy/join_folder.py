@@ -44,6 +44,7 @@ from raclette.store.database import open_existing
 from raclette.store.files import create_file, make_folder, sync_file, sync_folder, visible
 from raclette.store.interpreters import python_program
 from raclette.store.text_files import read_toml
+from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pins import Pins
 
@@ -396,7 +397,9 @@ def _write(
     is_here = is_loopback(source.ip)
     others = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
     tracker, listen = _find_tracker(source)
-    payer = None if is_loopback(listen) else sample_payer(rules, owner.address)
+    # `rules` lacks the accounts, and only a sample chain is worth reading them again.
+    is_open_sample = rules.extra_data == SAMPLE_MARK and not is_loopback(listen)
+    payer = sample_payer(read_genesis(draft / GENESIS), owner.address) if is_open_sample else None
     if payer is not None:
         create_file(draft / FAUCET_KEY, f"{payer.secret.hex()}\n".encode(), 0o600)
     write_toml(
