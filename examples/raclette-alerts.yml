@@ -50,6 +50,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} shares its key with another process"
           description: "See `raclette docs health-rules#health-states`."
+      - alert: RacletteDiskHung
+        expr: raclette_condition{name="disk-hung"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} sends no votes, because its disk does not complete a sync"
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteReplaced
         expr: raclette_condition{name="replaced"} == 1
         for: 1m

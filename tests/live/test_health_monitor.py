@@ -1,5 +1,6 @@
 """Tests of the health monitor: each condition is logged when it starts and ends, and has a metric."""
 
+import threading
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -46,6 +47,7 @@ HEALTHY = Facts(
 WRONG: dict[str, dict[str, Any]] = {
     "damaged": {"damage": "table blocks, key 0x01"},
     "failed": {"failure": "the disk is full"},
+    "disk-hung": {"sync_age": 10 * SECOND},
     "replaced": {"is_replaced": True},
     "twin": {"twins": 1},
     "upgrade-needed": {"stopped": "install a newer release"},
@@ -211,4 +213,44 @@ def test_monitor_expects_peers_lost_without_goodbye_but_not_a_joined_tracker() -
         assert missed() == 0
         await stopped(bob)
 
+    uvloop.run(story())
+
+
+def test_slow_disk_and_a_suspension_during_a_sync_raise_no_alarm(monkeypatch: pytest.MonkeyPatch) -> None:
+    watched = Watched(monkeypatch)
+    for seconds in (*range(10), *range(10), 3_600, 0):
+        watched.wait(replace(HEALTHY, sync_age=seconds * SECOND), SECOND)
+    assert watched.lines() == []
+
+
+def test_idle_node_probes_its_disk_and_counts_only_votes_that_have_left(monkeypatch: pytest.MonkeyPatch) -> None:
+    answers, world = threading.Event(), SimpleNamespace(now=SECOND, votes=0)
+
+    class Hanging(MemoryStore):
+        def sync(self) -> None:
+            answers.wait()
+
+    async def story() -> None:
+        transport = transport_for(1)
+        host = LiveHost(StubNode(transport.node_id), transport, Hanging(), decode=decode, clock=lambda: world.now)
+        view = SimpleNamespace(facts=lambda: Facts(votes_cast=world.votes), genesis=SimpleNamespace(hash=b""))
+        watch = health_monitor.HealthMonitor(host, view)
+        watch.stamp_with(SimpleNamespace(write=lambda number: None))
+
+        def look(votes: int) -> tuple[int, bool]:
+            world.now, world.votes = world.now + SECOND, votes
+            watch.look()
+            return watch.facts.votes_cast, watch.facts.sync_age > 0
+
+        try:
+            assert [look(1), look(2), look(3)] == [(1, False), (1, True), (1, True)]
+            answers.set()
+            await host.effects.mark()
+            host.effects.probe(0)
+            assert look(4) == (3, True)
+        finally:
+            answers.set()
+            host.effects.close()
+
+    monkeypatch.setattr(health_monitor, "PROBE_SECONDS", 0)
     uvloop.run(story())

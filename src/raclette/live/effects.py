@@ -39,6 +39,7 @@ class EffectQueue(Generic[E]):
         self._syncing = False
         self._draining = False
         self._failed = False
+        self._began = time.perf_counter()  # of the last sync
         self.syncs = 0
         self.flushes = 0
         # Called with the number of each sync, from 1, before it begins.
@@ -50,6 +51,16 @@ class EffectQueue(Generic[E]):
 
     def __len__(self) -> int:
         return len(self._waiting)
+
+    @property
+    def sync_age(self) -> float:
+        """Seconds for which the running sync has not returned; 0 if none runs."""
+        return time.perf_counter() - self._began if self._syncing else 0.0
+
+    def probe(self, interval: float) -> None:
+        """Begin a sync if none has begun for `interval` seconds, so that an idle node notices a disk that hangs."""
+        if not self._syncing and not self._failed and time.perf_counter() - self._began >= interval:
+            self.add((Flush(),))
 
     def add(self, effects: Iterable[E | Flush]) -> None:
         """Queue, and carry out what may be."""
@@ -102,7 +113,8 @@ class EffectQueue(Generic[E]):
         if self._thread is None:
             self._thread = Thread(target=self._work, args=(asyncio.get_running_loop(),), name="disk", daemon=True)
             self._thread.start()
-        self._wanted.put(time.perf_counter())
+        self._began = time.perf_counter()
+        self._wanted.put(self._began)
 
     def _work(self, loop: asyncio.AbstractEventLoop) -> None:
         while (started := self._wanted.get()) is not None:

@@ -3,6 +3,7 @@
 `node/health/conditions.py` evaluates the facts; this module adds those that only the host knows.
 """
 
+import asyncio
 import shutil
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -31,6 +32,8 @@ _log = Logger("watch")
 LOOK_INTERVAL = 1 * SECOND
 # Interval at which the database saves its counts.
 COUNTS_INTERVAL = 10 * SECOND
+# Seconds after which an idle node syncs its database, to learn whether the disk still answers.
+PROBE_SECONDS = 10.0
 # Lag from which the event loop counts as stalled. Less is normal when all cores are busy, as with mining.
 STANDSTILL_SECONDS = 0.1
 # Different reasons for missing links, and listed peers, that one line names.
@@ -72,6 +75,7 @@ class HealthMonitor:
         self._height_before = 0
         self._noted: FolderMetadata | None = None
         self._counted_at = 0
+        self._votes_sent = 0
         self._is_broken = False
 
     def look(self) -> None:
@@ -126,6 +130,8 @@ class HealthMonitor:
             self._count_turns(before.turn, self.facts.turn)
         self._judge()
         self.note()
+        if self._stamper is not None:  # its write gives the sync something to store
+            self._host.effects.probe(PROBE_SECONDS)
         if now - self._counted_at >= COUNTS_INTERVAL:
             if isinstance(self._host.store, RocksStore):
                 self._host.store.save_counts()
@@ -211,7 +217,23 @@ class HealthMonitor:
             disk_size=size,
             stood_still=self._stood_still,
             unreached=unreached,
+            votes_cast=self._count_sent(facts.votes_cast),
+            sync_age=int(host.effects.sync_age * SECOND),
+            data_folder=str(host.settings.data_dir or ""),
         )
+
+    def _count_sent(self, cast: int) -> int:
+        """Return how many of the votes that the engine has `cast` have left the node: others wait for the disk."""
+
+        def note(passed: "asyncio.Future[None]") -> None:
+            if not passed.cancelled():
+                self._votes_sent = max(self._votes_sent, cast)
+
+        if len(self._host.effects):
+            self._host.effects.mark().add_done_callback(note)
+        else:
+            self._votes_sent = cast
+        return self._votes_sent
 
     def _unreached(self) -> Unreached | None:
         """Describe the peers that the tracker lists, for a node without a link; None if there are none."""

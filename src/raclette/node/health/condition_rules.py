@@ -9,6 +9,8 @@ BEHIND_BLOCKS = 10
 # Low free space: days of blocks plus room for compaction. On a small disk, this fraction of it.
 DISK_LOW_BYTES = 1024 * MEBIBYTE
 DISK_LOW_PART = 5
+# A sync that takes this long hangs: a slow disk under load needs a few seconds.
+SYNC_HANGS = 10 * SECOND
 # Time within MEMORY that the event loop stood still: a tenth of it delays votes and answers noticeably.
 SLOW = MEMORY // 10
 # Consecutive finalisations without this node's vote; a single vote may just be late.
@@ -49,6 +51,15 @@ def _damaged(facts: Facts, past: FactHistory) -> str | None:
 
 def _failed(facts: Facts, past: FactHistory) -> str | None:
     return facts.failure or None
+
+
+def _disk_hung(facts: Facts, past: FactHistory) -> str | None:
+    if facts.sync_age < SYNC_HANGS:
+        return None
+    return (
+        f"the disk of {facts.data_folder or 'the database'} has not completed a sync for {facts.sync_age // SECOND:,} "
+        "s, so the node sends no vote and confirms no transaction"
+    )
 
 
 def _replaced(facts: Facts, past: FactHistory) -> str | None:
@@ -449,6 +460,13 @@ def _count(number: int, what: str) -> str:
 RULES = (
     Rule("damaged", _damaged, f"{StoreDamaged.HELPS}.", is_ready=False),
     Rule("failed", _failed, "The node is shutting down after an error: see the end of its log.", is_ready=False),
+    Rule(
+        "disk-hung",
+        _disk_hung,
+        "Check that disk, its mount and the kernel's log. Stop no other validator meanwhile: this one does not vote.",
+        is_ready=False,
+        begins_after=2 * SECOND,  # the process may have been suspended during a sync
+    ),
     Rule(
         "replaced",
         _replaced,

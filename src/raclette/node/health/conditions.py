@@ -174,6 +174,9 @@ class Facts:
     reset: OpenReset | None = None
     # The peers that its tracker lists, while it has no link with any.
     unreached: Unreached | None = None
+    # For how long the running sync of the database has not returned, and the database's folder.
+    sync_age: int = 0
+    data_folder: str = ""
 
 
 class FactHistory(NamedTuple):
