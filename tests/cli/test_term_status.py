@@ -2,17 +2,22 @@
 
 import re
 import shutil
+from unittest.mock import patch
 from urllib.request import urlopen
 
 import pytest
 from prometheus_client import generate_latest
-from waiting import eventually
+from waiting import eventually, until
 
 from cli.consortium import founded
 from raclette.cli.nodes.screen import NodeSample, Rates, draw
 from raclette.deploy.ports import free_port
 from raclette.live.metrics import HostCollector
+from raclette.live.transport import tls_transport
 from raclette.node.health.conditions import ROLES
+from raclette.node.host import Lane
+from raclette.node.wire import encode_transactions
+from raclette.protocols.terms import history
 
 
 def page(net, index, path):
@@ -97,3 +102,32 @@ def test_clones_and_their_peers_report_one_key_on_two_machines(tmp_path, shell):
         net.start(4)
         eventually(lambda: "twin" in conditions(net, 0) and "twin" in conditions(net, 4), "both clones")
         eventually(lambda: any("cloned-validator" in conditions(net, peer) for peer in (1, 2, 3)), "a peer")
+
+
+@pytest.mark.slow
+def test_restore_names_the_upgrade_for_a_backup_with_later_rules(tmp_path, shell):
+    file = str(tmp_path / "chain.backup")
+    with patch.object(history, "RULES_KNOWN", 2), founded(tmp_path, shell, 1) as net:
+        assert "genesis fixes" in net.run(0, "change", "--set", "ledger.fork=osaka").err
+        net.approve_rules(2, 0)
+        net.await_term(1)
+        net.pay()
+        net.stop(0)
+        assert shell("db", "backup", str(net.settings(0).node.data_dir), file).code == 0
+    refused = shell("db", "restore", file, str(tmp_path / "data"), "--genesis", str(net.settings(0).node.genesis))
+    assert (refused.code, "install a newer release" in refused.err, "forged" in refused.err) == (3, True, False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rules", "is_penalised"), [(1, True), (2, False)])
+def test_node_excuses_unreadable_transactions_only_of_a_newer_peer(tmp_path, shell, rules, is_penalised):
+    with patch.object(tls_transport, "RULES_KNOWN", rules), founded(tmp_path, shell, 2) as net:
+        sender, receiver = net.running.values()
+
+        async def relay():
+            frame = encode_transactions([b"\x7e of later rules"])
+            sender.transport.send((receiver.node.node_id,), Lane.TRANSACTIONS, frame, "transactions")
+            await until(lambda: receiver.host.faults["bad-transaction"], "the frame")
+            return receiver.node.penalties.score(sender.node.node_id)
+
+        assert (net._do(relay()) < 0) == is_penalised

@@ -7,6 +7,7 @@ from term_cluster import TermCluster
 
 from raclette.node.health.condition_rules import RULES
 from raclette.node.health.conditions import Conditions, Facts, OpenReset
+from raclette.node.host import Misbehaved
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Border
 
@@ -172,3 +173,13 @@ def test_validator_that_has_passed_an_abandoned_reset_names_the_file_to_delete()
 def test_lost_record_advises_a_reset_if_the_chain_needs_one(changes, names_reset):
     advice = conditions_after(1, replace(VALIDATOR, code="r00", **changes))["lost-record"].helps
     assert ("validators reset" in advice) == names_reset
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rules", "bans"), [(1, True), (2, False)])
+def test_node_that_stopped_at_unknown_rules_bans_no_peer_for_unreadable_frames(rules, bans):
+    cluster = TermCluster("pbft", 5, 5).start().run(100)
+    cluster.change(range(4), rules=rules)
+    for _ in range(10):
+        cluster.node(0).handle(Misbehaved(cluster.now, cluster.node(1).node_id, "bad-transaction"))
+    assert bool(cluster.node(0).penalties.banned_for(cluster.node(1).node_id)) == bans

@@ -596,7 +596,8 @@ class LiveHost:
 
     def _on_refused_frame(self, peer: bytes, reason: str) -> None:
         self.faults[reason] += 1
-        self._happen(Misbehaved(self.now(), peer, reason))
+        if not self._outdated.excuses(peer, reason):
+            self._happen(Misbehaved(self.now(), peer, reason))
 
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         if not self._alive:

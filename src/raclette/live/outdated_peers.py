@@ -2,6 +2,8 @@
 
 They are sent no message of the outer engine: the oldest of them ban a sender of unknown kinds. Once term 0 has ended
 their links are closed, since all of them would ban a peer for the border's certificate, and none can follow the chain.
+
+A peer that announces later rules than ours may relay their transactions before this node has reached their border.
 """
 
 from raclette.live.logs import Logger
@@ -9,6 +11,7 @@ from raclette.live.transport.contract import PeerHello, Transport
 from raclette.node import wire
 from raclette.node.host import Transmit
 from raclette.node.view import NodeView
+from raclette.protocols.terms import RULES_KNOWN
 from raclette.protocols.terms.messages import APPROVALS, ENVELOPE, HANDOVER
 
 _log = Logger("host")
@@ -23,6 +26,7 @@ class OutdatedPeers:
     def __init__(self, view: NodeView | None, transport: Transport) -> None:
         self._view, self._transport = view, transport
         self._linked: set[bytes] = set()
+        self._newer: set[bytes] = set()
 
     def _term(self) -> int | None:
         terms = None if self._view is None else self._view.terms()
@@ -30,6 +34,8 @@ class OutdatedPeers:
 
     def admits(self, hello: PeerHello) -> bool:
         """Record a new link; close it and return False if the peer cannot follow the chain."""
+        if hello.rules > RULES_KNOWN and self._term() is not None:
+            self._newer.add(hello.node_id)
         term = None if hello.rules else self._term()
         if term:
             self._close(hello.node_id)
@@ -40,6 +46,11 @@ class OutdatedPeers:
     def forget(self, peer: bytes) -> None:
         """Forget a lost link."""
         self._linked.discard(peer)
+        self._newer.discard(peer)
+
+    def excuses(self, peer: bytes, fault: str) -> bool:
+        """Return whether this node's own age may explain the fault. The peer's budget still bounds such frames."""
+        return fault == "bad-transaction" and peer in self._newer
 
     def receivers(self, effect: Transmit) -> tuple[bytes, ...]:
         """Return the frame's receivers that can read it."""

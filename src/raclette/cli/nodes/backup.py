@@ -181,6 +181,7 @@ def _verified(
         open_chain = partial(open_checked, genesis=_genesis_of(file, store, given))
         plan = plan_check(store, open_chain, rows, jobs, progress)
         subject = open_chain(store)
+        _refuse_later_rules(file, subject)
         with closing(examine(subject, plan=plan)) as problems:
             problem = next(problems, None)
         if problem is None:
@@ -191,6 +192,16 @@ def _verified(
         # Readers of a database expect the records that a node writes.
         problem = error.what if isinstance(error, StoreDamaged) else f"unreadable record: {error}"
     raise StoreRefused(f"{file}: forged, or made from a damaged database: {problem}")
+
+
+def _refuse_later_rules(file: Path, subject: CheckedChain) -> None:
+    """Raise StoreRefused if the store has blocks of a term that this release cannot follow."""
+    terms = subject.engine.terms.all if isinstance(subject.engine, TermsEngine) else ()
+    for term, last in zip(terms, [*(later.base for later in terms[1:]), subject.chain.head], strict=False):
+        if term.problem and last.number > term.base.number:
+            raise StoreRefused(
+                f"{file}: this release cannot verify its blocks above {term.base.number:,}: {term.problem}"
+            )
 
 
 def _new_resets(file: Path, subject: CheckedChain, data_dir: Path) -> list[Border]:

@@ -53,4 +53,4 @@ def fork_notes(genesis: Genesis) -> Iterator[str]:
     if traits_of(genesis.ledger, genesis.ledger_parameters).contracts:
         fork = genesis.ledger_parameters.get("fork")
         rules = f"the fork {fork}" if isinstance(fork, str) else "the forks of its genesis"
-        yield f"this chain keeps {rules} for good; pin your compiler's evmVersion"
+        yield f"this chain keeps {rules} in this release; pin your compiler's evmVersion"

@@ -73,6 +73,10 @@ class TermHandler:
         linked = seats_of(committee, {self._links.node_id, *self._links})
         return linked >= committee.quorum or self._out.now >= self._asked[1] + LINK_PATIENCE
 
+    def knows_rules(self) -> bool:
+        """Return whether this release can follow the current term."""
+        return not self.engine.terms.current.problem
+
     def started(self) -> None:
         """Report a term that this release cannot follow."""
         if self._term.problem:

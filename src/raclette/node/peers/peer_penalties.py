@@ -1,7 +1,8 @@
 """Peer penalties: faults lower a peer's score, a low score disconnects it, and evidence is stored.
 
 To avoid isolating itself, a node bans no more validators than the protocol tolerates unless it has proof, and does not
-drop its last link on suspicion.
+drop its last link on suspicion. A node that has stopped at rules of a later release cannot tell their frames from
+faults, so it counts only proofs.
 """
 
 from collections.abc import Callable
@@ -30,6 +31,7 @@ class PeerPenalties:
         self._out = out
         self._validators = validators
         self._scores = Scores(store)
+        self.knows_rules: Callable[[], bool] = lambda: True
         self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}
 
     def score(self, peer: bytes) -> int:
@@ -48,6 +50,8 @@ class PeerPenalties:
 
     def fault(self, peer: bytes, reason: str, detail: str = "", *, proven: bool = False) -> None:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
+        if not proven and not self.knows_rules():
+            return
         costs = proven or price_of(reason) > 0
         needed = costs and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)

@@ -43,6 +43,8 @@ def parse_settings(texts: Iterable[str]) -> dict[str, Any]:
             raise ConfigError(
                 f"--set {text:.80}; accepted: KEY=VALUE, for a parameter other than validators or weights"
             )
+        if key.startswith("ledger."):
+            raise ConfigError(f"--set {key:.80}: genesis fixes the ledger's parameters; accepted: one of the protocol")
         if key in settings:
             raise ConfigError(f"--set {key:.80} is given twice; accepted: each parameter once")
         settings[key] = argument_of(value)
