@@ -30,9 +30,8 @@ PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
 PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
-# The targets that `make release` runs. On two cores of a Xeon at 2 GHz, they take 165 minutes;
-# the longest, `upgrade-previous`, takes 16.
-PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests upgrade-previous clients newest lowest site arm some-mutants
+# The targets that `make release` runs. The area `rest` has the rooms of the five designs.
+PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients newest lowest site arm
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
 # The long tests of the area `node` that measure wall time. They run last, with no other test beside them.
@@ -67,7 +66,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm released-names static upgrade-previous some-mutants
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm released-names static upgrade-previous ethereum-cases
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -123,9 +122,10 @@ clean: ## Remove what the other targets made
 
 ##@ Checks of every change
 
-gate: $(VENV)/dev.stamp setup-javascript ## Check a change: the quick tests, the slow ones of tests/gate.txt, lint, types, import rules
+gate: $(VENV)/dev.stamp setup-javascript ## Check a change: lint, import rules, the quick tests, the slow ones of tests/gate.txt, types
+	$(MAKE) --jobs 2 lint imports
 	$(MAKE) test
-	$(MAKE) --jobs 2 test-gate lint types imports
+	$(MAKE) --jobs 2 test-gate types
 
 test-gate: $(VENV)/dev.stamp
 	$(RUN_SLOW_TESTS) @tests/gate.txt
@@ -160,10 +160,11 @@ slow-%: setup-javascript
 long-%:
 	$(MAKE) long AREA=$* LEFT_OUT="$(SAMPLED)"
 
+# The founders are replaced only under `pbft`, the protocol for deployment.
 upgrade-previous:
-	$(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
+	$(MAKE) upgrade ONLY="one_by_one or pbft" FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 
-ci: check ## Run the checks that .ci/run makes of a release
+ci: check
 
 lint: $(VENV)/dev.stamp setup-javascript ## Check lint rules and format: Python with ruff, JavaScript with Biome
 	$(BIN)/ruff check .
@@ -205,8 +206,8 @@ browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it 
 	.ci/programs chromium
 	$(RUN_SLOW_TESTS) tests/explorer/test_{explorer_layout,film,pages}.py
 
-matrix: $(VENV)/dev.stamp ## Test every protocol with every ledger, simulated and as real processes
-	RACLETTE_MATRIX=1 $(call run_tests,0) tests/test_matrix.py
+matrix: $(VENV)/dev.stamp ## Test every protocol with every ledger as real processes; `make test` simulates them
+	RACLETTE_MATRIX=1 $(call run_tests,0) tests/test_matrix.py -k "not simulated_all_agree"
 
 kill: $(VENV)/dev.stamp ## Kill a node KILLS (60) times under load and check durability (SEED selects node and times)
 	RACLETTE_KILLS=$(or $(KILLS),60) RACLETTE_SEED=$(or $(SEED),10) $(BIN)/python -m pytest -q -s tests/live/test_kill_node.py
@@ -246,7 +247,7 @@ lowest: ## Install the lower bounds of all requirements with the oldest supporte
 
 nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, a release with further seeds, kills, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10
-	$(MAKE) --keep-going MORE_SEEDS=1 nightly-speed release kill upgrade nightly-evm nightly-findings mutants nightly-hunts hunt-coverage nightly-soak
+	$(MAKE) --keep-going MORE_SEEDS=1 nightly-speed release upgrade nightly-evm nightly-findings mutants nightly-hunts hunt-coverage nightly-soak
 
 nightly-speed:
 	$(MAKE) speed FROM=$(or $(COMPARED),$(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history, or set FROM=COMMIT))
@@ -267,6 +268,9 @@ nightly-soak: setup
 		$(MAKE) soak PROTOCOL=$$name MINUTES=$(or $(MINUTES),10) SEED=$(or $(SEED),$$RANDOM) || exit 1; done
 
 ##@ Ethereum compatibility
+
+ethereum-cases: setup ## Run all bundled cases of Ethereum on the native EVM
+	$(BIN)/python -m raclette.lab.ethereum tests/ledgers/ethereum_cases --machine native --seconds 600 --jobs $(CORES)
 
 evm-tests: setup ## Run Ethereum's test fixtures in FOLDER on MACHINE (plain); EVERY=20 runs every 20th, ONLY=TEXT filters by name
 	$(if $(FOLDER),,$(error set FOLDER=/path to the folder of the fixtures))$(BIN)/python -m raclette.lab.ethereum "$(FOLDER)" --machine $(or $(MACHINE),plain) --every $(or $(EVERY),1) --only "$(ONLY)"
@@ -294,10 +298,6 @@ hunt-coverage: $(VENV)/dev.stamp ## Report the branches of node, chain and terms
 
 mutants: setup ## Plant every known bug in turn: the hunt must find each
 	$(BIN)/raclette lab mutants
-
-# Every tenth planted bug; the minor version chooses which, unless TENTH does.
-some-mutants: setup
-	set -o pipefail && $(BIN)/python tools/tenth_of_mutants.py $(TENTH) | xargs -L 1 $(BIN)/raclette lab mutants
 
 findings: $(VENV)/dev.stamp ## Rewrite the replay files of findings and marks that are missing or no longer pass
 	PYTEST_TIMEOUT=0 $(BIN)/python -m pytest -m '' -n 0 --findings renew

@@ -54,4 +54,4 @@ def test_ci_runs_all_areas_unless_the_changelog_begins_with_unreleased(tmp_path,
     (tmp_path / "CHANGELOG.md").write_text("# Changes\n" + "".join(f"\n## {name}\n" for name in sections))
     environment = {"PATH": f"{scripts}:{os.environ['PATH']}", "PYTHON": "unused"}
     calls = subprocess.check_output([scripts / "run"], env=environment, text=True).splitlines()
-    assert calls[-2:] == ["test", f"--jobs 2 {target} lint types imports"]
+    assert calls == ["lint", "test", f"--jobs 2 {target} types imports"]

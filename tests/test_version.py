@@ -41,7 +41,8 @@ def test_changelog_begins_with_this_version_and_descends():
 def test_changelog_sorts_each_release_under_the_four_headings():
     for version, text in _SECTIONS:
         headings = re.findall(r"^### (.*)\n\n(?!#)", text, re.M)
-        assert 0 < len(headings) == text.count("\n### "), version
+        assert len(headings) == text.count("\n### "), version
+        assert headings or (version, text.strip()) == ("Unreleased", ""), version
         assert headings == [one for one in ("Upgrade steps", "Security", "Added", "Fixed") if one in headings], version
 
 

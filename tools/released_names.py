@@ -3,9 +3,13 @@
 `released_names.txt` has the last release in its first line, and then a line for each name. Lines are never deleted.
 """
 
+import ast
+import inspect
 import re
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 
 from pydantic import BaseModel
 
@@ -22,6 +26,7 @@ from raclette.rpc.methods import method_table
 from raclette.webapp.methods import page_methods
 
 FILE = Path(__file__).parents[1] / "tests/compatibility/released_names.txt"
+_ADDED_BY_LIBRARIES = {"model_config", "model_post_init"}
 
 
 def offered() -> set[str]:
@@ -74,8 +79,10 @@ def _scenario_keys() -> Iterator[str]:
 
 
 def _python_names() -> Iterator[str]:
-    """Yield the public modules, and the names and members in the generated reference."""
-    yield from (f"python {name}" for name in re.findall(r"`(raclette[\w.]*)`", manual.read("public-modules")[1]))
+    """Yield the public modules with their names, and the names and members in the generated reference."""
+    for public in public_modules():
+        yield f"python {public}"
+        yield from (f"python {public} {name}" for name in _names_in(import_module(public)))
     module = ""
     for section in manual.sections(manual.read("python-api")[1]):
         if section.level == 2:
@@ -84,6 +91,34 @@ def _python_names() -> Iterator[str]:
             name = f"python {module} {section.title}"
             yield name
             yield from (f"{name}.{member}" for member in re.findall(r"(?m)^- `(?:async )?(\w+)", section.text))
+
+
+def public_modules() -> list[str]:
+    """Return the modules that the manual calls public."""
+    return re.findall(r"`(raclette[\w.]*)`", manual.read("public-modules")[1])
+
+
+def _names_in(module: ModuleType) -> Iterator[str]:
+    """Yield a module's `__all__`, or else the names that it defines, and the members that their classes define."""
+    for name in getattr(module, "__all__", None) or _defined(inspect.getsource(module)):
+        yield name
+        for base in getattr(getattr(module, name), "__mro__", ()):
+            if base.__module__.startswith("raclette"):
+                members = {*vars(base), *inspect.get_annotations(base)} - _ADDED_BY_LIBRARIES
+                yield from (f"{name}.{member}" for member in members if not member.startswith("_"))
+
+
+def _defined(source: str) -> Iterator[str]:
+    """Yield the public names that a module's top level defines, unlike those that it imports."""
+    for statement in ast.parse(source).body:
+        match statement:
+            case ast.FunctionDef(name) | ast.AsyncFunctionDef(name) | ast.ClassDef(name):
+                names = [name]
+            case ast.Assign([target]) | ast.AnnAssign(target):
+                names = [part.id for part in getattr(target, "elts", [target]) if isinstance(part, ast.Name)]
+            case _:
+                names = []
+        yield from (name for name in names if not name.startswith("_"))
 
 
 def _settings(prefix: str, model: type[BaseModel]) -> Iterator[str]:
