@@ -18,6 +18,7 @@ import pytest
 from members import network_up
 
 from cli import pages
+from cli.repeating_proxy import repeating
 from cli.shell import Shell, up_here
 from raclette.cli import prompts
 from raclette.cli.elections.secret.secret_input import secret_in
@@ -88,6 +89,23 @@ def hold_ceremony(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(trustee, "hold_ceremony", together)
     assert done(shell, "election", "ceremony", "-", "--secret=tea", typed=first + "\n")["phase"] == "voting"
+
+
+@pytest.mark.slow
+def test_election_runs_behind_a_repeating_proxy(chain: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("questions.toml").write_text(QUESTIONS)
+    with repeating(chain) as submissions:
+        done(chain, *OPEN, *THREE, "--questions=questions.toml")
+        hold_ceremony(chain, monkeypatch)
+        for words in (
+            *(("vote", link, "Cy", "no") for link in links("voters-1")[:3]),
+            ("election", "replace", "board", "di"),
+            ("election", "close", "board"),
+            ("election", "decrypt", "board", "--secret=tea"),
+        ):
+            submissions.clear()
+            done(chain, *words)
+            assert len(submissions) == 1
 
 
 @pytest.mark.slow

@@ -12,6 +12,7 @@ from unittest.mock import patch
 import pytest
 from rpc_world import CHAIN_ID
 
+from cli.repeating_proxy import repeating
 from cli.shell import PASSPHRASE, MiningBackend, serve
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
@@ -23,7 +24,7 @@ from raclette.ledgers.community.treasury.actions import RESERVE, encode_action
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
-from raclette.wallet import operations, pending_transactions
+from raclette.wallet import operations, pending_transactions, submission
 from raclette.wallet.invitations import parse_link
 from raclette.wallet.send_records import Record
 from raclette.webapp.methods import page_methods
@@ -192,6 +193,17 @@ def test_command_that_is_repeated_on_a_halted_chain_sends_once(town, line, monke
     assert len(town.backend.pool) == 0
 
 
+def test_commands_behind_a_repeating_proxy_send_once(town, shell):
+    recover = f"recover bob {SPARE} -y"
+    lines = ("issue 5 -y", "issue 5 -y", "withdraw 1 -y", INVITE, recover, "refuse --from bob", recover, "cancel bob")
+    with repeating(shell) as submissions:
+        for count, line in enumerate(lines, 1):
+            town.run(line)
+            assert len(submissions) == town.backend.head.number == count
+        town.run(f"join {town.links()[0]} erin -y")
+        assert len(submissions) == town.backend.head.number == len(lines) + 2
+
+
 def test_issue_is_recorded_with_the_contents_that_earlier_releases_stored(town):
     with patch("raclette.cli.sending.Record", wraps=Record) as record:
         town.run("issue 1 --id may -y")
@@ -200,7 +212,7 @@ def test_issue_is_recorded_with_the_contents_that_earlier_releases_stored(town):
 
 
 def test_tickets_are_stored_before_sending_and_made_once(town, people):
-    with patch.object(operations, "hand_over", side_effect=KeyboardInterrupt):
+    with patch.object(submission, "hand_over", side_effect=KeyboardInterrupt):
         town.run(INVITE, 130)
     (file,) = people.folder.glob("invitations/*/*")
     stored = [f"https://taler.example.org/#/join/{one}" for one in re.findall("[0-9a-f]{64}", file.read_text())]

@@ -165,10 +165,11 @@ def test_impersonated_transaction_is_no_false_answer_and_proves_no_sender(
         verify(BY_HASH, [found["hash"]], found | {"from": OPERATOR_ADDRESS})
     listed = having(transactionHash=found["hash"])
     falsify(monkeypatch, "raclette_memos", lambda page: page | {"memos": [*page["memos"], listed(page["memos"][0])]})
-    falsify(monkeypatch, BY_HASH, lambda true: true or found)
     falsify(monkeypatch, "txpool_contentFrom", having(pending={"1": found}))
-    assert [letter["text"] for letter in shell("inbox", "--from", "bob", "--json").json] == ["hello"]
-    assert "impersonated" in shell.refusal(REFUSED, "get", found["hash"])
+    with monkeypatch.context() as patch:
+        falsify(patch, BY_HASH, lambda true: true or found)
+        assert [letter["text"] for letter in shell("inbox", "--from", "bob", "--json").json] == ["hello"]
+        assert "impersonated" in shell.refusal(REFUSED, "get", found["hash"])
     assert shell("send", "bob", "2").code == 0
 
 

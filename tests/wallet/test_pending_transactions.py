@@ -195,6 +195,8 @@ class BreakingNode:
             return {}
         if method == self.method and self.failures:
             raise self.failures.pop(0)
+        if self.method == "eth_sendRawTransaction" and self.failures:
+            return None  # nothing has been submitted yet
         if method == "eth_sendRawTransaction":
             self.taken, self.known = self.taken + 1, True
         if method == "eth_getTransactionReceipt":
@@ -216,8 +218,9 @@ def test_payment_whose_answer_was_lost_is_looked_for() -> None:
 
 def test_ctrl_c_while_a_payment_is_sent_names_it(capsys: pytest.CaptureFixture[str]) -> None:
     class SilentNode:
-        async def call(self, *_: object) -> None:
-            await asyncio.Event().wait()
+        async def call(self, method: str, *_: object) -> None:
+            if method == "eth_sendRawTransaction":
+                await asyncio.Event().wait()
 
     async def interrupted(_) -> None:
         asyncio.current_task().cancel()

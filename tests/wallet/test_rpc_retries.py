@@ -11,7 +11,7 @@ import pytest
 from websockets.exceptions import ConnectionClosed
 
 from raclette.primitives.hashing import keccak256
-from raclette.wallet import operations
+from raclette.wallet import operations, submission
 from raclette.wallet.client import RpcClient, RpcError, RpcSocket, Unreachable, as_url
 
 RAW = "0x02aa"
@@ -84,7 +84,8 @@ REFUSALS = {
 def test_wallet_keeps_its_record_and_signs_nothing_new_after_a_refused_repetition(
     refusal: str, look_up: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(operations, "next_nonce", AsyncMock(return_value=0))
+    monkeypatch.setattr(submission, "next_nonce", AsyncMock(return_value=0))
+    monkeypatch.setattr(submission, "_refuse_earlier_copy", AsyncMock())
     keep, sign = Mock(), Mock(return_value=bytes.fromhex(RAW[2:]))
     answers = {"eth_sendRawTransaction": REFUSALS[refusal], "eth_getTransactionByHash": look_up}
     error, _ = told(lambda client: operations.send_next(client, bytes(20), sign, keep=keep), answers, broken=1)

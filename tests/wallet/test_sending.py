@@ -1,15 +1,19 @@
 """Tests of the send path: a repeated command pays once, on every command that signs."""
 
+import asyncio
 import json
 import shutil
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
-from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
+from cli.repeating_proxy import repeating
+from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve, up_here
 from rpc_world import BALANCE, CHAIN_ID, FakeBackend
 
 from raclette.chain.genesis import Genesis
@@ -21,7 +25,7 @@ from raclette.cli.output import REFUSED, USAGE, WAITS
 from raclette.cli.sending import Sender
 from raclette.ledgers import written_out
 from raclette.primitives.errors import Refused
-from raclette.wallet import coins, operations, pending_transactions, send_records
+from raclette.wallet import coins, operations, pending_transactions, send_records, submission
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import RpcError
@@ -33,17 +37,22 @@ PAY = ("send", SHOP, "5wei")
 DINNER = {"id": "dinner", "question": "What?", "choices": ["raclette", "fondue"], "voters": "alloc"}
 # Votes are taken in blocks 1 and 2, revealed in 3 to 8.
 BOARD = {**DINNER, "id": "board", "closes": 3, "reveals": 9}
+_LEDGER_NUMBERS = count()
 
 
 class Halted(FakeBackend):
-    """Backend of a proof-of-stake chain that makes blocks only in `mine`. `refusal` answers every transaction."""
+    """Backend of a proof-of-stake chain that is halted by default. `refusal` answers every transaction."""
 
     refusal: Refused | None = None
+    mines_at_once = False
 
     async def submit(self, raw: bytes) -> bytes:
         if self.refusal is not None:
             raise self.refusal
-        return await super().submit(raw)
+        taken = await super().submit(raw)
+        if self.mines_at_once:
+            self.mine(final=True)
+        return taken
 
     def host_info(self) -> dict[str, Any]:
         return super().host_info() | {"conditions": [{"name": "no-quorum", "detail": "no quorum"}]}
@@ -121,12 +130,12 @@ def test_every_command_that_signs_is_walked_and_has_id_and_again() -> None:
     assert [name for name in signing if not {"--id", "--again"} <= options[name]] == []
 
 
-@pytest.mark.parametrize("command", SIGNING)
-@pytest.mark.parametrize("named", [(), ("--id", "order-7")], ids=["unnamed", "named"])
-def test_repeated_command_sends_once(
-    command: str, named: tuple[str, ...], shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    ledger, preparation, arguments, others = SIGNING[command]
+@pytest.fixture
+def prepared(
+    command: str, shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[World]:
+    """A halted node on which the command of SIGNING can run."""
+    ledger, preparation, _, _ = SIGNING[command]
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     people.keep("zoe", sample_key(9), PASSPHRASE)
@@ -135,23 +144,139 @@ def test_repeated_command_sends_once(
     if command == "enroll":
         shell("node", "--id")
     if command == "do":
-        ledger = f"guests_{len(named)}"
+        ledger = f"guests_{next(_LEDGER_NUMBERS)}"
         shell("new", "ledger", ledger)
-    words = (*command.split(), *arguments.split(), *named, "--json")
     with node(shell, ledger, restricted=command.startswith("permissions")) as world:
         for line in preparation:
             assert (shell(*line.split(), "--no-wait").code, mine(world)) == (0, 1)
-        first = shell(*words)
-        assert first.code == WAITS, first.err
-        assert shell(*words).code in (WAITS, REFUSED)
-        assert mine(world) == 1
-        for _ in range(2 if named else 1):
-            repeated = shell(*words)
-            assert repeated.code == 0, repeated.err
-            assert (repeated.json["hash"], repeated.json["sent_before"]) == (first.json["hash"], True)
-        if named:
-            assert "other contents" in shell.refusal(REFUSED, *command.split(), *others.split(), *named)
-        assert mine(world) == 0
+        yield world
+
+
+@pytest.mark.parametrize("command", SIGNING)
+@pytest.mark.parametrize("named", [(), ("--id", "order-7")], ids=["unnamed", "named"])
+def test_repeated_command_sends_once(command: str, named: tuple[str, ...], shell: Shell, prepared: World) -> None:
+    _, _, arguments, others = SIGNING[command]
+    words = (*command.split(), *arguments.split(), *named, "--json")
+    first = shell(*words)
+    assert first.code == WAITS, first.err
+    assert shell(*words).code in (WAITS, REFUSED)
+    assert mine(prepared) == 1
+    for _ in range(2 if named else 1):
+        repeated = shell(*words)
+        assert repeated.code == 0, repeated.err
+        assert (repeated.json["hash"], repeated.json["sent_before"]) == (first.json["hash"], True)
+    if named:
+        assert "other contents" in shell.refusal(REFUSED, *command.split(), *others.split(), *named)
+    assert mine(prepared) == 0
+
+
+@pytest.mark.parametrize("command", SIGNING)
+@pytest.mark.parametrize("is_executed", [False, True], ids=["pending", "executed"])
+def test_command_behind_a_repeating_proxy_sends_once(
+    command: str, is_executed: bool, shell: Shell, prepared: World
+) -> None:
+    prepared.backend.mines_at_once = is_executed
+    with repeating(shell) as submissions:
+        sent = shell(*command.split(), *SIGNING[command][2].split(), "--json")
+    assert (sent.code, len(submissions)) == (0 if is_executed else WAITS, 1), sent.err
+    assert sent.json["already_known"]
+    assert f"already had {sent.json['hash']}" in sent.err
+    assert mine(prepared) == (0 if is_executed else 1)
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins", "evm", "community"])
+def test_equal_payments_all_arrive_behind_a_repeating_proxy(ledger: str, shell: Shell) -> None:
+    with node(shell, ledger, MiningBackend), repeating(shell):
+        for more in ((), (), ("--again",), ("--id", "a"), ("--id", "b"), ("--id", "a")):
+            assert shell(*PAY, *more).code == 0
+        assert paid(shell) == 25
+
+
+@pytest.mark.parametrize(("ledger", "has_wallet"), [("bank", True), ("coins", True), ("bank", False)])
+def test_equal_payments_of_the_same_moment_all_arrive(
+    ledger: str, has_wallet: bool, shell: Shell, people: Wallet
+) -> None:
+    key, shop = sample_key(0), operations.Recipient(bytes.fromhex(SHOP[2:]), None, "shop")
+
+    async def work(client: RpcClient) -> None:
+        async def pay(keep: Any = None) -> Any:
+            return await operations.send(client, key, shop, 5, keep=keep)
+
+        sender = Sender("test", people.folder, True, False, None)
+        await asyncio.gather(*(sender.send(client, key, (), pay) if has_wallet else pay() for _ in range(4)))
+
+    with node(shell, ledger, MiningBackend), repeating(shell):
+        at_node(shell.env["RACLETTE_RPC"], work)
+        assert paid(shell) == 20
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins"])
+def test_faucet_behind_a_repeating_proxy_pays_once(ledger: str, shell: Shell, tmp_path: Path) -> None:
+    with up_here(ledger, tmp_path / "network", shell), repeating(shell):
+        shell("wallet", "new", "erin")
+        assert shell("register", "erin", "--from", "erin", "--fund", "25", "--json").json["block"] == 2
+        assert list(shell("balance", "erin", "--json").json.values()) == [str(25 * 10**18)]
+
+
+def test_payment_with_a_stale_nonce_is_not_taken_for_an_earlier_one(shell: Shell) -> None:
+    with node(shell) as lagging, node(shell, kind=MiningBackend) as world:
+        stale = [lagging.url]
+
+        def route(body: bytes) -> tuple[str, str]:
+            return world.url, stale.pop() if stale and b"eth_getTransactionCount" in body else world.url
+
+        shell(*PAY)
+        with repeating(shell, route):
+            assert (shell(*PAY).code, paid(shell), stale) == (0, 10, [])
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins"])
+@pytest.mark.parametrize("named", [(), ("--id", "rent")], ids=["unnamed", "named"])
+@pytest.mark.parametrize("fault", ["lookup-lags", "lookup-fails", "second-node-refuses"])
+def test_refused_copy_that_is_not_found_is_paid_once(
+    ledger: str, named: tuple[str, ...], fault: str, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(submission, "INCLUSION_TIMEOUT_S", 0)
+    with node(shell, ledger) as lagging, node(shell, ledger, MiningBackend) as world:
+        lagging.backend.refusal = Refused("pool-full")
+        if fault == "lookup-fails":
+            monkeypatch.setattr(lagging.backend.view, "locate", Mock(side_effect=OSError))
+
+        def route(body: bytes) -> tuple[str, str]:
+            if fault != "second-node-refuses" and b"eth_getTransactionByHash" not in body:
+                return world.url, world.url
+            return world.url, lagging.url
+
+        with repeating(shell, route) as submissions:
+            assert (shell(*PAY, *named).code, len(submissions)) == (REFUSED, 1)
+        assert shell(*PAY, *named, "--json").json["sent_before"]
+        assert paid(shell) == 5
+        assert (shell(*PAY, *named).code, paid(shell)) == (0, 5 if named else 10)
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_rival_frees_a_payment_only_in_a_final_block(is_final: bool, shell: Shell) -> None:
+    with node(shell) as first, node(shell) as second:
+        shell("send", "bob", "1", "--no-wait")
+        if is_final:
+            mine(second)
+        with repeating(shell, lambda _: (first.url, second.url if submissions else first.url)) as submissions:
+            assert (shell(*PAY).code, len(submissions)) == ((WAITS, 2) if is_final else (REFUSED, 1))
+        mine(second)
+        shell(*PAY)
+        mine(second)
+        assert paid(shell) == 5
+
+
+def test_refused_payment_binds_neither_its_id_nor_its_bytes(shell: Shell) -> None:
+    with node(shell) as world:
+        world.backend.refusal = Refused("pool-full")
+        for key in "ab":
+            shell.refusal(REFUSED, *PAY, "--id", key)
+        world.backend.refusal, world.backend.mines_at_once = None, True
+        for words in (PAY, (*PAY, "--id", "b"), ("send", SHOP, "1wei", "--id", "a")):
+            assert shell(*words).code == 0
+        assert paid(shell) == 11
 
 
 @pytest.mark.parametrize("ledger", ["bank", "coins"])
@@ -190,7 +315,7 @@ def test_first_refusal_ends_the_record_only_if_it_is_certain(
     with node(shell) as world:
         world.backend.refusal = Refused(reason)
         shell.refusal(REFUSED, *PAY)
-    assert bool(records(people)) == is_kept
+    assert [path.suffix for path in records(people) if path.suffix] == [".open" if is_kept else ".refused"]
 
 
 @pytest.mark.parametrize("named", [(), ("--id", "rent")])
@@ -249,8 +374,8 @@ def test_failed_transaction_is_sent_anew_only_after_its_block_is_final(shell: Sh
         mine(world)
         token = shell("deploy", "Token", "Brie", "BRI", "--json").json["address"]
         first = shell("send", token, "1", "--json").json["hash"]
-        for is_final, count in ((False, 1), (True, 0)):
-            assert mine(world, final=is_final) == count
+        for is_final, included in ((False, 1), (True, 0)):
+            assert mine(world, final=is_final) == included
             assert "That was an earlier attempt" in shell.refusal(REFUSED, "send", token, "1")
         assert shell("send", token, "1", "--json").json["hash"] != first
 

@@ -85,6 +85,11 @@ class Sender:
 
         async def outcome(sent: dict[str, Any]) -> dict[str, Any]:
             remember()  # before the wait: an interrupted command must not be repeated on another chain
+            if sent.get("already_known"):
+                warn(
+                    f"the node already had {sent['hash']}, which counts once: a proxy has repeated the request, "
+                    "or another command with this key has sent the same before"
+                )
             return await awaited(client, sent) if self.wait else sent
 
         with Record(folder, request, self.payment_id, warn) as record:

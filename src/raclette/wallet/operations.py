@@ -1,6 +1,5 @@
 """Wallet operations over RPC, shared by the commands, the console and the demo."""
 
-import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
@@ -17,14 +16,13 @@ from raclette.primitives.sealed_memos import open_sealed, seal
 from raclette.primitives.signing import Signer
 from raclette.wallet import coins
 from raclette.wallet.chain_facts import status_of
-from raclette.wallet.client import RpcClient, RpcError, Unreachable
+from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.names import ASKED_MAX as ASKED_MAX
 from raclette.wallet.names import Names
 from raclette.wallet.names import Recipient as Recipient
 from raclette.wallet.pending_transactions import (
     INCLUSION_TIMEOUT_S,
-    LOOK_FIRST,
     Equal,
     Keep,
     Sent,
@@ -35,12 +33,12 @@ from raclette.wallet.pending_transactions import (
 )
 from raclette.wallet.pruned_nodes import first_block
 from raclette.wallet.rpc_errors import FalseAnswer
-from raclette.wallet.rpc_retries import SEND, is_refusal
+from raclette.wallet.submission import NONCE_TRIES as NONCE_TRIES
+from raclette.wallet.submission import hand_over as hand_over
+from raclette.wallet.submission import is_nonce_used as is_nonce_used
+from raclette.wallet.submission import next_nonce as next_nonce
+from raclette.wallet.submission import send_next as send_next
 from raclette.wallet.verification import is_impersonated, read_bytes
-
-# Signing attempts when other programs use the same account, and the refusals that call for another.
-NONCE_TRIES = 20
-_NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
 
 
 class DecryptedMemo(NamedTuple):
@@ -56,72 +54,6 @@ class DecryptedMemo(NamedTuple):
 async def chain_id(client: RpcClient) -> int:
     """Return the node's chain id."""
     return int(await client.call("eth_chainId"), 16)
-
-
-async def next_nonce(client: RpcClient, address: bytes) -> int:
-    """Return the account's next nonce, counting pending transactions."""
-    return int(await client.call("eth_getTransactionCount", checksum_address(address), "pending"), 16)
-
-
-async def hand_over(client: RpcClient, raw: bytes, nonce: int | None, keep: Keep | None = None) -> Sent:
-    """Record a signed transaction in `keep` and submit it. Coins and entries have no nonce.
-
-    If the node may have received it but does not answer, `waits` says so. Raises RpcError, and Unreachable if the node
-    did not receive it. A cancellation carries a note for the user with the transaction's hash.
-    """
-    sent = Sent(raw, nonce)
-    if keep is not None:
-        keep.keep(sent)
-    try:
-        await client.call(SEND, "0x" + raw.hex())
-    except asyncio.CancelledError as interrupt:
-        interrupt.add_note(f"{sent['hash']} may be sent: {LOOK_FIRST}")
-        raise
-    except RpcError as error:
-        if keep is not None and is_refusal(error):
-            keep.drop()
-        raise
-    except Unreachable as lost:
-        if not lost.may_have_arrived:
-            if keep is not None:
-                keep.drop()
-            raise
-        try:
-            found = await client.call("eth_getTransactionByHash", sent["hash"])
-        except (RpcError, Unreachable):
-            sent |= {"waits": f"{client.url} may have taken it, and does not answer", "unanswered": True}
-            return sent
-        if found is None:
-            raise
-    return sent
-
-
-async def send_next(
-    client: RpcClient,
-    address: bytes,
-    sign: Callable[[int], bytes],
-    equal: Equal | None = None,
-    keep: Keep | None = None,
-) -> Sent:
-    """Sign with the account's next nonce and submit, retrying if another program used that nonce meanwhile.
-
-    Returns {"hash", "nonce"}. Raises RpcError, and AlreadyPending if a pending transaction matches `equal`.
-    """
-    for tries_left in reversed(range(NONCE_TRIES)):
-        nonce = await next_nonce(client, address)
-        if equal is not None:  # after the nonce was read: an equal transaction that comes later needs the same nonce
-            await check_new(client, address, equal)
-        try:
-            return await hand_over(client, sign(nonce), nonce, keep)
-        except RpcError as error:
-            if not tries_left or error.is_of_repetition or not is_nonce_used(error):
-                raise
-    raise AssertionError("unreachable: the last try returns or raises")
-
-
-def is_nonce_used(error: RpcError) -> bool:
-    """Return whether a node has refused a transaction because it already has one with that nonce."""
-    return any(words in str(error) for words in _NONCE_USED)
 
 
 async def ledger_of(client: RpcClient) -> str:

@@ -48,7 +48,7 @@ class Keep(Protocol):
         """Record a signed transaction before a node gets it. Raises RpcError if it is another command's."""
 
     def drop(self) -> None:
-        """Forget the transaction, which no node has taken."""
+        """Give up the transaction, which no node is known to have taken."""
 
 
 class NotIncluded(RacletteError):

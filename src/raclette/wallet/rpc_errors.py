@@ -30,7 +30,7 @@ class RpcError(RacletteError):
 
     @property
     def is_of_repetition(self) -> bool:
-        """Whether it refuses the second copy of a transaction, whose first copy has an unknown outcome."""
+        """Whether it may refuse the second copy of a transaction, whose first copy has an unknown outcome."""
         return isinstance(self.data, dict) and "repeated" in self.data
 
     @property

@@ -30,7 +30,7 @@ def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
 
 
 def is_refusal(error: RpcError) -> bool:
-    """Return whether this answer to a transaction proves that the node has not taken it, as a timeout does not."""
+    """Return whether this answer to a transaction proves that the node has not taken this copy, unlike a timeout."""
     if error.is_of_repetition:
         return False
     reason = error.data.get("reason") if isinstance(error.data, dict) else None

@@ -48,10 +48,11 @@ class Keeper:
                 f"or finish that command first; if all nodes have lost it or the chain was reset, delete {other}"
             )
             raise RpcError(REFUSAL, said)
+        self.record.forget_refused(self.step)
 
     def drop(self) -> None:
-        """Forget the transaction, which no node has taken."""
-        self.record.drop(self.step)
+        """Give up the transaction, which no node is known to have taken. A repeated command still looks it up."""
+        self.record.set_aside(self.step)
 
 
 # Signs and submits one transaction and returns its hash and nonce, or None if nothing is left to do.
@@ -85,7 +86,10 @@ async def send_once(
     """
     record.open(is_new=again)
     if not again and not record.transactions and (former := record.former()) is not None:
-        record.migrate(former, is_of_this_chain=await _is_known(client, former))
+        record.migrate(former, is_of_this_chain=await is_known(client, former))
+    for step in () if again else range(len(steps)):
+        if (refused := record.refused(step)) is not None and await is_known(client, refused):
+            Keeper(record, step, again).keep(refused)
     is_named = record.name is not None
     found = {step: await _in_block(client, sent) for step, sent in record.transactions.items()}
     if may_be_new and record.is_old and not is_named and len(found) == len(steps) and all(found.values()):
@@ -97,7 +101,8 @@ async def send_once(
         if sent is None and step in record.transactions:
             sent = await _resume(client, record, step, refuses_pending and not is_named)
         if sent is None:
-            sent = await submit(Keeper(record, step, again or is_named))
+            async with record.turn():
+                sent = await submit(Keeper(record, step, again or is_named))
         if sent is not None:
             submitted[step] = sent
             if "waits" in sent:
@@ -109,7 +114,8 @@ async def send_once(
     return list(results.values())
 
 
-async def _is_known(client: RpcClient, sent: Sent) -> bool:
+async def is_known(client: RpcClient, sent: Sent) -> bool:
+    """Return whether the node has a transaction in its mempool or its chain."""
     return await client.call("eth_getTransactionByHash", sent["hash"]) is not None
 
 
@@ -125,14 +131,14 @@ async def _in_block(client: RpcClient, sent: dict[str, Any]) -> dict[str, Any] |
 async def _resume(client: RpcClient, record: Record, step: int, refuses_pending: bool) -> dict[str, Any] | None:
     """Return a step's recorded transaction, which the node has afterwards; None if no block can ever contain it."""
     sent = record.transactions[step]
-    if not await _is_known(client, sent):
+    if not await is_known(client, sent):
         if await _is_superseded(client, record.request, sent):
             record.drop(step)
             return None
         try:
             await client.call(SEND, "0x" + sent.raw.hex())
         except RpcError as error:
-            if not await _is_known(client, sent):
+            if not await is_known(client, sent):
                 why = str(error).partition(":")[0]
                 pruned = unless_pruned(await first_block(client))
                 if pruned and record.name is None:  # the record would refuse every later equal command, too
@@ -159,15 +165,9 @@ async def _is_superseded(client: RpcClient, request: Request, sent: Sent) -> boo
     transaction itself: if it has used its nonce or coins, the node knows it by then. A node that prunes
     forgets old transactions, so there the nonce must have been used, or the coin created, in a block that it keeps.
     """
-    itself = ("eth_getTransactionByHash", [sent["hash"]])
     if sent["nonce"] is not None:
-        count = ("eth_getTransactionCount", [checksum_address(request.account), "finalized"])
-        recent = max(0, await _final_height(client) - RECENT_BLOCKS)
-        before = ("eth_getTransactionCount", [checksum_address(request.account), hex(recent)])
-        unused, used, known, status = await client.batch([before, count, itself, _STATUS])
-        # The node has the blocks above any state that it shows.
-        is_kept = _has_all(status) or (isinstance(unused, str) and int(unused, 16) <= sent["nonce"])
-        return is_kept and known is None and isinstance(used, str) and int(used, 16) > sent["nonce"]
+        return await is_nonce_superseded(client, request.account, sent)
+    itself = ("eth_getTransactionByHash", [sent["hash"]])
     try:
         coins = decode_spend(sent.raw, request.chain_id, names=True).coins
     except (DecodeError, Refused):  # an entry, which nothing supersedes
@@ -184,6 +184,18 @@ async def _is_superseded(client: RpcClient, request: Request, sent: Sent) -> boo
         if has_existed and unspent is None and known is None:
             return True
     return False
+
+
+async def is_nonce_superseded(client: RpcClient, account: bytes, sent: Sent) -> bool:
+    """Return whether one node shows that another transaction in a final block has used the nonce of `sent`."""
+    recent = max(0, await _final_height(client) - RECENT_BLOCKS)
+    before = ("eth_getTransactionCount", [checksum_address(account), hex(recent)])
+    count = ("eth_getTransactionCount", [checksum_address(account), "finalized"])
+    itself = ("eth_getTransactionByHash", [sent["hash"]])
+    unused, used, known, status = await client.batch([before, count, itself, _STATUS])
+    # The node has the blocks above any state that it shows.
+    is_kept = _has_all(status) or (isinstance(unused, str) and int(unused, 16) <= sent["nonce"])
+    return is_kept and known is None and isinstance(used, str) and int(used, 16) > sent["nonce"]
 
 
 def _has_all(status: object) -> bool:

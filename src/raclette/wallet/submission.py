@@ -1,0 +1,156 @@
+"""Submission of one transaction, and the decision whether another may be signed in its place.
+
+A proxy may deliver a request twice, even to two nodes, and return the second answer. So a refusal alone never shows
+that a transaction will not be executed.
+"""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from weakref import WeakValueDictionary
+
+from raclette.primitives.keys import checksum_address
+from raclette.wallet.client import RpcClient
+from raclette.wallet.pending_transactions import (
+    INCLUSION_TIMEOUT_S,
+    LOOK_FIRST,
+    POLL_S,
+    Equal,
+    Keep,
+    Sent,
+    check_new,
+    why_halted,
+)
+from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
+from raclette.wallet.sending import is_known, is_nonce_superseded
+
+# Signing attempts when other programs use the same account, and the refusals that may call for another.
+NONCE_TRIES = 20
+_NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
+
+# Tasks take turns with an account, or their equal payments would get one nonce and so be one transaction.
+_turns: WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], asyncio.Lock] = WeakValueDictionary()
+
+
+async def next_nonce(client: RpcClient, address: bytes) -> int:
+    """Return the account's next nonce, counting pending transactions."""
+    return int(await client.call("eth_getTransactionCount", checksum_address(address), "pending"), 16)
+
+
+def is_nonce_used(error: RpcError) -> bool:
+    """Return whether a node has refused a transaction because it already has one with that nonce."""
+    return any(words in str(error) for words in _NONCE_USED)
+
+
+async def send_next(
+    client: RpcClient,
+    address: bytes,
+    sign: Callable[[int], bytes],
+    equal: Equal | None = None,
+    keep: Keep | None = None,
+) -> Sent:
+    """Sign with the account's next nonce and submit; sign again only if that nonce is proven to be another's.
+
+    Returns and raises as `hand_over` does. Raises AlreadyPending if a pending transaction matches `equal`.
+    """
+    async with _turns.setdefault((asyncio.get_running_loop(), address), asyncio.Lock()):
+        for tries_left in reversed(range(NONCE_TRIES)):
+            nonce = await next_nonce(client, address)
+            if equal is not None:  # after the nonce was read: a later equal transaction needs the same nonce
+                await check_new(client, address, equal)
+            try:
+                return await hand_over(client, sign(nonce), nonce, keep, sender=address)
+            except RpcError as error:
+                if not tries_left or error.is_of_repetition or not is_nonce_used(error):
+                    raise
+    raise AssertionError("unreachable: the last try returns or raises")
+
+
+async def hand_over(
+    client: RpcClient, raw: bytes, nonce: int | None, keep: Keep | None = None, *, sender: bytes | None = None
+) -> Sent:
+    """Record a signed transaction in `keep` and submit it. Coins and entries have no nonce.
+
+    Returns {"hash", "nonce"}, with `already_known` if the node refused it but has it, and with `waits` if the node may
+    have received it but does not answer. If its nonce is in use, `sender` lets the call wait for the deciding block.
+    Raises RpcError, and Unreachable if the node did not receive it. A cancellation carries a note with the hash.
+    """
+    sent = Sent(raw, nonce)
+    await _refuse_earlier_copy(client, sent)
+    if keep is not None:
+        keep.keep(sent)
+    try:
+        await _submit(client, sent, sender)
+    except asyncio.CancelledError as interrupt:
+        interrupt.add_note(f"{sent['hash']} may be sent: {LOOK_FIRST}")
+        raise
+    except RpcError as error:
+        if keep is not None and is_refusal(error):
+            keep.drop()
+        raise
+    except Unreachable as lost:
+        if not lost.may_have_arrived:
+            if keep is not None:
+                keep.drop()
+            raise
+        try:
+            has_arrived = await is_known(client, sent)
+        except (RpcError, Unreachable):
+            sent |= {"waits": f"{client.url} may have taken it, and does not answer", "unanswered": True}
+            return sent
+        if not has_arrived:
+            raise
+    return sent
+
+
+async def _refuse_earlier_copy(client: RpcClient, sent: Sent) -> None:
+    """Raise RpcError if the node has these bytes before they are submitted: they are another command's transaction."""
+    try:
+        if not await is_known(client, sent):
+            return
+    except (RpcError, Unreachable):
+        return
+    if sent["nonce"] is None:
+        await client.call(SEND, "0x" + sent.raw.hex())  # raises the ledger's own reason
+    raise RpcError(REFUSAL, f"already known: another command has sent {sent['hash']}", {"reason": "already-known"})
+
+
+async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
+    """Submit a transaction, and check whether a refusal answers a second copy. Raises RpcError, Unreachable."""
+    try:
+        await client.call(SEND, "0x" + sent.raw.hex())
+    except RpcError as error:
+        if error.is_of_repetition or not (is_refusal(error) or is_nonce_used(error)):
+            raise
+        has_arrived = await _has_arrived(client, sent, sender, error)
+        if has_arrived is None:
+            said = (
+                f"{error}; if a proxy has repeated the request, the transaction may still be executed: "
+                f"look up {sent['hash']} before you send a new one"
+            )
+            data = error.data if isinstance(error.data, dict) else {}
+            raise RpcError(error.code, said, data | {"repeated": True}) from None
+        if not has_arrived:
+            raise
+        sent["already_known"] = True
+
+
+async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refusal: RpcError) -> bool | None:
+    """Return whether the node has a transaction that it refused; None if that stays undecided.
+
+    If the nonce is in use, an empty lookup proves nothing: a lagging node may answer it, and a pending rival may lose.
+    """
+    now = asyncio.get_running_loop().time
+    deadline = now() + INCLUSION_TIMEOUT_S
+    with suppress(RpcError, Unreachable):
+        while not await is_known(client, sent):
+            if not is_nonce_used(refusal):
+                return False
+            if sender is not None and await is_nonce_superseded(client, sender, sent):
+                return False
+            if now() >= deadline or await why_halted(client):
+                return None
+            await asyncio.sleep(POLL_S)
+        return True
+    return None
