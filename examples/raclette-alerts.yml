@@ -104,6 +104,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost its voting record and does not sign; `raclette status` there names the command to run"
           description: "See `raclette docs health-rules#health-states`."
+      - alert: RacletteNoStake
+        expr: raclette_condition{name="no-stake"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is on a chain on which no voter has a stake"
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteNoQuorum
         expr: raclette_condition{name="no-quorum"} == 1
         for: 1m

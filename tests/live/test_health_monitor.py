@@ -57,6 +57,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "other-version": {"peers": 0, "refusals": ("refused-wrong-version: they speak 2, we 1",)},
     "isolated": {"peers": 0},
     "lost-record": {"code": "r00", "has_vote": False, "wants_vote": False},
+    "no-stake": {"lacks_stake": True, "reach": 0},
     "no-quorum": {"peers": 1, "reach": 2, "unlinked": IDS[2:]},
     "disk-low": {"disk_free": 5_000_000},
     "clock-off": {"clock_offset": -600 * SECOND},

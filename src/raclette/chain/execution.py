@@ -7,6 +7,7 @@ from typing import Protocol
 
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_UNCLES_HASH, EXTRA_DATA_BYTES_MAX, Header
+from raclette.chain.last_stake import LAST_STAKE, ending_transaction, has_stake
 from raclette.chain.ledger import BlockContext, Executed, Ledger, Transaction, optional_members
 from raclette.chain.limits import ChainLimits
 from raclette.chain.next_block_fees import terms_after
@@ -77,8 +78,13 @@ class Executor:
         candidates: Iterable[Transaction],
         layer: StateLayer,
         trie: StateTrie,
+        *,
+        keeps_stake: bool = False,
     ) -> tuple[Outcome, list[tuple[Transaction, str]]]:
-        """Build a block on `parent` from the valid candidates; also return the rejected ones with reasons."""
+        """Build a block on `parent` from the valid candidates; also return the rejected ones with reasons.
+
+        With `keeps_stake`, a candidate is rejected if it takes the last stake on the roll.
+        """
         context = BlockContext(
             parent.number + 1,
             draft.timestamp,
@@ -93,6 +99,13 @@ class Executor:
         result = self._ledger.execute(
             context, self.within_limits(candidates, draft.transactions_max), journal, strict=False
         )
+        refused = result.refused
+        while keeps_stake and not has_stake(self._ledger, journal):
+            if (ending := ending_transaction(self._ledger, context, layer, result.included)) is None:
+                break
+            journal, others = StateJournal(layer), [one for one in result.included if one is not ending]
+            result = self._ledger.execute(context, others, journal, strict=False)
+            refused = [*refused, (ending, LAST_STAKE), *result.refused]
         pay_others(self._ledger, context, reward, journal)
         changes = journal.changes()
         new = self.update(trie, changes)
@@ -118,7 +131,7 @@ class Executor:
         )
         executed = Executed(header, tuple(result.receipts), tuple(result.included))
         block = Block.with_hashes(header, raws, tuple(transaction.hash for transaction in result.included))
-        return Outcome(block, executed, changes, new, reward), result.refused
+        return Outcome(block, executed, changes, new, reward), refused
 
     def within_limits(self, candidates: Iterable[Transaction], wanted: int) -> Iterator[Transaction]:
         """Yield candidates up to the block limits and at most `wanted` (0: no extra limit)."""

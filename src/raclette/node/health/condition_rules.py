@@ -219,7 +219,13 @@ def _help_renew(facts: Facts) -> str | None:
     )
 
 
+def _no_stake(facts: Facts, past: FactHistory) -> str | None:
+    return "a block has left no enrolled account with a stake, so no node can vote" if facts.lacks_stake else None
+
+
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
+    if facts.lacks_stake:
+        return None
     # An isolated node cannot know the state of the others.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         missing = _named(facts, facts.silent + facts.unlinked)
@@ -527,6 +533,12 @@ RULES = (
         _lost_record,
         f"Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks. {_MOVED}",
         advise=_help_renew,
+    ),
+    Rule(
+        "no-stake",
+        _no_stake,
+        "The chain ends as soon as those stakes count, and no payment can prevent that. Move the balances to a new "
+        "chain: `raclette docs create-a-network#move-balances-to-a-new-chain`.",
     ),
     Rule(
         "no-quorum",

@@ -177,6 +177,8 @@ class Facts:
     # For how long the running sync of the database has not returned, and the database's folder.
     sync_age: int = 0
     data_folder: str = ""
+    # Whether voters need a stake, and none has one at the head, or in the state that decides the next block's voters.
+    lacks_stake: bool = False
 
 
 class FactHistory(NamedTuple):

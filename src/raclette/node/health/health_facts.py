@@ -87,7 +87,12 @@ def facts_of(node: "Node") -> Facts:
         stopped="" if term is None else term.problem,
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
         reset=None if term is None else _open_reset(node, term),
+        lacks_stake=node.chain.needs_stake and not _has_stake(node),
     )
+
+
+def _has_stake(node: "Node") -> bool:
+    return bool(node.engine.validators()) and any(member.stake for member in node.chain.members(node.chain.head.hash))
 
 
 def _open_reset(node: "Node", term: Term) -> OpenReset | None:
