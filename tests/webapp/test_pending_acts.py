@@ -1,6 +1,7 @@
 """What the pages show and offer between a confirmation and its outcome."""
 
 import json
+from contextlib import contextmanager
 from itertools import count
 
 import pytest
@@ -16,6 +17,7 @@ pytestmark = [pytest.mark.live, pytest.mark.slow]
 SEND = "eth_sendRawTransaction"
 ON_ITS_WAY = "Your ballot is on its way"
 RECORDED = "Your vote is recorded"
+UNSENT = "has not been sent"
 NUMBERS = count()
 
 
@@ -264,3 +266,193 @@ def test_equal_previews_of_two_tabs_are_not_both_paid_by_one_payment(browser, pr
     browser.use("Pay 6", "Paid")
     browser.tab = first
     browser.use("Pay 6", "Not completed", "another one took its turn")
+
+
+@contextmanager
+def stalled(proxy):
+    """Answer no read with which an act can begin, and expect that the page sends nothing meanwhile."""
+    proxy.sent = []
+    held = [proxy.hold(method) for method in ("page_chain", "raclette_query", "eth_getTransactionCount")]
+    yield
+    proxy.changes.clear()
+    for one in held:
+        one.set()
+    assert proxy.sent == []
+
+
+def interrupt(browser, proxy, control):
+    """Confirm an act on a stalled connection, and load the page again."""
+    with stalled(proxy):
+        browser.use(control)
+        address = browser.ask("location.href")
+        browser.open("about:blank")
+    browser.visit(address)
+
+
+def notes(browser):
+    entries = browser.ask("Object.entries(localStorage)")
+    return [json.loads(value) for key, value in entries if "/confirmed/" in key]
+
+
+def check_choice(browser):
+    browser.sees("Check my choice")
+    browser.tick("Yes")
+    browser.use("Check my choice", "Cast my vote")
+
+
+def test_unsent_ballot_is_named_until_it_is_repeated_or_dismissed(browser, proxy, link, name):
+    browser.visit(link)
+    check_choice(browser)
+    interrupt(browser, proxy, "Cast my vote")
+    browser.sees(f"Your ballot in “{name}” {UNSENT}", "Check my choice")
+    check(browser, "first-ballot-unsent")
+    cast(browser, RECORDED)
+    assert UNSENT not in browser.text()
+    receipt = browser.code()
+    browser.use("Vote again")
+    check_choice(browser)
+    interrupt(browser, proxy, "Cast my vote")
+    browser.sees("Your earlier ballot counts", UNSENT)
+    assert RECORDED not in browser.text()
+    check(browser, "second-ballot-unsent")
+    [note] = notes(browser)
+    assert note.keys() == {"id", "time", "from", "kind", "election", "details"}
+    assert note["details"] == {"replaces": receipt}
+    browser.visit(f"{proxy.url}/elections", UNSENT)
+    browser.visit(link, "Your earlier ballot counts")
+    browser.use("Dismiss", RECORDED)
+    assert notes(browser) == []
+
+
+def test_ballot_that_failed_before_its_signing_is_named_after_a_reload(browser, proxy, link):
+    browser.visit(link)
+    proxy.blocked = {"eth_getTransactionCount"}
+    cast(browser, "Your ballot was not recorded")
+    assert UNSENT not in browser.text()
+    browser.visit(link, UNSENT)
+
+
+def test_ballot_that_another_tab_dismisses_is_not_sent(browser, proxy, link):
+    first = browser.tab
+    browser.visit(link)
+    signing = proxy.hold("eth_getTransactionCount")
+    cast(browser, "Working")
+    browser.new_tab()
+    browser.visit(link, UNSENT, "Check my choice")
+    browser.use("Dismiss")
+    browser.tab = first
+    eventually(lambda: not notes(browser), "the dismissal")
+    signing.set()
+    browser.sees("Another tab has stopped sending it")
+    assert proxy.sent == []
+
+
+def test_overview_names_a_waiting_ballot(browser, proxy, link, name):
+    browser.visit(link)
+    proxy.blocked = {SEND}
+    cast(browser, ON_ITS_WAY)
+    browser.visit(f"{proxy.url}/elections", f"Your ballot in “{name}” is signed", "Raise the fee?")
+    check(browser, "overview-with-waiting-ballot")
+
+
+def test_organisers_unsent_acts_are_named_and_a_signed_removal_is_finished(browser, proxy, link, name):
+    browser.visit(f"{proxy.url}/elections/{name}/organiser")
+    browser.sign_in("Add voters")
+    browser.use("Add voters", "Or paste cells")
+    browser.type({"Or paste cells": "name,email\nCarla Roth,wrong@club.test"})
+    browser.use("Preview", "Check the list")
+    browser.use("Keep")
+    interrupt(browser, proxy, "Make links")
+    browser.sign_in(f"The enrolment of voters in “{name}” {UNSENT}", "Add voters")
+    browser.use("Finish", "was interrupted")
+    browser.use("Enrol", "Not voted")
+    assert notes(browser) == []
+    browser.link_of("Carla Roth")
+    browser.type({"Mail address": "carla@club.test"})
+    interrupt(browser, proxy, "Save name and address")
+    browser.sign_in(UNSENT, "The old link of Carla Roth is still valid")
+    check(browser, "replacement-unsent")
+    browser.link_of("Carla Roth")
+    browser.use("Remove this voter", "Remove Carla Roth?")
+    proxy.blocked = {SEND}
+    browser.use("Remove voter", "is on its way")
+    browser.reload()
+    proxy.blocked = set()
+    browser.sign_in("Add voters")
+    assert [text for text in ("Carla", "not valid yet", UNSENT) if text in browser.text()] == []
+
+
+def test_opening_returns_to_its_form_if_unsent_and_to_its_election_if_signed(browser, proxy, club, name):
+    proxy.reset(club.page)
+    browser.visit(f"{proxy.url}/elections?new")
+    browser.sign_in("Everything here becomes public")
+    browser.type({"Title": name, "Question": "Where?", "Answers": "Lake\nHill", "Names of the trustees": "Dora\nEd"})
+    browser.use("Preview the ballot", "as voters will see it")
+    preview = browser.ask("document.querySelector('dialog').innerText")
+    interrupt(browser, proxy, "Open election")
+    browser.sign_in(f"The opening of “{name}” {UNSENT}", "Everything here becomes public")
+    check(browser, "opening-unsent")
+    browser.use("Preview the ballot", "as voters will see it")
+    assert browser.ask("document.querySelector('dialog').innerText") == preview
+    proxy.blocked = {SEND}
+    browser.use("Open election", "is on its way")
+    browser.reload()
+    proxy.blocked = set()
+    browser.sign_in("Next: the key ceremony")
+    assert notes(browser) == []
+
+
+def test_unsent_decryption_is_named_until_it_is_repeated(browser, proxy, link, club, name, tmp_path):
+    club.run("election", "vote", link, "yes")
+    club.run("election", "close", name)
+    secret = {"Your secret": secret_in(tmp_path / "secret", "secret")}
+    browser.visit(f"{proxy.url}/elections/{name}/trustee", "Enter your secret")
+    browser.enter(secret, "Voting has ended")
+    interrupt(browser, proxy, "Check ballots and decrypt")
+    browser.sees(f"Your decryption in “{name}” {UNSENT}", "Enter your secret")
+    check(browser, "decryption-unsent")
+    browser.enter(secret, "Voting has ended")
+    browser.use("Check ballots and decrypt", "The result is published")
+    assert notes(browser) == []
+
+
+def test_unsent_joining_and_message_are_named_until_they_are_repeated(browser, proxy, invitation, name):
+    browser.visit(invitation, "Welcome to")
+    browser.type({"Name": name})
+    interrupt(browser, proxy, "Join")
+    browser.sees(f"Your joining {UNSENT}")
+    check(browser, "joining-unsent")
+    join(browser, invitation, name)
+    assert notes(browser) == []
+    follow(browser, "#/chat/" + browser.ask("import('/wallet/accounts.js').then(m => m.chosenAccount().address)"))
+    browser.sees("Texts are encrypted")
+    browser.type({"Message": "Buy pickles"})
+    interrupt(browser, proxy, "Send")
+    browser.sees(f"Your message to {name} {UNSENT}")
+    check(browser, "message-unsent")
+    assert "pickles" not in browser.ask("JSON.stringify(localStorage)")
+    browser.enter({"Message": "Buy pickles"}, "Buy pickles")
+    assert notes(browser) == []
+
+
+def test_newcomers_unsent_name_is_named_in_the_wallet(browser, proxy, invitation, name):
+    browser.visit(invitation, "Welcome to")
+    proxy.blocked = {SEND}
+    browser.enter({"Name": name}, "Your joining is on its way")
+    signing = proxy.hold("eth_estimateGas")
+    proxy.blocked = set()
+    eventually(lambda: notes(browser), "the name's note")
+    browser.visit(invitation, "Later")
+    signing.set()
+    browser.press("Escape")
+    browser.sees(f"Your name {UNSENT}")
+    check(browser, "name-unsent")
+
+
+def test_previewed_act_is_stored_before_the_node_answers(browser, proxy, invitation, name):
+    join(browser, invitation, name)
+    browser.preview("sample-0", "6")
+    browser.sees("Balance after")
+    proxy.blocked = {SEND}
+    interrupt(browser, proxy, "Pay 6")
+    browser.sees("to sample-0 is on its way")

@@ -6,18 +6,16 @@ import { h } from "../lib/dom.js";
 import { query } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { rich, t } from "../lib/texts.js";
-import * as actions from "./actions.js";
 import { sizeOf } from "./belenios/ballots.js";
 import { demand } from "./belenios/group.js";
 import { LATEST, ask } from "./chain.js";
 import { committeeFields, readCommittee, readLines, readNumber } from "./committee.js";
 import { endField } from "./corrections.js";
 import { OFFERED, abstentionNote } from "./motions.js";
-import { manage } from "./organiser.js";
+import { openElection, resumeOpening, turnToElection, unsentOpening } from "./opening.js";
 import { button, card, frame, labelled, linesOf, markSample, show, textButton, tick, title, when } from "./parts.js";
 import { runoffQuestions } from "./runoff.js";
-import { questionPart } from "./question.js";
-import { resumeUntilPolled, submit } from "./sending.js";
+import { questionPart } from "./ballot-form.js";
 import { signIn } from "./signin.js";
 
 const QUESTIONS_MAX = 16, CIPHERTEXTS_MAX = 100, WEEK_MS = 7 * 86_400_000;
@@ -65,8 +63,10 @@ export async function start() {
   frame(t("Organiser"));
   const key = await signIn(), list = h(".stack"), end = new Date(Date.now() + WEEK_MS);
   await markSample(key.address);
-  await resumeUntilPolled(key.address);
+  const resumed = await resumeOpening(key);
+  if (resumed) return turnToElection(key, resumed);
   const followed = new URLSearchParams(location.search).get("new"), earlier = isName(followed) ? await ask(LATEST, "election", followed) : null;
+  const draft = unsentOpening(key, Boolean(earlier)), preset = draft ?? earlier;
   let editors = [], lastId = 0;
   const arrange = () => editors.forEach(({ element }, i) => {
     element.querySelector("h2").textContent = t("Question {number}", { number: i + 1 });
@@ -86,7 +86,7 @@ export async function start() {
     editor.element.querySelector("input").focus();
   };
   const adding = button(t("Add a question"), () => add(), "plus");
-  const naming = field(t("Short name"), { name: "name" }, [t("It is part of every link."), " ", NAME_RULE]);
+  const naming = field(t("Short name"), { name: "name", value: draft?.name }, [t("It is part of every link."), " ", NAME_RULE]);
   const suggest = ({ target }) => {
     const plain = target.value.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase().replace(/[^a-z0-9]+/g, "-");
     naming.querySelector("input").defaultValue = plain.slice(0, 32).replace(/^-|-$/g, "");
@@ -105,10 +105,9 @@ export async function start() {
     const announce = async (_, say) => {
       say(t("Opening…"));
       storage.trySave(`follows/${name}`, earlier?.id ?? null);
-      await submit(key, () => actions.announce(name, terms));
+      await openElection(key, name, terms);
       opened.close();
-      history.replaceState(null, "", `/elections/${name}/organiser`);
-      manage(name, key);
+      turnToElection(key, name);
     };
     const trustees = terms.trustees.map(trustee => trustee.name).join(", ");
     const opened = sheet(t("The ballot as voters will see it"),
@@ -121,15 +120,15 @@ export async function start() {
   }
 
   const tied = earlier ? runoffQuestions(earlier) : [];
-  (tied.length ? tied : earlier?.questions ?? [undefined]).forEach(add);
+  (tied.length && !draft ? tied : preset?.questions ?? [undefined]).forEach(add);
   end.setHours(18, 0);
   show("new", () => [title(t("New election")), h("p.muted", t("Everything here becomes public, and cannot be edited later. You add the voters next.")),
     earlier && banner("info", tied.length ? rich("Trustees and tied answers are those of {title}. You can reuse its voters next.", { title: h("bdi", earlier.title) })
       : rich("Trustees and questions are those of {title}. You can reuse its voters next.", { title: h("bdi", earlier.title) })),
     form(t("Preview the ballot"), review,
-      card(t("Election"), field(t("Title"), { name: "title", autocapitalize: "sentences", oninput: suggest }), naming, field(t("Description (optional)"), { name: "description", autocapitalize: "sentences" })),
+      card(t("Election"), field(t("Title"), { name: "title", value: draft?.title, autocapitalize: "sentences", oninput: suggest }), naming, field(t("Description (optional)"), { name: "description", value: draft?.description, autocapitalize: "sentences" })),
       list, adding,
-      card(t("End"), endField(t("End of voting"), end),
-        field(t("Minimum of ballots"), { name: "minimum", inputmode: "numeric", value: earlier?.minimum ?? 3 }, t("With fewer, nothing is decrypted: a result of few ballots reveals choices."))),
-      card(t("Trustees"), h("p.muted", t("They make the election's key together, and later open only the total. Choose people who would not conspire.")), committeeFields(earlier ?? {})))]);
+      card(t("End"), endField(t("End of voting"), draft ? new Date(1000 * draft.closes_at) : end),
+        field(t("Minimum of ballots"), { name: "minimum", inputmode: "numeric", value: preset?.minimum ?? 3 }, t("With fewer, nothing is decrypted: a result of few ballots reveals choices."))),
+      card(t("Trustees"), h("p.muted", t("They make the election's key together, and later open only the total. Choose people who would not conspire.")), committeeFields(preset ?? {})))]);
 }

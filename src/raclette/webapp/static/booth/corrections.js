@@ -39,7 +39,7 @@ export function correctionButtons(key, current, confirm) {
         const closes = Math.floor(new Date(end).getTime() / 1000);
         demand(closes > before, t("The new end must be after {time}.", { time: when(before) }));
         demand(isOpen(current()), t("Voting has ended, so it cannot be extended."));
-        return submit(key, () => actions.extend(id, closes));
+        return submit(key, { kind: "extension", election: id }, () => actions.extend(id, closes));
       },
       h(
         "p",
@@ -56,7 +56,8 @@ export function correctionButtons(key, current, confirm) {
       t("Cancel for good"),
       ({ isSure }) => {
         demand(isSure, t("Tick “{consent}”, or close this sheet.", { consent }));
-        return submit(key, () => actions.cancel(current().id));
+        const { id } = current();
+        return submit(key, { kind: "cancellation", election: id }, () => actions.cancel(id));
       },
       banner("bad", [
         t("It has {count} ballot.|It has {count} ballots.", { count: current().voted }),

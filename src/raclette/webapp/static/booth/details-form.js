@@ -40,6 +40,18 @@ function warnOfOldLink(error) {
 }
 
 /**
+ * Return the consequence of a link's replacement or removal that was not sent; null if the link is invalid by now.
+ * @param {string} account
+ * @param {Voter[]} roster
+ * @param {Map<string, unknown>} enrolled
+ */
+export function oldLinkWarning(account, roster, enrolled) {
+  if (!enrolled.has(account)) return null;
+  const voter = roster.find(({ links }) => links.some(link => link.account === account));
+  return voter ? t("The old link of {name} is still valid.", { name: voter.name || voter.email }) : "";
+}
+
+/**
  * Return the form, in which a changed address offers to replace an unused link. `requireSaved()` returns the voter,
  * and throws if the fields were edited: mail would go to the old address.
  * @param {unknown} key

@@ -7,6 +7,7 @@ import { lossOfLink } from "./lost-ballot.js";
 import { markSample, outcome, root, show, title } from "./parts.js";
 import { fitsLink } from "./pins.js";
 import { followChain } from "./polling.js";
+import { drawNotices } from "./sending.js";
 
 if (!location.hash) history.replaceState(null, "", location.href.replace("%23", "#")); // as some mail programs write it
 const PAGES = { vote: "./voter.js", trustee: "./trustee.js", organiser: "./organiser.js", "": "./public.js" };
@@ -36,6 +37,7 @@ async function lookUp() {
 addEventListener("hashchange", () => location.reload()); // another link was opened in this tab
 const page = await import(name ? PAGES[role] : new URLSearchParams(location.search).has("new") ? "./announce.js" : "./overview.js");
 document.getElementById("app").replaceChildren(root); // until here, `start.js` handles a missing file
+drawNotices({ election: role ? name : undefined });
 let found;
 while (!(found = await lookUp())) await pause(2000);
 page.start(name, found);

@@ -1,4 +1,5 @@
 // The organiser's page: trustees' links, voters and their invitations, turnout, and closing.
+import { carryOut } from "../lib/attempts.js";
 import { banner, copyable, empty, field, form, sheet } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { loadLanguage } from "../lib/languages.js";
@@ -15,7 +16,7 @@ import { isDecrypted } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
 import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
 import { publish } from "./counting.js";
-import { detailsForm } from "./details-form.js";
+import { detailsForm, oldLinkWarning } from "./details-form.js";
 import { electorateLines, withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { linkUrl } from "./links.js";
@@ -26,9 +27,10 @@ import {
 } from "./parts.js";
 import { epoch, stageOf } from "./polling.js";
 import { pinOf } from "./pins.js";
-import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, turnoutTable, validLink } from "./roster.js";
+import { finishRemovals, removeVoter } from "./removals.js";
+import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";
-import { pollAsSender, resumeUntilPolled, submit } from "./sending.js";
+import { drawNotices, pollAsSender, resumeUntilPolled, submit } from "./sending.js";
 import { signIn } from "./signin.js";
 import { checkedStatus } from "./status.js";
 import { openVoterList } from "./voterlist.js";
@@ -78,10 +80,15 @@ export function manage(name, key) {
     await readServerBackup();
     pin ??= await pinOf(found);
     mayCorrect ??= await query("corrections");
-    if (isOutdated || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) [enrolled, read, readAt] = [await enrolledAt(found), { ...found, epoch }, Date.now()];
+    if (isOutdated || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) {
+      const current = await enrolledAt(found);
+      await finishRemovals(found, current);
+      [enrolled, read, readAt] = [current, { ...found, epoch }, Date.now()];
+    }
     [status, roster] = [await withElectorate(found), loadRoster(found)];
     draw();
   }, { accounts: () => [key.address] });
+  drawNotices({ election: name, explain: ({ target }) => (target && roster ? oldLinkWarning(target, roster, enrolled) : "") });
 
   /** Open a sheet that runs `work(values, say)` on confirmation. */
   function confirm(headline, label, work, ...content) {
@@ -99,13 +106,15 @@ export function manage(name, key) {
       h(".columns", card(t("Voters"), reuse, invitations, search, people), h(".stack", card(t("Trustees"), trustees), card(t("Turnout"), figures), publicLink(status)))]);
     fill(next, nextStep(), serverBackupBanner(), isOpen(status) ? caution(exposureOf([...enrolled.values()]))
       : h("a.secondary", { href: `/elections?new=${name}` }, t("Run-off or next election")));
-    const close = () => confirm(t("Close voting now?"), t("Close voting"), () => submit(key, () => actions.close(name)),
+    const close = () => confirm(t("Close voting now?"), t("Close voting"), () => submit(key, { kind: "closing", election: name }, () => actions.close(name)),
       h("p", t("{count} voter can then no longer vote.|{count} voters can then no longer vote.", { count: status.voters - status.voted }),
         " ", t("This cannot be undone, and the public page shows it.")));
     fill(figures, turnout(status), record(status, electorateLines(status)), status.phase === "voting" && status.voted >= status.minimum && button(t("Close voting now"), close),
       mayCorrect ? correctionButtons(key, () => status, confirm) : isOpen(status) && h("small", NO_CORRECTIONS));
-    const restart = () => confirm(t("Restart the ceremony"), t("Restart"), values => submit(key, () => actions.restart(name, readCommittee(values))),
-      h("p.muted", t("All trustees get new links, and begin again.")), committeeFields(status));
+    const restart = () => confirm(t("Restart the ceremony"), t("Restart"), values => {
+      const committee = readCommittee(values);
+      return submit(key, { kind: "restart", election: name }, () => actions.restart(name, committee));
+    }, h("p.muted", t("All trustees get new links, and begin again.")), committeeFields(status));
     fill(trustees, trusteeList(status, one => secretOf(one) && !status.result &&
       h("button.link", { "aria-label": t("Link for {name}", { name: one.name }), "data-key": one.link, onclick: () => openTrustee(one) }, t("Link"))),
     status.phase === "ceremony" && textButton(t("Restart with other trustees or links"), restart));
@@ -166,7 +175,9 @@ export function manage(name, key) {
     const matching = roster.filter(voter => words.every(word => `${voter.name} ${voter.email}`.toLowerCase().includes(word)));
     const waiting = roster.filter(voter => isWaiting(voter, enrolled)).length, unknown = status.voters - linked.length;
     const forget = () => confirm(t("Delete the list?"), t("Delete"), () => [forgetRoster(status), forgetLinks(status), forgetMail(status)], h("p", t("This browser forgets this election's names, addresses and links.")));
-    const finish = () => confirm(t("Enrol the saved links"), t("Enrol"), (_, say) => enrol(key, name, say), h("p", t("Their enrolment was interrupted. No voter gets a second link.")));
+    const finish = () => confirm(t("Enrol the saved links"), t("Enrol"),
+      (_, say) => carryOut({ from: key.address, kind: "enrolment", election: name }, attempt => enrol(attempt, key, name, say)),
+      h("p", t("Their enrolment was interrupted. No voter gets a second link.")));
     reuse.hidden = !earlier || status.voters > 0 || !isOpen(status);
     search.hidden = roster.length <= ROWS;
     fill(invitations,

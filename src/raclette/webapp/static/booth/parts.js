@@ -11,13 +11,14 @@ const PHASES = { ceremony: t("Being prepared"), voting: t("Open"), closed: t("Cl
 const rehearsal = h(".stack", { hidden: true });
 const role = h("span.muted");
 export const content = h(".stack");
-// `sending.js` fills these two.
+// `sending.js` fills these three.
+export const notices = h(".stack.screen", { role: "status" });
 export const failures = h(".stack.screen", { role: "status" });
 export const actBanner = h(".stack.screen", { role: "status" });
 export const root = h("main.page.stack",
   h("header.spread.screen", h("a.brand", { href: "/elections" }, h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" }), t("Elections")), role),
   !isSecureContext && banner("warn", [h("b", t("Not for real elections."), " "), t("This connection is not encrypted, so others in this network can change the page and read your choice.")]),
-  rehearsal, trouble, failures, h("div", content), actBanner, languageSwitch());
+  rehearsal, trouble, notices, failures, h("div", content), actBanner, languageSwitch());
 
 export { number };
 export const when = (seconds, { locale } = language) => new Date(1000 * seconds).toLocaleString(locale, { day: "numeric", month: "long", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });

@@ -7,10 +7,10 @@ import * as actions from "./actions.js";
 import { LATEST, ask, pagesAt } from "./chain.js";
 import { bySecret, identity, mergeByLink, setDetails } from "./details.js";
 import { linkKey, linkUrl, newLink } from "./links.js";
-import { submit } from "./sending.js";
+import { submit, submitAttempt } from "./sending.js";
 import { formatTable } from "../lib/csv.js";
 
-const keyOf = status => `election/${status.uuid}/roster`;
+export const keyOf = status => `election/${status.uuid}/roster`;
 export const loadRoster = status => mergeByLink(storage.load(keyOf(status)) ?? []);
 /** Return the voters that this browser has removed, as [{name, email, former}]. */
 export const loadRemoved = status => storage.load(`${keyOf(status)}/removed`) ?? [];
@@ -53,7 +53,7 @@ export async function addVoters(status, voters, say) {
 }
 
 /** Enrol the stored links that the chain lacks. They are sorted by account, so the chain does not show the order of the list. */
-export async function enrol(key, name, say) {
+export async function enrol(attempt, key, name, say) {
   const status = await ask(LATEST, "election", name), enrolled = await enrolledAt(status), waiting = [];
   for (const [place, voter] of loadRoster(status).entries()) {
     if (!isWaiting(voter, enrolled)) continue;
@@ -64,7 +64,9 @@ export async function enrol(key, name, say) {
   waiting.sort((a, b) => (a.account.toLowerCase() < b.account.toLowerCase() ? -1 : 1));
   for (let start = 0; start < waiting.length; start += actions.LINKS_PER_ACTION) {
     say(t("Enrolling: {start} of {count}…", { start, count: waiting.length }));
-    await submit(key, () => actions.invite(name, waiting.slice(start, start + actions.LINKS_PER_ACTION)));
+    const action = actions.invite(name, waiting.slice(start, start + actions.LINKS_PER_ACTION));
+    if (start === 0) await submitAttempt(attempt, key, () => action);
+    else await submit(key, { kind: "enrolment", election: name }, () => action);
   }
 }
 
@@ -72,16 +74,8 @@ export async function enrol(key, name, say) {
 export async function replaceLink(key, status, account) {
   const link = newLink();
   changeRoster(status, roster => roster.find(voter => voter.links.some(one => one.account === account)).links.push(link));
-  await submit(key, () => actions.replace(status.id, account, link.account));
+  await submit(key, { kind: "replacement", election: status.id, target: account }, () => actions.replace(status.id, account, link.account));
   return link;
-}
-
-/** Remove the voter with this unused link from the election, and then move it from the list to the removed ones. */
-export async function removeVoter(key, status, account) {
-  await submit(key, () => actions.remove(status.id, account));
-  const roster = loadRoster(status), hasLink = voter => voter.links.some(link => link.account === account);
-  storage.save(`${keyOf(status)}/removed`, [...loadRemoved(status), ...roster.filter(hasLink).map(({ name, email, former }) => ({ name, email, former }))]);
-  storage.save(keyOf(status), roster.filter(voter => !hasLink(voter)));
 }
 
 /** Return the mail-merge file of these voters: the columns that the commands write, then the list's other ones. */

@@ -1,17 +1,20 @@
 // The signing and sending of an election's acts. From its confirmation until a poll has read its outcome, an act takes
 // the place of the page's controls, also after a reload and in the account's other tabs.
+// `lib/attempts.js` has the states.
+
 import { POLL } from "../lib/actions.js";
+import { Attempt, attemptsIn, carryOut, unsentNotes, watchNotes } from "../lib/attempts.js";
 import { toHex } from "../lib/bytes.js";
 import { banner, toast } from "../lib/components.js";
 import { consentAt } from "../lib/consent.js";
 import { fill, h } from "../lib/dom.js";
-import { electionTitle } from "../lib/election-titles.js";
-import { settle, store, unsettled } from "../lib/outbox.js";
-import { awaitOutcome, Cover, pendingBanner, pendingScreen } from "../lib/pending.js";
+import { electionTitle, fullTitle, subjectOf } from "../lib/election-titles.js";
+import { allUnsettled, settle, unsettled } from "../lib/outbox.js";
+import { awaitOutcome, Cover, pendingBanner, pendingScreen, unsentBanner } from "../lib/pending.js";
 import { call, chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { signTransaction } from "../lib/transactions.js";
-import { actBanner, card, content, failures, textButton, title } from "./parts.js";
+import { actBanner, card, content, failures, notices, textButton, title } from "./parts.js";
 import { epoch, poll } from "./polling.js";
 
 /**
@@ -29,18 +32,21 @@ const IN_WALLET = t("This account has an unsent transaction. Send or cancel it o
 const page = new Cover(content);
 /** @type {Cover | null} */
 let sheet = null;
-let isSending = false;
+// Until the page polls, its content shows nothing that an act could outdate.
 let isPolled = false;
-// The number of acts that have ended in this tab, and how many of them the page's content reflects.
-let ended = 0;
-let reflected = 0;
-// The nonces that this tab's own acts have used. A record that has lost one of them is left to its own tab to report.
-const won = new Set();
+
+const isSending = () => attemptsIn("signing", "signed").length > 0;
+const unread = () => attemptsIn("ended", "noticed");
 /** @param {Outgoing} record */
 const turnOf = ({ from, nonce }) => `${epoch}/${from}/${nonce}`;
+/**
+ * Return whether an act of this tab has used the record's nonce. Such a record is left to its own tab to report.
+ * @param {Outgoing} record
+ */
+const isOutrun = record => attemptsIn("ended", "closed").some(({ turn }) => turn === turnOf(record));
 
 /** @param {string} address */
-const waitingActs = address => unsettled(address).filter(record => record.to === POLL && !won.has(turnOf(record)));
+const waitingActs = address => unsettled(address).filter(record => record.to === POLL && !isOutrun(record));
 
 /** @param {unknown[]} children */
 const coverPage = (...children) =>
@@ -58,12 +64,57 @@ function draw(act) {
 
 /** Give the controls back: a sheet's at once, and the page's unless they are older than the last act. */
 function release() {
-  isSending = false;
   sheet?.lift();
   sheet = null;
   fill(actBanner);
-  if (reflected === ended || !isPolled) page.lift();
+  if (!unread().length || !isPolled) page.lift();
 }
+
+/**
+ * @import {Note, Subject} from "../lib/attempts.js"
+ * @typedef {object} Reader
+ * @property {string} [election] Other accounts' acts in it are left out, since several people may share a device.
+ * @property {() => string[]} [accounts] Those whose acts the page sends.
+ * @property {(note: Note) => string | null} [explain] Returns a further sentence on an own note, or null to hide it.
+ */
+
+/** @type {Reader} */
+const reader = {};
+
+/** @param {Subject} subject */
+const isOwn = ({ from }) => reader.accounts?.().includes(from);
+
+/** @param {Note} note */
+function noteBanner(note) {
+  if (note.election !== reader.election) return unsentBanner(note, fullTitle(note));
+  const more = isOwn(note) ? reader.explain?.(note) : null;
+  return more !== null && unsentBanner(note, fullTitle(note), more);
+}
+
+/** @param {Subject} subject */
+const waitingBanner = subject =>
+  banner("warn", [
+    t("{title} is signed, but its outcome is not known yet.", { title: fullTitle(subject) }),
+    " ",
+    t("To finish it, open the link or page on which you confirmed it."),
+  ]);
+
+/**
+ * Name, above the page, the acts that were never sent or that wait for another page to send them.
+ * @param {Reader} [learned] What the page now knows of its reader.
+ */
+export function drawNotices(learned) {
+  Object.assign(reader, learned);
+  const unsent = unsentNotes().filter(note => note.election);
+  const waiting = allUnsettled()
+    .filter(record => record.to === POLL && !record.block)
+    .map(subjectOf)
+    .filter(subject => subject.election !== reader.election && !isOwn(subject));
+  fill(notices, unsent.map(noteBanner), waiting.map(waitingBanner));
+}
+
+watchNotes(drawNotices);
+addEventListener("storage", () => drawNotices());
 
 /** @type {(error: Error, record?: Outgoing) => string} */
 const failureText = ({ message }, record) => (record ? `${electionTitle(record)}: ${message}` : message);
@@ -78,18 +129,19 @@ function showOutcome(error, record) {
 
 /**
  * Show a stored record until it is in a final block. Throws if it fails; the error has the record's `hash`.
+ * @param {Attempt} attempt
  * @param {Outgoing} record
  */
-async function finality(record) {
+async function finality(attempt, record) {
   try {
     await awaitOutcome(record, { title: electionTitle(record), draw, isDone: ({ state }) => state === "final" });
   } catch (/** @type {any} */ error) {
+    attempt.handle("fail");
     const failure = error.block ? new Error(FAILED) : error;
     if (content.hidden) coverPage(banner("bad", failureText(failure, record)));
     throw Object.assign(failure, { hash: record.hash });
-  } finally {
-    ended += 1;
   }
+  attempt.handle("succeed");
 }
 
 /**
@@ -111,8 +163,7 @@ export async function resume(address, report = showOutcome) {
   /** @type {[Error, Outgoing][]} */
   const failed = [];
   for (const record of waitingActs(address)) {
-    isSending = true;
-    await finality(record).then(
+    await finality(new Attempt("signed"), record).then(
       () => report(null, record),
       error => failed.push([error, record]),
     );
@@ -126,7 +177,8 @@ export async function resume(address, report = showOutcome) {
  * @param {string} address
  */
 export function resumeUntilPolled(address) {
-  addEventListener("storage", () => isPolled || isSending || resume(address));
+  drawNotices({ accounts: () => [address] });
+  addEventListener("storage", () => isPolled || isSending() || resume(address));
   return resume(address);
 }
 
@@ -137,27 +189,29 @@ export function resumeUntilPolled(address) {
  */
 export function pollAsSender(step, { accounts, pace, report }) {
   isPolled = true;
-  const hasWaitingAct = () => !isSending && accounts().flatMap(waitingActs).length > 0;
+  drawNotices({ accounts });
+  const hasWaitingAct = () => !isSending() && accounts().flatMap(waitingActs).length > 0;
   const refresh = poll(async () => {
     do {
-      if (isSending) return;
+      if (isSending()) return;
       for (const address of accounts()) await resume(address, report);
-      const before = ended;
+      const before = unread();
       try {
         await step();
-        reflected = before;
+        for (const attempt of before) attempt.handle("read");
+        drawNotices();
       } catch (error) {
         if (!hasWaitingAct()) throw error; // a trustee's step learns of its account, and then finds it busy
       }
     } while (hasWaitingAct());
-    if (!isSending) release();
+    if (!isSending()) release();
   }, pace);
   addEventListener("storage", () => {
     if (!hasWaitingAct()) return;
     // The controls go at once, since a poll in progress may stall.
     const [record] = accounts().flatMap(waitingActs);
     draw({ record, title: electionTitle(record) });
-    ended += 1;
+    new Attempt("noticed");
     refresh();
   });
   return refresh;
@@ -165,12 +219,13 @@ export function pollAsSender(step, { accounts, pace, report }) {
 
 /**
  * Sign an act, and store it in the outbox. Throws while another transaction of the account waits.
+ * @param {Attempt} attempt
  * @param {Key} key
  * @param {Make} make
  */
-async function signAndStore(key, make) {
+async function signAndStore(attempt, key, make) {
   const from = key.address;
-  const outrun = unsettled(from).filter(record => won.has(turnOf(record)));
+  const outrun = unsettled(from).filter(isOutrun);
   const [{ chainId, genesisHash, finalized, time }, count] = await Promise.all([
     chainInfo(),
     call("eth_getTransactionCount", from, "pending"),
@@ -183,28 +238,39 @@ async function signAndStore(key, make) {
   const { data, gas } = make(nonce);
   const signed = signTransaction(key, { chainId, nonce, to: POLL, gas, data, isUnique: true });
   const fields = { from, to: POLL, nonce, input: toHex(data), value: "0", fee: "0" };
-  return store({ ...signed, ...fields, genesisHash, anchor: finalized, consent: consentAt(time) });
+  return attempt.store({ ...signed, ...fields, genesisHash, anchor: finalized, consent: consentAt(time) });
 }
 
 /**
  * Sign the act that `make(nonce)` returns, and wait until it is in a final block. Throws if it fails.
+ * @param {Attempt} attempt From `carryOut`.
  * @param {Key} key
  * @param {Make} make
  */
-export async function submit(key, make) {
-  if (isSending) throw new Error(BUSY);
-  isSending = true;
+export async function submitAttempt(attempt, key, make) {
+  if (isSending()) throw new Error(BUSY);
+  attempt.handle("sign");
   fill(failures);
   draw();
   let record;
   try {
-    record = await signAndStore(key, make);
-    await finality(record);
-    won.add(turnOf(record));
+    record = await signAndStore(attempt, key, make);
+    await finality(attempt, record);
+    attempt.turn = turnOf(record);
   } catch (error) {
+    if (!record) attempt.handle("fail");
     if (sheet && !sheet.covered.isConnected) showOutcome(/** @type {Error} */ (error), record);
     throw error;
   } finally {
     release();
   }
 }
+
+/**
+ * Note and submit an act that awaits nothing between its confirmation and this call.
+ * @param {Key} key
+ * @param {Omit<Subject, "from"> | null} subject As for `carryOut`.
+ * @param {Make} make
+ */
+export const submit = (key, subject, make) =>
+  carryOut(subject && { ...subject, from: key.address }, attempt => submitAttempt(attempt, key, make));

@@ -1,4 +1,5 @@
 // The trustee's page: the secret, the rounds of the ceremony, and the decryption (SEC-24).
+import { carryOut } from "../lib/attempts.js";
 import { banner, copyable, field, form } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import * as storage from "../lib/storage.js";
@@ -19,25 +20,28 @@ import { abstentionNote } from "./motions.js";
 import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { stageOf } from "./polling.js";
 import { linkedPin, linkedSecret } from "./pins.js";
-import { pollAsSender, submit } from "./sending.js";
+import { drawNotices, pollAsSender, submit } from "./sending.js";
 import { checkedStatus } from "./status.js";
 
 const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to decrypt, and ask the organiser to cancel the election.");
 
 /** Check the election in the last final block, and send the partial decryption of the sum that was computed here. */
 export async function decryptTotal(name, seed, say) {
-  const status = await ask(FINAL, "election", name), key = trusteeKey(seed);
-  if (!["closed", "counted"].includes(status.phase)) throw new Error(t("The election is not closed in a final block, so nothing was decrypted."));
-  const { ceremony, ciphertexts } = await audit(status, say), trustee = trusteeWith(ceremony, seed);
-  if (!trustee) throw new Error(t("This secret belongs to no trustee of this election."));
-  if ((await ask(LATEST, "election", name)).phase === "cancelled") throw new Error(t("The election was cancelled, so nothing was decrypted."));
-  // No `await` between reading and writing the record: another tab could decrypt meanwhile.
-  const slot = `decrypted/${key.address}`, total = fingerprint(ciphertexts.flat().map(textOf).join());
-  if ((storage.load(slot) ?? total) !== total) throw new Error(OTHER_SUM);
-  storage.save(slot, total);
-  if (status.result || status.trustees[trustee - 1].decrypted) return;
-  say(t("Decrypting the total…"));
-  await submitUnlessCounted(key, name, actions.decrypt(name, trustee, decrypt(parametersOf(status.election), ciphertexts, decryptionKey(ceremony, trustee, seed))));
+  const key = trusteeKey(seed);
+  await carryOut({ from: key.address, kind: "decryption", election: name }, async attempt => {
+    const status = await ask(FINAL, "election", name);
+    if (!["closed", "counted"].includes(status.phase)) throw new Error(t("The election is not closed in a final block, so nothing was decrypted."));
+    const { ceremony, ciphertexts } = await audit(status, say), trustee = trusteeWith(ceremony, seed);
+    if (!trustee) throw new Error(t("This secret belongs to no trustee of this election."));
+    if ((await ask(LATEST, "election", name)).phase === "cancelled") throw new Error(t("The election was cancelled, so nothing was decrypted."));
+    // No `await` between reading and writing the record: another tab could decrypt meanwhile.
+    const slot = `decrypted/${key.address}`, total = fingerprint(ciphertexts.flat().map(textOf).join());
+    if ((storage.load(slot) ?? total) !== total) throw new Error(OTHER_SUM);
+    storage.save(slot, total);
+    if (status.result || status.trustees[trustee - 1].decrypted) return;
+    say(t("Decrypting the total…"));
+    await submitUnlessCounted(attempt, key, name, actions.decrypt(name, trustee, decrypt(parametersOf(status.election), ciphertexts, decryptionKey(ceremony, trustee, seed))));
+  }, () => true);
 }
 
 export function start(name) {
@@ -78,14 +82,16 @@ export function start(name) {
     if (!status.trustees[place - 1].decrypted) return screen("decrypt", decryption);
     if (link) storage.remove(slot());
     screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);
-    if (isDecrypted(status)) await publish(trusteeKey(own.seed), status);
+    if (isDecrypted(status)) await publish(trusteeKey(own.seed), status, { isAutomatic: true });
   }, { accounts: () => [link?.address, ...(own ? [trusteeKey(own.seed).address] : candidates)].filter(Boolean) });
+  drawNotices({ explain: ({ from }) => (status?.result || status?.trustees.some(one => one.account === from && one.decrypted) ? null : "") });
 
   async function advance() {
     screen("rounds", () => [outcome(null, t("Making the election's key"), t("Leave this page open. It continues by itself when all trustees are here.")), card(t("Trustees"), others)]);
     const round = roundOf(ceremony), account = trusteeKey(own.seed), sender = round === 1 ? link : account;
     if (ceremony.messages[round - 1][place - 1]) return;
-    await submit(sender, () => actions.contribute(name, status.attempt, place, round, makeMessage(ceremony, place, own.seed), account.address));
+    // The stored secret is the note of this confirmation: with it, a reloaded page continues by itself.
+    await submit(sender, null, () => actions.contribute(name, status.attempt, place, round, makeMessage(ceremony, place, own.seed), account.address));
   }
 
   function choose() {

@@ -1,4 +1,5 @@
 // The voter's page: the check of the link, the ballot, and the receipt.
+import { dismissNote, unsentNotes, watchNotes } from "../lib/attempts.js";
 import { banner, copyable, field, form } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
@@ -15,7 +16,7 @@ import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, markSample, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
 import { paceOfVoter, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
-import { hasArrived, pollAsSender, submit } from "./sending.js";
+import { drawNotices, hasArrived, pollAsSender, submit } from "./sending.js";
 import { checkedStatus } from "./status.js";
 
 const BALLOTS_MAX = 10;
@@ -34,6 +35,7 @@ export function start(name, lookedUp) {
     return show("cut", () => [title(t("Vote")), outcome("alert.bad", t("This link is incomplete"), t("It must end in # and 22 letters and digits. Copy the whole link from your invitation, or scan its code again."))]);
   }
   const key = linkKey(secret);
+  const subject = { from: key.address, kind: "ballot", election: name };
   // `changing` is the receipt that the voter wants to replace.
   let status, voter, changing, failure, exposure, loss = "";
   // After a casting in this tab, the receipt that counts unless another tab or device has cast a ballot too.
@@ -52,6 +54,7 @@ export function start(name, lookedUp) {
   const report = error => {
     isFresh = false;
     failure = error;
+    drawNotices();
     if (!error) forgetBallot(name, key.address);
   };
 
@@ -75,6 +78,8 @@ export function start(name, lookedUp) {
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
   }, { accounts: () => [key.address], pace: () => paceOfVoter(status, voter), report });
+  drawNotices({ explain: () => (failure && !failure.hash ? null : "") }); // such a failure has its own banner
+  watchNotes(() => voter && draw());
 
   function draw() {
     if (failure && failure === disproved) fill(lost, banner("warn", t("Your last ballot has arrived after all, and replaces any earlier one.")));
@@ -87,7 +92,8 @@ export function start(name, lookedUp) {
     const credential = storage.load(slot());
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
     if (voter.ballots) noteBallot(name, key.address, voter);
-    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure}`, () => [lost, counted(credential)]);
+    const unsent = unsentNotes().find(note => note.from === key.address && note.election === name);
+    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure} ${unsent?.id}`, () => [lost, counted(credential, unsent)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
     fill(weight, isWeighted(status) && weightWarning(voter.weight, exposure));
@@ -106,7 +112,7 @@ export function start(name, lookedUp) {
         form(t("Continue"), restore, field(t("Voting code"), { name: "credential" }, t("It is in your saved receipt file. With it, you can vote again."))))];
   }
 
-  function counted(credential) {
+  function counted(credential, unsent) {
     const page = `${pathOf(status)}#${voter.receipt}`, mayChange = status.phase === "voting" && voter.ballots < BALLOTS_MAX;
     const save = () => download(`${name}-receipt.txt`, [
       status.title, "", t("Receipt (public): {receipt}", { receipt: voter.receipt }), t("Listed at: {address}", { address: location.origin + page }), "",
@@ -114,12 +120,15 @@ export function start(name, lookedUp) {
     const forget = () => {
       storage.remove(slot());
       forgetBallot(name, key.address);
+      dismissNote(subject);
       location.replace(page);
     };
     const [isCounted, isRecorded] = (failure && failure !== disproved) || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
-    const isFromElsewhere = !loss && (expected === undefined ? failure?.reason === "overtaken" : voter.receipt !== expected);
+    const known = unsent ? unsent.details.replaces : expected;
+    const isFromElsewhere = !loss && (known === undefined ? failure?.reason === "overtaken" : voter.receipt !== known);
     const verdict = isFromElsewhere
       ? ["alert", t("The ballot of another tab or device counts"), t("If you are not sure of its choice, vote again while you can.")]
+      : unsent ? ["alert", t("Your earlier ballot counts"), t("Your new ballot has not been sent. This is the receipt of the earlier one.")]
       : ["check.good", status.result ? isCounted : isRecorded, t("Your encrypted ballot is in a final block. Its receipt does not show your choice.")];
     return [
       outcome(...verdict,
@@ -142,7 +151,7 @@ export function start(name, lookedUp) {
       let made;
       expected = voter.receipt;
       try {
-        await submit(key, nonce => {
+        await submit(key, { ...subject, details: { replaces: voter.receipt } }, nonce => {
           made = makeBallot(election, exponent, selected, key.address, nonce);
           return actions.cast(name, nonce, made);
         });
@@ -157,7 +166,7 @@ export function start(name, lookedUp) {
       }
     };
     return [
-      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep the earlier one"), () => [changing = null, draw()])),
+      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep the earlier one"), () => [changing = null, dismissNote(subject), draw()])),
       ballotForm(status, election.questions, { weight, cast }),
       h("small.footnote", t("Fingerprint of this election, to compare with the one that the trustees announced:"), " ", h("code", election.fingerprint))];
   }

@@ -1,4 +1,5 @@
 // The organiser's dialogue that reads a list of voters, shows it as a table, and enrols it.
+import { carryOut } from "../lib/attempts.js";
 import { field, form, sheet, toast } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
@@ -20,7 +21,7 @@ const ELSEWHERE = t("Voters were removed in another browser or by command. Make 
 
 /**
  * Open the dialogue. `enrolled` are the voters so far; with `given` rows, it begins at their preview.
- * @param {unknown} key
+ * @param {import("../lib/outbox.js").Key} key
  * @param {import("./lists/review.js").Status} status
  * @param {() => void} refresh
  * @param {Map<string, {weight: number}>} enrolled
@@ -58,14 +59,17 @@ export function openVoterList(key, status, refresh, enrolled, given) {
       const voters = preview.voters();
       const readdressed = preview.readdressed();
       const count = voters.length - preview.entries.filter(entry => entry.state === "in" && entry.known).length;
-      // Before the addresses are stored, so that a repetition after a failure still finds them changed.
-      if (preview.replacing.firstChild.checked) await replaceUnused(key, status, readdressed, say);
-      await addVoters(status, voters, say);
-      forgetDrafts(
-        status,
-        readdressed.flatMap(voter => voter.links),
-      );
-      await enrol(key, status.id, say).finally(refresh);
+      const replaces = preview.replacing.firstChild.checked;
+      await carryOut({ from: key.address, kind: "enrolment", election: status.id }, async attempt => {
+        // Before the addresses are stored, so that a repetition after a failure still finds them changed.
+        if (replaces) await replaceUnused(key, status, readdressed, say);
+        await addVoters(status, voters, say);
+        forgetDrafts(
+          status,
+          readdressed.flatMap(voter => voter.links),
+        );
+        await enrol(attempt, key, status.id, say).finally(refresh);
+      });
       opened.close();
       toast(
         count || !preview.entries.some(entry => entry.corrects)

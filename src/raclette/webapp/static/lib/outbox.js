@@ -83,6 +83,8 @@ const nonceAt = async (address, block) => Number(await call("eth_getTransactionC
  * @type {(address: string) => Outgoing[]}
  */
 export const unsettled = address => storage.keys(`outbox/${address}/`).map(storage.load).filter(Boolean);
+/** @type {() => Outgoing[]} Return those of all accounts. */
+export const allUnsettled = () => storage.keys("outbox/").map(storage.load).filter(Boolean);
 
 /**
  * Sign a transaction at today's fees.

@@ -1,4 +1,5 @@
-// What every page shows of a signed act until its outcome is known. A `title` names the act as a sentence's subject.
+// What every page shows of an act until its outcome is known. A `title` names the act as a sentence's subject.
+import { dismissNote } from "./attempts.js";
 import { banner } from "./components.js";
 import { fill, h } from "./dom.js";
 import { discard, sendAgain, settle } from "./outbox.js";
@@ -55,6 +56,18 @@ const isStopped = ({ record }) => record.state === "held" || record.state === "c
  * @param {Act} act
  */
 export const pendingBanner = act => banner(isStopped(act) ? "warn" : "info", sentenceOf(act), choicesOf(act));
+
+/**
+ * Return the banner of an act that was confirmed, but not signed. `more` is a sentence on the consequence.
+ * @param {import("./attempts.js").Note} note
+ * @param {string} title
+ */
+export function unsentBanner(note, title, more = "") {
+  const advice = t("You confirmed it on {date}. Repeat it if you still want it.", { date: dateTime(note.time) });
+  const attributes = { type: "button", onclick: () => dismissNote(note), "data-key": note.id };
+  const text = [h("b", t("{title} has not been sent.", { title })), " ", advice, more && ` ${more}`];
+  return banner("bad", text, h("button.link", attributes, t("Dismiss")));
+}
 
 /**
  * Return an act's state as the content of a page or sheet; without an act, only that the page is working.

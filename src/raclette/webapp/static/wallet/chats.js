@@ -1,19 +1,18 @@
 // Encrypted messages as conversations.
 import { shortAddress } from "../lib/bytes.js";
 import { banner, empty, form, proceed, row, sheet, toast } from "../lib/components.js";
-import { consentAt, isCurrent } from "../lib/consent.js";
 import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { coins } from "../lib/local-amounts.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
+import { chatSender } from "./chat-sender.js";
 import { findRecipient, remember } from "./contacts.js";
 import { pager, peerTitle, signed, when } from "./home.js";
-import { preparePayment, reviewPayment } from "./pay.js";
 import { openPay } from "./pay-form.js";
 import { openName } from "./profile.js";
 import { lookalikeWarning, recipientField } from "./recipients.js";
-import { hasMoved, items, knownName, labelOf, learnName, notify, session, submit } from "./session.js";
+import { hasMoved, items, knownName, labelOf, learnName, session } from "./session.js";
 import { messages, readKey, unread } from "./unread.js";
 
 let announced;
@@ -62,20 +61,11 @@ export function chatView(peer) {
   const head = h(".chat-head"), notes = h(".stack.tight"), log = h(".bubbles", { role: "log", "aria-label": t("Conversation") });
   const input = h("input", { name: "text", "aria-label": t("Message"), placeholder: t("Message"), autocomplete: "off" });
   const rows = pager();
-  let last, delivery;
+  const send = chatSender(peer);
+  let last;
   const write = async ({ text }, progress) => {
     if (!text.trim()) return;
-    const typedAt = consentAt(0);
-    await delivery; // an account sends one transaction at a time
-    if (!isCurrent(typedAt, 0)) throw new Error(t("This message has waited for more than five minutes. Send it again if you still want to."));
-    const recipient = await findRecipient(peer);
-    if (recipient.former) {
-      proceed(progress);
-      const opened = sheet(t("Preview"));
-      await reviewPayment(opened, recipient, 0n, text.trim()).catch(error => Promise.reject(error, opened.close()));
-    } else {
-      delivery = submit(await preparePayment(recipient, 0n, text.trim())).catch(error => notify(`${error.message} ${t("Your message was “{text}”.", { text })}`));
-    }
+    await send(text.trim(), progress);
     input.value = input.value.startsWith(text) ? input.value.slice(text.length) : input.value;
   };
   const composer = form([icon("up"), h("span.unseen", t("Send"))], write, input);

@@ -14,7 +14,7 @@ import { openedLink } from "./links.js";
 import { earlierChainBanner, lostBanner } from "./lost-list.js";
 import { notaryView, openFiles } from "./notary.js";
 import { openPay } from "./pay-form.js";
-import { pendingBanners } from "./pending.js";
+import { pendingBanners, unsentBanners } from "./pending.js";
 import { openProfile } from "./profile.js";
 import { openPassphrase } from "./protection.js";
 import { readRequest } from "./requests.js";
@@ -93,6 +93,7 @@ function currentBanners() {
     isExposed(key.address) && banner("bad", t("This browser also has your key without its passphrase."), button(t("Set a passphrase"), openPassphrase)),
     lostBanner(),
     earlierChainBanner(),
+    unsentBanners([key.address]),
     pendingBanners(),
     session.member ? standingBanners(session.member) : !maySend && banner("warn", NOT_PERMITTED),
     notices().map(text => banner("warn", text, button(t("Dismiss"), () => dismiss(text)))),

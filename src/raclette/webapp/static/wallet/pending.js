@@ -1,11 +1,13 @@
 // The member's decisions about a transaction that is in no block yet: to cancel it, or to send it after all.
+import { unsentNotes, watchNotes } from "../lib/attempts.js";
 import { banner, toast } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
+import { fullTitle } from "../lib/election-titles.js";
 import { cancel, sendAgain, unsettled } from "../lib/outbox.js";
-import { pendingBanner } from "../lib/pending.js";
+import { pendingBanner, unsentBanner } from "../lib/pending.js";
 import { t } from "../lib/texts.js";
 import { openedLink } from "./links.js";
-import { notify, refresh, report, session, titleOf } from "./session.js";
+import { labelOf, notify, refresh, report, session, titleOf } from "./session.js";
 
 /** @import {Outgoing} from "../lib/outbox.js" */
 
@@ -43,6 +45,22 @@ export const actOf = (record, onDecision) => ({
   }),
 });
 
+/** @param {import("../lib/attempts.js").Note} note */
+function noteTitle(note) {
+  if (note.kind === "message") return t("Your message to {name}", { name: labelOf(note.details.peer) });
+  if (note.kind === "joining") return t("Your joining");
+  return note.kind === "name" ? t("Your name") : fullTitle(note);
+}
+
+/**
+ * Return a banner for each act of these accounts that was confirmed, but not signed.
+ * @param {string[]} addresses
+ */
+export const unsentBanners = addresses =>
+  unsentNotes()
+    .filter(({ from, kind }) => addresses.includes(from) && !(kind === "name" && session.name))
+    .map(note => unsentBanner(note, noteTitle(note)));
+
 /** Return a banner for each transaction that is in no block. An open chat shows those on their way as its bubbles. */
 export function pendingBanners() {
   const { path, argument } = openedLink();
@@ -54,7 +72,7 @@ export function pendingBanners() {
 }
 
 /**
- * Return an element that names the accounts' waiting acts, for a screen that does not send them.
+ * Return an element that names the accounts' unsent and waiting acts, for a screen that does not send them.
  * @param {() => string[]} addresses
  */
 export function waitingNotices(addresses, title = titleOf) {
@@ -63,15 +81,18 @@ export function waitingNotices(addresses, title = titleOf) {
     const waiting = addresses()
       .flatMap(unsettled)
       .filter(record => !record.block);
-    element.hidden = !waiting.length;
+    const unsent = unsentBanners(addresses());
+    element.hidden = !waiting.length && !unsent.length;
     fill(
       element,
+      unsent,
       waiting.map(record =>
         banner("info", t("{title} is signed, but its outcome is not known yet.", { title: title(record) })),
       ),
     );
   };
   addEventListener("storage", draw);
+  watchNotes(draw);
   draw();
   return element;
 }

@@ -1,5 +1,7 @@
 // The open account's state, which polling keeps current. Views read `session`, and redraw in `onChange`.
-import { isName, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
+
+import { DIRECTORY, isName, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
+import { dismissNote, watchNotes } from "../lib/attempts.js";
 import { shortAddress } from "../lib/bytes.js";
 import { toast } from "../lib/components.js";
 import { chainSince } from "../lib/continuity.js";
@@ -183,6 +185,7 @@ export async function submit(record, onOutcome) {
   let found;
   try {
     const delivery = deliver(record);
+    if (record.to === DIRECTORY) dismissNote({ from: record.from, kind: "name" });
     session.onChange();
     found = await delivery;
     return found;
@@ -226,6 +229,7 @@ export function startSession(opened) {
   }
   // Another tab's act shows at once, since a poll may stall.
   addEventListener("storage", ({ key }) => key?.includes("/outbox/") && session.onChange());
+  watchNotes(() => session.onChange());
   const loop = async () => {
     const shownPause = performance.now() - usedAt < BUSY_MS ? BUSY_POLL_MS : IDLE_POLL_MS;
     try {

@@ -1,11 +1,13 @@
 // The screen of an invitation's link, `#/join/KEY`. Only its button sends anything, since mail scanners open links.
+
 import { registration } from "../../lib/actions.js";
+import { carryOut, dismissNote } from "../../lib/attempts.js";
 import { fromHex } from "../../lib/bytes.js";
 import { banner, field, form, insecureBanner, minorForm } from "../../lib/components.js";
 import { h } from "../../lib/dom.js";
 import { languageSwitch } from "../../lib/languages.js";
 import { useCurrency } from "../../lib/local-amounts.js";
-import { discard, prepare, store, unsettled } from "../../lib/outbox.js";
+import { discard, prepare, unsettled } from "../../lib/outbox.js";
 import { awaitOutcome, Cover, pendingScreen } from "../../lib/pending.js";
 import { REASONS } from "../../lib/refusals.js";
 import { call, chainInfo, query } from "../../lib/rpc.js";
@@ -68,18 +70,19 @@ function memberAccount(ticket) {
 
 /**
  * Sign and store the use of the ticket.
+ * @param {import("../../lib/attempts.js").Attempt} attempt
  * @param {Key} ticket
  * @param {string} typed
  * @returns {Promise<Joining>}
  */
-async function signJoining(ticket, typed) {
+async function signJoining(attempt, ticket, typed) {
   const name = await freeName(typed);
   const { address } = memberAccount(ticket);
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
   const joining = { ...(await prepare(ticket, action("join", address))), name };
   // If another tab has signed meanwhile, both follow its joining.
   const [other] = unsettled(ticket.address);
-  return other ? { name, ...other } : store(joining);
+  return other ? { name, ...other } : attempt.store(joining);
 }
 
 /**
@@ -99,12 +102,15 @@ async function join(ticket, joining, cover) {
   if (!name) return;
   const nameless = t("You have joined, but the name “{name}” was not registered. Choose a name again.", { name });
   if (!key) return notify(nameless);
+  const subject = { from: address, kind: "name", id: address };
   try {
-    await send(store(await prepare(key, registration(key, name))), t("Your name"));
+    const record = await carryOut(subject, async attempt => attempt.store(await prepare(key, registration(key, name))));
+    await send(record, t("Your name"));
   } catch {
     // Another tab that has followed the same joining may have registered it.
     const names = await call("page_names", [address]).catch(() => []);
-    if (!names[0] && !unsettled(address).length) notify(nameless);
+    if (names[0] || unsettled(address).length) dismissNote(subject);
+    else notify(nameless);
   }
 }
 
@@ -183,9 +189,19 @@ export function offerToJoin(root, text) {
       const submit = async ({ name }) => {
         cover.show(pendingScreen());
         try {
-          const { member } = (await lookUp(ticket)).invitation;
-          if (member) return resume(member, treasury);
-          await join(ticket, await signJoining(ticket, name), cover);
+          const subject = { from: ticket.address, kind: "joining", id: ticket.address };
+          const joining = await carryOut(
+            subject,
+            async attempt => {
+              const { member } = (await lookUp(ticket)).invitation;
+              if (!member) return signJoining(attempt, ticket, name);
+              resume(member, treasury);
+              return null;
+            },
+            () => body.isConnected,
+          );
+          if (!joining) return;
+          await join(ticket, joining, cover);
           done(null);
         } catch (error) {
           cover.lift();
