@@ -10,10 +10,20 @@ from pydantic_core import ErrorDetails
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
+from raclette.primitives.units import MILLISECOND
 
 PATH = "config.protocol"
 # Empty blocks more often than this fill disks: each is a kilobyte at every node.
 IDLE_INTERVAL_LEAST_MS = 200
+# A timeout below this, and below a tenth of its default, was probably meant as seconds, as other clients count them.
+TIMEOUT_LEAST_MS = 100
+# REP-9: faster repetition would leave a slow machine no time for the messages that make progress.
+REPEAT_LEAST = 20 * MILLISECOND
+
+
+def repeat_interval(ms: int, times: int = 1) -> int:
+    """Return the nanoseconds between repetitions that are to happen so many `times` in `ms` milliseconds (REP-9)."""
+    return max(REPEAT_LEAST, ms * MILLISECOND // times)
 
 
 class ProtocolParameters(BaseModel):
@@ -29,6 +39,8 @@ class ProtocolParameters(BaseModel):
     deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({})
     # False: tolerates crash faults only; hunts and scenarios then use no Byzantine nodes.
     bears_liars: ClassVar[bool] = True
+    # The parameters after whose milliseconds a leader or a round is given up.
+    timeout_names: ClassVar[tuple[str, ...]] = ()
 
     # Common to all protocols: see `node.consensus.idle`.
     idle_interval_ms: int = Field(
@@ -59,6 +71,12 @@ class ProtocolParameters(BaseModel):
     def all_cautions(self) -> Iterator[str]:
         """Yield the protocol's warnings, then those common to all protocols."""
         yield from self.cautions()
+        for name in self.timeout_names:
+            if (ms := getattr(self, name)) < min(TIMEOUT_LEAST_MS, type(self).model_fields[name].default // 10):
+                yield (
+                    f"{name} {ms}: the unit is milliseconds, and slow or distant nodes miss such a timeout; for {ms} "
+                    f"seconds, write {ms * 1_000}"
+                )
         if 0 < self.idle_interval_ms < IDLE_INTERVAL_LEAST_MS:
             yield (
                 f"idle_interval_ms {self.idle_interval_ms}: a chain on which nothing happens grows by "

@@ -52,6 +52,8 @@ class Parameters(ProtocolParameters):
             one phase.
     """
 
+    timeout_names = ("round_ms",)
+
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({"voting_version": 2})
 
     initial_difficulty: Annotated[int, Field(ge=1, le=2**200)] = 1 << 20

@@ -31,6 +31,7 @@ from raclette.protocols.ballot.polls import Polls
 from raclette.protocols.ballot.records import Restored
 from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_BEHIND
 from raclette.protocols.ballot.weights import Register
+from raclette.protocols.parameters import repeat_interval
 
 WINDOW = "ballot/window"
 ROUND = "ballot/round"
@@ -155,7 +156,7 @@ class Voter:
         return min(parameters.round_ms << self._patience, parameters.round_cap_ms)
 
     def _await_election(self) -> None:
-        self._core.emit(SetTimer(ROUND, self._delay_ms() * MILLISECOND))
+        self._core.emit(SetTimer(ROUND, repeat_interval(self._delay_ms())))
 
     def on_round(self) -> None:
         """Retransmit the held votes, and vote in the next round if it is open (BAL-31)."""

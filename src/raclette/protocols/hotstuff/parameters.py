@@ -15,6 +15,8 @@ VIEW_DELTAS = 4
 class Parameters(kit.Parameters):
     """HS-60: `config.protocol` of a HotStuff chain. Times in milliseconds."""
 
+    timeout_names = ("delta_ms",)
+
     # A crashed leader delays a block by up to six Deltas: its view, and one each for HS-22 and HS-20.
     deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({"delta_ms": 300})
 

@@ -53,7 +53,7 @@ from raclette.protocols.hybrid.records import decode_proof
 from raclette.protocols.hybrid.report import days_in_status
 from raclette.protocols.hybrid.snail import Snail, restore_block
 from raclette.protocols.nakamoto.seal import HashSeal
-from raclette.protocols.parameters import parse_parameters
+from raclette.protocols.parameters import parse_parameters, repeat_interval
 
 TICK = "hybrid/tick"
 
@@ -134,7 +134,7 @@ class HybridEngine(DecidingEngine):
         self.snail.start([restore_block(key, records[key]) for key in records if key.startswith(snail.RECORD)])
         own = {key[len(log.RECORD_SIGNED) :] for key in records if key.startswith(log.RECORD_SIGNED)}
         self.log.restore([restore_block(key, records[key]) for key in records if key.startswith(log.RECORD)], own)
-        self.core.emit(SetTimer(TICK, self.core.parameters.timeout_ms * MILLISECOND))
+        self.core.emit(SetTimer(TICK, repeat_interval(self.core.parameters.timeout_ms)))
 
     def _on_message(self, event: Received, peer: bytes, message: Message) -> None:
         if isinstance(message, Daily | DailyBlock):
@@ -168,7 +168,7 @@ class HybridEngine(DecidingEngine):
     def _on_timer(self, name: str) -> None:
         if name == TICK:
             self._tick()
-            self.core.emit(SetTimer(TICK, self.core.parameters.timeout_ms * MILLISECOND))
+            self.core.emit(SetTimer(TICK, repeat_interval(self.core.parameters.timeout_ms)))
         elif not name.startswith(day.TIMER):
             self.snail.feed(TimerFired(self.core.now, name))
         elif self.run is not None and (inner := self.run.timer(name)) is not None:

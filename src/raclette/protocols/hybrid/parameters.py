@@ -54,6 +54,8 @@ def inner_protocols() -> list[str]:
 class Parameters(ProtocolParameters):
     """Consensus parameters, which all nodes of a chain must share."""
 
+    timeout_names = ("timeout_ms", "complain_ms")
+
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType(
         {
             "committee_size": SEATS,

@@ -45,6 +45,7 @@ from raclette.protocols.kit.finalisation import Learner, Settled, extra_data
 from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.kit.promise_reader import word_reader
 from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word, message
+from raclette.protocols.parameters import repeat_interval
 from raclette.protocols.retransmission import Helping
 from raclette.protocols.timeouts import Patience
 
@@ -117,7 +118,9 @@ class Replica(Learner, DecidingEngine):
         self._turn: tuple[str, int, int, int] | None = None
         # Ticks without progress, and the most ticks between retransmissions: a power of two.
         self._still = 0
-        self._pause_max = 1 << (max(1, PAUSE_MS_MAX // parameters.repeat_ms).bit_length() - 1)
+        self._pause_max = 1 << (
+            max(1, PAUSE_MS_MAX * MILLISECOND // repeat_interval(parameters.repeat_ms)).bit_length() - 1
+        )
 
     # --- methods that a protocol implements -----------------------------------------------------------------------
 
@@ -522,7 +525,7 @@ class _Helper(Helping[Standing]):
     core: Replica
 
     def __init__(self, core: Replica) -> None:
-        super().__init__(core, core.parameters.repeat_ms * MILLISECOND)
+        super().__init__(core, repeat_interval(core.parameters.repeat_ms))
 
     def answers(self, status: Standing, me: int) -> list[Message]:
         """Return the last final block and the messages that bring the sender up to date."""

@@ -38,6 +38,7 @@ from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
 from raclette.protocols.mysticeti.promise_reader import with_seals
 from raclette.protocols.mysticeti.vertex_requests import Intake
+from raclette.protocols.parameters import repeat_interval
 
 # MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
 MILESTONE = 8
@@ -212,7 +213,7 @@ class MysticetiEngine(Replica):
         peer = self.committee.numbers.get(self.teller)
         if peer is None:
             return
-        repeat = self.parameters.repeat_ms * MILLISECOND
+        repeat = repeat_interval(self.parameters.repeat_ms)
         if self.now - self._recent_since >= repeat:
             self._recent_sends, self._recent_since = Counter(), self.now
         handed = self._handed.setdefault(peer, {})

@@ -9,6 +9,8 @@ from raclette.protocols.committee import VALIDATORS_MAX
 class Parameters(kit.Parameters):
     """MYS-60: `config.protocol` of a Mysticeti chain. Times in milliseconds."""
 
+    timeout_names = ("patience_ms",)
+
     # With more leaders, more transactions are final after three hops, but each crashed one may delay later slots.
     leaders: int = Field(
         2, ge=1, le=VALIDATORS_MAX, description="Leaders per round; limited to the number of validators."

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from raclette.primitives.units import MILLISECOND
 from raclette.protocols.mysticeti.messages import PARENTS_MAX, Ref, Want
+from raclette.protocols.parameters import repeat_interval
 
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
@@ -46,7 +46,7 @@ class Intake:
         A Byzantine peer may never answer. Asking stops at more than f seats, which include an honest replica.
         """
         core = self._core
-        teller, repeat = core.committee.numbers.get(core.teller, top.author), core.parameters.repeat_ms * MILLISECOND
+        teller, repeat = core.committee.numbers.get(core.teller, top.author), repeat_interval(core.parameters.repeat_ms)
         refs = []
         for ref in core.arrivals.missing_below(top, teller, core.now, repeat) if teller != core.me else ():
             lately = [one for one, asked in self._asked.get(ref, {}).items() if core.now - asked < repeat]

@@ -8,6 +8,8 @@ from raclette.protocols.committee import CommitteeParameters
 class Parameters(CommitteeParameters):
     """PBFT-60: `config.protocol` of a PBFT chain. Times in milliseconds, intervals and windows in blocks."""
 
+    timeout_names = ("view_timeout_ms",)
+
     # Well above a commit's latency (up to half a second worldwide), yet tolerable for users.
     view_timeout_ms: int = Field(2_000, ge=10, le=600_000, description="Timeout before a view change, in milliseconds.")
     # Bounds the recovery time after a long outage.

@@ -5,6 +5,7 @@ They are derived from the state after each event, never set inside a rule, so th
 
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols.parameters import repeat_interval
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.messages import NewView, Prepare, Vote
 from raclette.protocols.timeouts import Patience
@@ -41,7 +42,7 @@ class Timers:
     @property
     def repeat_period(self) -> int:
         """Retransmission interval in nanoseconds."""
-        return self.core.parameters.view_timeout_ms * MILLISECOND // REPEATS_PER_TIMEOUT
+        return repeat_interval(self.core.parameters.view_timeout_ms, REPEATS_PER_TIMEOUT)
 
     @property
     def view_runs(self) -> bool:

@@ -9,6 +9,7 @@ from collections import deque
 from raclette.engine.contract import time_of_day
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.parameters import repeat_interval
 from raclette.protocols.senate.core import Core
 from raclette.protocols.timeouts import LONGEST_MS
 
@@ -23,6 +24,8 @@ ROUNDS_PER_CAP = 32
 VOTES_REMEMBERED = 3
 # A vote takes two hops, a round up to eight: payment, entry, candidate, proposal, PREPARE, COMMIT, and two to spare.
 VOTES_PER_ROUND = 6
+# REP-9: a senator repeats up to four statements at a time, so it pauses for longer than other protocols.
+REPEAT_LEAST = 50 * MILLISECOND
 
 
 class Timers:
@@ -114,4 +117,4 @@ class Timers:
     @property
     def repeat(self) -> int:
         """Retransmission interval in nanoseconds."""
-        return self.core.parameters.round_timeout_ms * MILLISECOND // REPEATS_PER_TIMEOUT
+        return max(REPEAT_LEAST, repeat_interval(self.core.parameters.round_timeout_ms, REPEATS_PER_TIMEOUT))

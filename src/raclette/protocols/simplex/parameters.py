@@ -8,6 +8,8 @@ from raclette.protocols.committee import CommitteeParameters
 class Parameters(CommitteeParameters):
     """SIM-60: `config.protocol` of a Simplex chain. Times in milliseconds, windows in iterations."""
 
+    timeout_names = ("delta_ms",)
+
     # Well above the latency of a full block, yet tolerable for users: a crashed leader costs three Deltas.
     delta_ms: int = Field(
         500,

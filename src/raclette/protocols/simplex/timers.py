@@ -5,6 +5,7 @@ They are derived from the state after each event, never set inside a rule, so th
 
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols.parameters import repeat_interval
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.messages import Vote
 from raclette.protocols.simplex.statements import Phase
@@ -41,7 +42,7 @@ class Timers:
     @property
     def repeat_period(self) -> int:
         """Retransmission interval in nanoseconds."""
-        return self.core.parameters.delta_ms * MILLISECOND // REPEATS_PER_DELTA
+        return repeat_interval(self.core.parameters.delta_ms, REPEATS_PER_DELTA)
 
     @property
     def runs(self) -> bool:
