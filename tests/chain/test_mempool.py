@@ -338,3 +338,25 @@ def test_a_transaction_too_large_for_the_room_of_cheaper_ones_evicts_none() -> N
     assert len(pool) == 3
     pool.add(make(b"d", 0, 5, size=150), State({}))
     assert pool.stats()["evicted"] == 1
+
+
+class Forking(Moving):
+    """Ledger that allows less gas from the time 100 on."""
+
+    def check_next(self, transaction: Transaction, context: BlockContext) -> None:
+        if context.timestamp >= 100 and transaction.gas > 50:
+            raise Refused("gas-cap")
+
+
+def test_idle_mempool_follows_a_fork_by_the_clock() -> None:
+    now = 99
+    waiting = Mempool(Forking(), clock=lambda: now)
+    waiting.expect(Header(bytes(32), 0, 0))
+    waiting.add(make(ANN, 0, 5, gas=100), State({}))
+    now = 100
+    assert refusal(waiting, make(BOB, 0, 5, gas=100)).reason == "gas-cap"
+    waiting.follow_clock()
+    assert list(waiting.candidates()) == []
+    now = 99  # the clock was wrong
+    waiting.follow_clock()
+    assert names(list(waiting.candidates())) == [(ANN, 0)]

@@ -13,7 +13,7 @@ Error messages follow geth's `core/txpool/errors.go`, since wallets and librarie
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, takewhile
 from typing import TypeAlias
 
@@ -112,6 +112,7 @@ class Mempool:
         # The next block's context and base fee, for an adaptive ledger. Other ledgers enforce their constant fee
         # themselves.
         self._next: BlockContext | None = None
+        self._parent_time = 0
         self._base_fee = 0
         self._random = random
         self._held = DependentTransactions(self.limits.held_max, self.limits.held_sender_max)
@@ -306,6 +307,7 @@ class Mempool:
             return
         before, self._next = self._next, next_context(self._ledger, parent)
         base_fee = self._base_fee = self._next.base_fee
+        self._parent_time = parent.timestamp
         if before is None or before.gas_limit != self._next.gas_limit:
             for entry in self._entries.values():
                 entry.fee = self._worth(entry.transaction)
@@ -318,6 +320,16 @@ class Mempool:
             return
         self._ranking.rerank()
 
+    def follow_clock(self) -> None:
+        """Bar the transactions that a fork has ruled out since their admission. Call now and then."""
+        if self._adaptive is None:
+            return
+        changed = [(one, fee) for one in self._entries.values() if (fee := self._worth(one.transaction)) != one.fee]
+        for entry, fee in changed:
+            entry.fee = fee
+        if changed:
+            self._ranking.rerank()
+
     def _worth(self, transaction: Transaction) -> int:
         """Return the price per gas in the next block, or BARRED if that block cannot include it."""
         try:
@@ -329,6 +341,9 @@ class Mempool:
         """Return the price per gas in the next block. Raises Refused if that block cannot include it."""
         if self._adaptive is None or self._next is None:
             return transaction.fee
+        # A leader dates its block by its clock, which may have passed a fork since the head of an idle chain.
+        if self._clock is not None and (now := max(self._clock(), self._parent_time)) != self._next.timestamp:
+            self._next = replace(self._next, timestamp=now)
         self._adaptive.check_next(transaction, self._next)
         return self._adaptive.price_at(transaction, self._next.base_fee)
 
