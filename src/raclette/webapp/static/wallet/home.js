@@ -17,7 +17,7 @@ import { openPay } from "./pay-form.js";
 import { actOf } from "./pending.js";
 import { badge, openName } from "./profile.js";
 import { openPassphrase } from "./protection.js";
-import { can, hasMoved, isFaucet, items, labelOf, notify, session } from "./session.js";
+import { can, hasMoved, isFaucet, items, knownName, labelOf, notify, session } from "./session.js";
 import { statementLinks } from "./statement-links.js";
 
 const ROWS_AT_ONCE = 50;
@@ -81,7 +81,7 @@ export function homeView() {
     const shown = isLoaded ? shortAmount(balance) : "…";
     const unit = currency?.symbol ?? t("coin|coins", { count: pluralCount(balance ?? 0n) });
     fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", unit)),
-      h(".spread", h("b", name ? `@${name}` : t("No name yet")), h("code", shortAddress(address))));
+      h(".spread", h("b", name ? `@${name}` : chain && !knownName(address) && t("No name yet")), h("code", shortAddress(address))));
     fill(actions, action("up", t("Pay"), () => openPay()), action("qr", t("Receive"), openReceive),
       can("messages") && action("chat", t("Message"), () => (location.hash = "#/chats/new")), action("shield", t("Back up"), openBackup));
     fill(steps, isLoaded && [

@@ -34,7 +34,7 @@ const TABS = [
 const root = document.getElementById("app"), title = h("h1", { tabindex: -1 }), profile = h("div");
 const banners = h(".stack.tight", { role: "status" }), content = h(".content"), tabs = h(".tabs");
 const offered = () => TABS.filter(({ needs }) => !needs || can(needs));
-let view, tab;
+let view, tab, linkWaits = false;
 
 /** Return the treasury's tab, whose code is fetched when it is first shown. */
 function treasuryView(account) {
@@ -48,12 +48,14 @@ function treasuryView(account) {
 }
 
 function route() {
-  const { path, argument } = openedLink();
-  if (path === "join") return; // the page is reloading
+  if (openedLink().path === "join") return; // the page is reloading
+  // What a link opens depends on the chain. Until the node has answered, it stays in the URL, and the first tab shows.
+  linkWaits = !session.chain && Boolean(openedLink().path);
+  const { path, argument } = linkWaits ? { path: "" } : openedLink();
   const isChat = path === "chat" && /^0x[0-9a-f]{40}$/i.test(argument);
   tab = offered().find(one => one.path === (isChat ? "chats" : path)) ?? TABS[0];
   view = isChat && tab.path ? chatView(checksummed(argument)) : tab.view(argument);
-  if (!view.isFull) history.replaceState(null, "", `#/${tab.path}`); // a reload must not open a sheet again
+  if (!view.isFull && !linkWaits) history.replaceState(null, "", `#/${tab.path}`); // a reload must not open a sheet again
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   root.className = view.isFull ? "frame full" : "frame";
   document.title = `${(title.textContent = view.title)} · Raclette`;
@@ -68,6 +70,7 @@ function route() {
 
 function draw() {
   if (!view) return;
+  if (linkWaits && session.chain && !document.querySelector("dialog[open]")) return route();
   session.account = storedAccount(session.key.address) ?? session.account; // another tab may have changed the passphrase
   view.update();
   session.followers.forEach(follower => follower());
@@ -108,7 +111,7 @@ for (const type of ["dragover", "dragleave", "drop"]) {
     document.body.classList.toggle("dragging", type === "dragover");
     if (type !== "drop" || !view || document.querySelector("dialog[open]")) return;
     if (can("stamps")) openFiles([...event.dataTransfer.files]);
-    else toast(t("This chain has no notary."));
+    else toast(session.chain ? t("This chain has no notary.") : session.outage);
   });
 }
 

@@ -8,15 +8,25 @@ import { readLink } from "./links.js";
 import { reviewPayment } from "./pay.js";
 import { recipientField } from "./recipients.js";
 import { readRequest } from "./requests.js";
-import { can, session } from "./session.js";
+import { can, knownName, session, withChain } from "./session.js";
 
 /**
  * Show the form, filled from the request if there is one.
  * @param {import("./requests.js").PaymentRequest} request
  */
 export function openPay(request = { to: "" }, opened = sheet(t("Pay"))) {
+  withChain(opened, t("Pay"), () => showForm(request, opened));
+}
+
+/**
+ * @param {import("./requests.js").PaymentRequest} request
+ * @param {ReturnType<typeof sheet>} opened
+ */
+function showForm(request, opened) {
   const { to, value: asked, message, problem } = request;
-  if ([session.key.address.toLowerCase(), session.name].includes(to.toLowerCase().replace(/^@/, ""))) {
+  if (
+    [session.key.address.toLowerCase(), knownName(session.key.address)].includes(to.toLowerCase().replace(/^@/, ""))
+  ) {
     opened.show(t("Your request"), banner("info", t("This is your own request. Give its link to the payer.")));
     return;
   }

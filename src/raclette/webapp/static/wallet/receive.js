@@ -9,7 +9,7 @@ import { amountField } from "./amount-field.js";
 import { when } from "./home.js";
 import { idOf } from "./losses.js";
 import { requestLink } from "./requests.js";
-import { can, follow, isFaucet, items, labelOf, session } from "./session.js";
+import { can, follow, isFaucet, items, knownName, labelOf, session, withChain } from "./session.js";
 
 /** @param {bigint} wei */
 const price = wei => coins(wei, showPrice(wei));
@@ -51,11 +51,9 @@ function arrivals(opened, asked = 0n) {
 
 export function openReceive() {
   const to = session.key.address;
-  const amount = amountField({ autofocus: true });
 
-  /** @param {{message?: string}} values */
-  function showRequest({ message = "" }) {
-    const value = amount.read();
+  /** @param {bigint} value */
+  function showRequest(value, message = "") {
     if (!value) throw new Error(t("Enter an amount above 0."));
     const reference = bytesToHex(randomBytes(6));
     const link = requestLink(location.origin, { to, value, message: message.trim(), reference });
@@ -68,10 +66,12 @@ export function openReceive() {
   }
 
   function ask() {
+    const amount = amountField({ autofocus: true });
+    const create = (/** @type {{message?: string}} */ values) => showRequest(amount.read(), values.message);
     const attributes = { name: "message", placeholder: t("Optional"), autocapitalize: "sentences" };
     const message =
-      can("messages") && session.name && field(t("Message"), attributes, t("It is readable in the link."));
-    opened.show(t("Request an amount"), form(t("Create request"), showRequest, amount.elements, message));
+      can("messages") && knownName(to) && field(t("Message"), attributes, t("It is readable in the link."));
+    opened.show(t("Request an amount"), form(t("Create request"), create, amount.elements, message));
   }
 
   const opened = sheet(t("Receive"));
@@ -85,6 +85,6 @@ export function openReceive() {
       h("p.muted", t("Scan with a phone's camera to pay this account.")),
     ),
     copyable(to, t("Copy address")),
-    h("button.secondary", { onclick: ask }, t("Request an amount")),
+    h("button.secondary", { onclick: () => withChain(opened, t("Request an amount"), ask) }, t("Request an amount")),
   );
 }

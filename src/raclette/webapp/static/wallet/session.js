@@ -3,7 +3,7 @@
 import { DIRECTORY, isName, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
 import { dismissNote, watchNotes } from "../lib/attempts.js";
 import { shortAddress } from "../lib/bytes.js";
-import { toast } from "../lib/components.js";
+import { banner, toast } from "../lib/components.js";
 import { chainSince } from "../lib/continuity.js";
 import { electionTitle } from "../lib/election-titles.js";
 import { showAmount, useCurrency } from "../lib/local-amounts.js";
@@ -83,7 +83,10 @@ const NO_RETRY = { at: Infinity, pause: BUSY_POLL_MS };
 let retry = NO_RETRY;
 let running = Promise.resolve("");
 
-/** @type {(capability: string) => boolean} */
+/**
+ * Whether the chain is known to have a capability. What is drawn only once must first wait, by `withChain`.
+ * @type {(capability: string) => boolean}
+ */
 export const can = capability => session.chain?.capabilities.includes(capability) ?? false;
 /** @param {string} address */
 export const isFaucet = address => address === session.chain?.faucetAddress;
@@ -141,6 +144,20 @@ export function follow({ dialog }, draw) {
   session.followers.add(draw);
   dialog.addEventListener("close", () => session.followers.delete(draw));
   draw();
+}
+
+/**
+ * Call `show` once the node has described its chain. Until then, the sheet says why it waits.
+ * @param {ReturnType<typeof import("../lib/components.js").sheet>} opened
+ * @param {string} title
+ * @param {() => void} show
+ */
+export function withChain(opened, title, show) {
+  if (!session.chain) opened.show(title, banner("info", session.outage));
+  const showOnce = () => {
+    if (session.chain && session.followers.delete(showOnce)) show();
+  };
+  follow(opened, showOnce);
 }
 
 const outcomeKeys = () => storage.keys(`failure/${session.key.address}/`);
