@@ -2,16 +2,23 @@
 
 import asyncio
 import json
+import os
+import resource
 import shutil
 import ssl
+import subprocess
 from collections import Counter
 from pathlib import Path
 
 import httpx
 import pytest
 from community_server import NODE, run, server
-from server_recipes import HOST, served
+from required_programs import needs
+from server_recipes import HOST, listens, served
+from system_features import needs_proc
+from waiting import eventually
 
+from raclette.deploy.ports import free_port
 from raclette.deploy.server.caddy_site import export_folder, new_site, renewed
 from raclette.live.config import CROWD_REQUESTS, NodeConfigFile
 from raclette.live.process_limits import fitted
@@ -35,11 +42,22 @@ OF_0_18 = f"""
     }}
 }}
 """
+OF_0_20 = new_site(HOST, "127.0.0.1:8645").replace("                defer\n", "")
 OWN_LINES = '\t# the board asked for this {\n\theader X-Club "a } b"\n\treverse_proxy /shop/* 127.0.0.1:9000\n'
 OTHER_SITE = f"www.{HOST} {{\n    reverse_proxy 127.0.0.1:8645\n}}\n"
 
 
-@pytest.mark.parametrize("old", [OF_0_17, OF_0_18, OF_0_18.replace("    ", "\t"), OF_0_18.replace("\n", "\r\n")])
+@pytest.mark.parametrize(
+    "old",
+    [
+        OF_0_17,
+        OF_0_18,
+        OF_0_20,
+        OF_0_20.replace(f"/etc/caddy/raclette-{HOST}", str(EXPORT)),
+        OF_0_18.replace("    ", "\t"),
+        OF_0_18.replace("\n", "\r\n"),
+    ],
+)
 def test_renewal_gives_todays_directives_and_keeps_all_other_lines(old):
     first, brace, last = old.rpartition("}")
     text = renewed(OTHER_SITE + first + OWN_LINES + brace + last, HOST, EXPORT)
@@ -128,3 +146,26 @@ def test_caddy_serves_only_the_fixed_files_as_the_node_does_and_refuses_no_burst
         if raise_limit() < CROWD_REQUESTS + 3_000:
             pytest.skip("the burst needs the open files of a service")
         assert asyncio.run(burst(port, tls, 400, 300)) == {b"200": 300}
+
+
+@pytest.mark.slow
+@needs("caddy")
+@needs_proc
+def test_caddy_without_free_files_sends_no_refusal_that_a_browser_would_keep(tmp_path):
+    (tmp_path / "v" / "1").mkdir(parents=True)
+    (tmp_path / "v" / "1" / "a.js").write_text("1")
+    url = f"http://127.0.0.1:{(port := free_port())}"
+    site = renewed(new_site(HOST, f"127.0.0.1:{free_port()}"), HOST, tmp_path).replace(f"{HOST} {{", f"{url} {{")
+    (tmp_path / "Caddyfile").write_text("{\nadmin off\ndefault_bind 127.0.0.1\n}" + site)
+    alone = {"PATH": os.environ["PATH"], "HOME": str(tmp_path)}
+    with subprocess.Popen(["caddy", "run"], cwd=tmp_path, env=alone) as caddy:
+        try:
+            eventually(lambda: listens(port), "Caddy")
+            lasting = httpx.Limits(keepalive_expiry=None)  # without files, Caddy accepts no further connection
+            with httpx.Client(trust_env=False, timeout=60, limits=lasting) as client:
+                assert "immutable" in client.get(f"{url}/v/1/a.js").headers["cache-control"]
+                resource.prlimit(caddy.pid, resource.RLIMIT_NOFILE, (3, 3))
+                refusal = client.get(f"{url}/v/1/a.js")
+        finally:
+            caddy.kill()
+    assert (refusal.is_error, refusal.headers.get("cache-control")) == (True, None)

@@ -14,7 +14,8 @@ class Proxy(ThreadingHTTPServer):
 
     `blocked` methods do not reach the node either. `sent` lists the transactions that the page has submitted,
     and `asked` all methods. `queries` lists the ledger's queries. Each entry of `busy` refuses one call of that method,
-    or one path with that end. `headers` are added to the answers of calls. `failing` methods return `error`.
+    or one path with that end. `headers` are added to the answers of calls and to refusals.
+    `failing` methods return `error`.
     """
 
     request_queue_size = 128  # a browser opens more connections at once than the default holds
@@ -83,7 +84,9 @@ class _Forward(BaseHTTPRequestHandler):
         if entry := next(filter(name.endswith, self.server.busy), None):
             self.server.busy.remove(entry)
             status = self.server.statuses.pop(0) if self.server.statuses else 503
-            self.reply(b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"}, status)
+            self.reply(
+                b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"} | self.server.headers, status
+            )
         return bool(entry)
 
     def reply(self, body, headers, status=200):

@@ -23,6 +23,7 @@ reverse_proxy {listen} {{
 }}
 """
 # Workers are left to the node: their content security policy changes with the release.
+# `defer` keeps the headers off an error, such as the 404 of a Caddy without free files, which browsers would cache.
 _FILES = """\
 encode gzip {{
     minimum_length 4096
@@ -37,6 +38,7 @@ route @raclette_files {{
     @exported file
     route @exported {{
         header {{
+            defer
             Cache-Control "max-age=31536000, immutable"
             Content-Security-Policy "default-src 'none'"
             Referrer-Policy no-referrer
@@ -98,7 +100,7 @@ def renewed(text: str, host: str, export: Path) -> str:
     present = {one.name: one for one in _entries(body)}
     proxy = present.get(("reverse_proxy",))
     listen = "".join(proxy.words[1:2]) if proxy else ""
-    written = _written_by_releases(listen, export_folder(USUAL_SITES, host))
+    written = _written_by_releases(listen, export_folder(USUAL_SITES, host)) | _written_by_releases(listen, export)
     if proxy is None or proxy.words not in written or any("#" in line for line in body[proxy.start : proxy.end]):
         if "@raclette_files" in site.words:  # the operator has merged them
             return text
@@ -120,8 +122,9 @@ def _directives(listen: str, export: Path) -> list[str]:
 
 
 def _written_by_releases(listen: str, export: Path) -> set[tuple[str, ...]]:
-    """Return the words of the directives of 0.17, of 0.18 and of today. A release that changes one adds it here."""
+    """Return the words of the directives of all releases since 0.17. A release that changes one adds it here."""
     earlier = f"reverse_proxy {listen}\n" + _PROXY.format(listen=listen, idle=256)
+    earlier += _FILES.format(listen=listen, export=export).replace("defer\n", "\n")
     return {one.words for one in _entries([*earlier.splitlines(), *_directives(listen, export)])}
 
 

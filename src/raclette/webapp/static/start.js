@@ -29,10 +29,13 @@
     },
   };
   const RELOADS_MAX = 6;
+  const REPAIR_MS = 10000;
   const RELOADS_KEY = "raclette/reloads";
   const { files, page } = document.documentElement.dataset;
   const code = navigator.languages.map(tag => tag.split("-")[0]).find(one => one in TEXTS) || "en";
   const texts = TEXTS[code];
+  /** @type {Set<string>} */
+  const examined = new Set();
   let lacksStyle = false;
 
   const isSupported = () =>
@@ -51,6 +54,30 @@
       return RELOADS_MAX;
     }
   };
+
+  /**
+   * Replace a refusal that the browser has cached for good, as an overloaded proxy may send one.
+   * @param {PerformanceEntry} entry
+   */
+  const repair = async ({ name }) => {
+    if (examined.has(name)) return;
+    examined.add(name);
+    const signal = AbortSignal.timeout(REPAIR_MS);
+    try {
+      const kept = await fetch(name, { cache: "only-if-cached", mode: "same-origin", signal });
+      if (kept.ok || !/immutable/.test(kept.headers.get("cache-control") || "")) return;
+      await (await fetch(name, { cache: "reload", signal })).blob();
+    } catch {
+      // The file is not in the cache, or the next load tries again.
+    }
+  };
+
+  /** Also repair the files that a page loads only on use. Safari does not tell their status. */
+  const watchFiles = () =>
+    new PerformanceObserver(list => {
+      const entries = /** @type {PerformanceResourceTiming[]} */ (list.getEntries());
+      entries.filter(entry => entry.responseStatus === 404).forEach(repair);
+    }).observe({ type: "resource", buffered: true });
 
   /**
    * Reload after a random pause: a browser does not fetch a failed module again. The other files are in its cache.
@@ -89,6 +116,7 @@
     const say = (/** @type {string} */ text) => Object.assign(message, { textContent: text, lang: code });
     if (!isSupported()) return say(texts.old);
     const reloads = takeReloads();
+    watchFiles();
     try {
       const loaded = new Promise(done => addEventListener("load", done));
       const [{ chosen, catalogue }] = await Promise.all([fetchLanguage(), loaded]);
@@ -100,6 +128,7 @@
       if (!message.isConnected) throw error;
       console.warn(error);
       say(`${texts.missing} ${reloads < RELOADS_MAX ? texts.wait : texts.reload}`);
+      await Promise.all(performance.getEntriesByType("resource").map(repair));
       if (reloads < RELOADS_MAX) reloadLater(reloads);
     }
   };
