@@ -89,6 +89,8 @@ _MEANINGS = {
     "tracker-ready": "The tracker has started and listens for peers.",
     "tracker-refused": "The tracker refused the node, which tries again later.",
     "transaction-dropped": "A transaction that this node had accepted expired or became invalid.",
+    "transactions-removed": "A reorganisation removed `count` transactions that the mempool refuses now; "
+    "`first` is the hash of the first.",
     "uncaught-exception": "A thread or finaliser raised an exception, in a JSON log.",
     "undelivered": "The tracker gave up delivering an announcement.",
     "unsafe-genesis": "A genesis parameter has a risky value; `what` names the risk and a safe value.",

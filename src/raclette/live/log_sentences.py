@@ -16,6 +16,7 @@ _SENTENCES = {
     "peer-joined": "{name} has joined, and listens at {at}.",
     "peer-left": "{name} has left.",
     "peer-silent": "{name} no longer answers.",
+    "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "unsafe-genesis": "{what}",
 }
 # The health state `slow` reports a stall that matters.

@@ -1,6 +1,6 @@
 """The node's implementation of `view.NodeView`: queries of chain, mempool, peers and engine."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
@@ -15,6 +15,7 @@ from raclette.node.block_reads import BlockReads
 from raclette.node.health.condition_rules import BEHIND_BLOCKS
 from raclette.node.health.conditions import Facts
 from raclette.node.health.health_facts import facts_of, highest_told
+from raclette.node.pool.removed_transactions import Removal
 from raclette.node.view import PeerInfo, SyncProgress
 from raclette.primitives.errors import InvalidCertificate, NotYet
 from raclette.primitives.units import SECOND
@@ -93,6 +94,10 @@ class NodeReads(BlockReads):
     def pooled(self, transaction_hash: bytes) -> Transaction | None:
         """Return a transaction from the mempool."""
         return self._node.mempool.get(transaction_hash)
+
+    def removals(self) -> Mapping[bytes, Removal]:
+        """Return the transactions that reorganisations have removed, by hash, in order of removal."""
+        return self._node.removed.by_hash
 
     def state(self, block_hash: bytes) -> StateReader | None:
         """Return the state after a block, or None if it is no longer kept."""

@@ -12,7 +12,7 @@ _PATTERNS = {
         "raclette_blockVotes raclette_committees raclette_books "
         "raclette_votes raclette_leader raclette_certificate raclette_memos raclette_mempool raclette_evidence "
         "raclette_cautions raclette_query raclette_terms raclette_borders raclette_transactionsOf raclette_token* "
-        "raclette_holdersOf raclette_history raclette_resolve raclette_genesis raclette_prove*"
+        "raclette_holdersOf raclette_history raclette_resolve raclette_genesis raclette_prove* raclette_removal*"
     ),
 }
 ADMIN = "admin"

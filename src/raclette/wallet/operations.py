@@ -315,6 +315,14 @@ async def letters(
     return list(found.values())
 
 
+async def removed_letter(client: RpcClient, key: AccountKey, removal: Mapping[str, Any]) -> DecryptedMemo | None:
+    """Decrypt the memo in an answer of `raclette_removal`; None if it has no signed one for this key."""
+    transaction = removal["transaction"]
+    if transaction.get("to") is None or is_impersonated(transaction):
+        return None
+    return _opened(transaction, removal["block"], key, await chain_id(client))
+
+
 def _opened(transaction: dict[str, Any], block: int, key: AccountKey, chain: int) -> DecryptedMemo | None:
     """Decrypt a transaction's memo; None if it is damaged, in another format or for another account."""
     sender, receiver = parse_address(transaction["from"]), parse_address(transaction["to"])

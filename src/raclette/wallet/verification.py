@@ -173,6 +173,11 @@ def _check_pool(_: Sequence[Any], pool: _Json) -> None:
             _check_pending(sender, transactions)
 
 
+def _check_removals(_: Sequence[Any], answer: _Json) -> None:
+    for removal in answer["removals"]:
+        _check_transaction(removal["transaction"]["hash"], removal["transaction"])
+
+
 _CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
     "eth_getRawTransactionByHash": lambda asked, raw: (
         None if raw == "0x" else _check_hash(asked[0], keccak256(read_bytes(raw)))
@@ -180,6 +185,8 @@ _CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
     "eth_getTransactionByHash": lambda asked, found: _check_transaction(asked[0], found),
     "eth_getTransactionReceipt": _check_receipt,
     "raclette_query": _check_query,
+    "raclette_removal": lambda asked, found: _check_transaction(asked[0], found["transaction"]),
+    "raclette_removalsOf": _check_removals,
     "raclette_resolve": lambda _, found: _check_key(found["address"], found["publicKey"]),
     "txpool_content": _check_pool,
     "txpool_contentFrom": _check_pool_of,

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raclette.cli.accounts.removals import Notice, notices_of
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.listing import print_rows
@@ -21,6 +22,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import history_csv
 from raclette.store.times import WITHOUT_ZONE, format_time
+from raclette.wallet.chain_facts import height_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
@@ -49,6 +51,7 @@ def history(
 
     Genesis balances, block rewards and the fees that a proposer earns are no transactions, and are not listed.
     The history of a community's member continues across its recoveries.
+    A block that is not final is shown with its depth. A payment that a fork has removed becomes a note.
     """
     try:
         period = period_of(year, since, until, zone)
@@ -58,9 +61,12 @@ def history(
         period = Period(None, None, UTC)  # the machine's zone is unknown, but a whole history needs none
 
     async def work(client: RpcClient) -> list[dict[str, Any]]:
-        entries = await read_entries(client, (await names_at(client, Wallet(wallet)).resolve(name)).address)
+        address = (await names_at(client, Wallet(wallet)).resolve(name)).address
+        entries = await read_entries(client, address)
         if await currency_of(client) is not None:
             entries = await _across_recoveries(client, entries)
+        await _add_depths(client, entries)
+        entries += map(_note, reversed(await notices_of(client, Wallet(wallet), address)))
         if not (period.first or period.last):
             return entries
         tell_summary([str(period)])
@@ -82,8 +88,23 @@ def history(
         console.print("no transactions")
     else:
         rows = [_row(entry, currency, period.zone) for entry in reversed(entries)]
-        columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount")
-        print_rows(columns, rows, numbers=("block", "amount"))
+        columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")
+        print_rows(columns, rows, numbers=("block", "amount", "depth"))
+
+
+async def _add_depths(client: RpcClient, entries: list[dict[str, Any]]) -> None:
+    """Give each entry the number of blocks on top of its own, or None if that is final."""
+    head = 0 if all(entry["final"] for entry in entries) else await height_of(client)
+    for entry in entries:
+        entry["depth"] = None if entry["final"] else max(0, head - entry["block"])
+
+
+def _note(notice: Notice) -> dict[str, Any]:
+    """Return the entry of a removed transaction. It has no amount, so that sums stay right."""
+    removal = notice.removal
+    entry = {"time": removal["time"], "block": removal["block"], "transaction": removal["transaction"]["hash"]}
+    entry |= dict.fromkeys(("succeeded", "direction", "from", "to", "token", "tokenId", "depth"))
+    return entry | {"final": False, "kind": "note", "amount": "0", "note": notice.text}
 
 
 async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -136,4 +157,5 @@ def _row(entry: dict[str, Any], currency: Currency | None, zone: tzinfo) -> tupl
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
     time = format_time(entry["time"], WITHOUT_ZONE, zone)
-    return entry["block"], time, kind, entry["direction"] or "", other or "", amount
+    depth = "" if entry["depth"] is None else f"{entry['depth']:,}"
+    return entry["block"], time, kind, entry["direction"] or "", other or "", amount, depth

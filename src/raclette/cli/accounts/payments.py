@@ -9,6 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli import prompts
+from raclette.cli.accounts.removals import Heights, heights_of, notices_of, show_depth
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import accounts_of, acting_account, signing_key, unlocked
@@ -24,6 +25,7 @@ from raclette.cli.output import (
 )
 from raclette.cli.sending import Sender, awaited, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.account_names import Meaning, Source, ranked
@@ -272,29 +274,38 @@ def inbox(
     json: bool = Json,
     name: Annotated[str | None, typer.Argument(help="The account whose messages to read, as with --from.")] = None,
 ) -> None:
-    """Read the encrypted messages to and from an account of the wallet."""
+    """Read the encrypted messages to and from an account of the wallet.
+
+    A block that is not final is shown with its depth. Payments that a fork has removed are reported on standard error.
+    """
     if name and sender and name != sender:
         raise ConfigError(f"{name!r} and --from {sender!r} both name the account that reads; accepted is one of them")
     user_wallet = Wallet(wallet)
     key = unlocked(user_wallet, name or sender)
     labels: dict[str, str] = {}
     firsts: list[int] = []
+    removed: list[str] = []
 
-    async def work(client: RpcClient) -> list[operations.DecryptedMemo]:
+    async def work(client: RpcClient) -> tuple[list[operations.DecryptedMemo], Heights]:
         await operations.capabilities_for(client, "inbox")
+        heights = await heights_of(client)
         found = await operations.letters(client, key, firsts.append)
+        for removal, text in await notices_of(client, user_wallet, key.address):
+            removed.append(text)
+            if memo := await operations.removed_letter(client, key, removal):
+                removed.append(f"  {memo.text}")
         names = names_at(client, user_wallet, is_bulk=True)
         for who in () if json else sorted({who for letter in found for who in letter[:2]}):
             address = parse_address(who)
             called = await names.name_of(address)
             labels[who] = readable(await names.label(called, address)) if called else who
-        return found
+        return found, heights
 
-    found = at_node(rpc, work, user_wallet.folder)
+    found, heights = at_node(rpc, work, user_wallet.folder)
     if firsts:
         errors.print(f"Only messages from block {firsts[-1]:,} on{unless_pruned(firsts[-1])}.", soft_wrap=True)
     if json:
-        print_json([letter._asdict() | {"value": str(letter.value)} for letter in found])
+        print_json([one._asdict() | {"value": str(one.value), "depth": heights.depth(one.block)} for one in found])
     elif not found:
         console.print("no messages")
     else:
@@ -302,8 +313,9 @@ def inbox(
         for letter in found:
             sender_name, receiver_name = (labels[who] for who in (letter.sender, letter.receiver))
             line = f"block {letter.block}: {sender_name} to {receiver_name}, {show_money(letter.value, currency)}"
-            console.print(line, style="dim", soft_wrap=True, markup=False)
+            console.print(line + show_depth(heights.depth(letter.block)), style="dim", soft_wrap=True, markup=False)
             console.print("  " + readable(letter.text), soft_wrap=True, markup=False)
+    tell_summary(removed)
 
 
 @examples("raclette balance", "raclette balance bob sample-7 --json")

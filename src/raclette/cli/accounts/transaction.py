@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raclette.cli.accounts.removals import Heights, explain, removal_of, show_depth
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS
@@ -33,7 +34,7 @@ Hash = Annotated[str, typer.Argument(metavar="HASH", help="Hash of the transacti
 # Keys of --json, with their values where they do not apply.
 _EMPTY = dict.fromkeys(("status", "reason", "block", "blockHash", "final", "from", "to", "contract", "amount", "fee"))
 _BY_HASH = "eth_getTransactionByHash"
-_EXIT_CODES = {"pending": WAITS, "failed": VERDICT_FAILED}
+_EXIT_CODES = {"pending": WAITS, "failed": VERDICT_FAILED, "removed": REFUSED}
 
 
 @examples(f"raclette chain tx {EXAMPLE_HASH}", f"raclette chain tx {EXAMPLE_HASH} --json")
@@ -41,8 +42,9 @@ _EXIT_CODES = {"pending": WAITS, "failed": VERDICT_FAILED}
 def tx(transaction: Hash, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
     """Show a transaction: its status, block, sender, recipient, amount and fee.
 
-    The status is final (exit code 0), included in a block that is not final yet (0), pending (6), failed (1) or
-    unknown to the node (5). With --json, amounts are in wei.
+    The status is final (exit code 0), included in a block that is not final yet (0), pending (6), failed (1), removed
+    by a fork (5) or unknown to the node (5). Until the block is final, its depth is the number of blocks on top of it.
+    With --json, amounts are in wei.
 
     The parties and the amount are checked against the hash. The status, the block, the gas fee and the sender of a
     transaction in a custom format are as the node reports them.
@@ -77,10 +79,13 @@ async def _look_up(client: RpcClient, wanted: str) -> dict[str, Any]:
     # Finality is read first: a block at or below that height cannot be replaced before the receipt is read.
     node = await client.call("raclette_status")
     sent = await client.call(_BY_HASH, wanted)
-    found = {"hash": wanted, **_EMPTY, "outputs": None}
+    found = {"hash": wanted, **_EMPTY, "outputs": None, "depth": None, "removedFrom": None}
+    receipt = None if sent is None else await client.call("eth_getTransactionReceipt", wanted)
+    removal = await removal_of(client, wanted) if receipt is None else None
+    if removal is not None:
+        sent = removal["transaction"]
     if sent is None:
         return found | {"status": "unknown"} | ({"first": first} if (first := first_in(node)) else {})
-    receipt = await client.call("eth_getTransactionReceipt", wanted)
     found |= {"status": "pending", "final": False, "from": _address(sent["from"])}
     # A custom ledger's module may not be on this machine.
     offered = capabilities_in(node) if node["ledger"] in BUILT_IN else None
@@ -92,11 +97,15 @@ async def _look_up(client: RpcClient, wanted: str) -> dict[str, Any]:
         found |= _of_custom(sent)
     elif PAYMENTS in offered:
         found |= _of_account(sent, receipt)
+    if removal is not None:
+        status = "pending" if removal["pending"] else "removed"
+        return found | {"status": status, "reason": explain(removal), "removedFrom": removal["block"]}
     if receipt is None:
         return found
     block = int(receipt["blockNumber"], 16)
-    is_final = block <= node["finalized"]["number"]
-    found |= {"block": block, "blockHash": receipt["blockHash"], "final": is_final}
+    depth = Heights(node["finalized"]["number"], node["height"]).depth(block)
+    is_final = depth is None
+    found |= {"block": block, "blockHash": receipt["blockHash"], "final": is_final, "depth": depth}
     if receipt["status"] == "0x1":
         return found | {"status": "final" if is_final else "included"}
     has_traces = offered is not None and CONTRACTS in offered
@@ -185,14 +194,14 @@ def _for_people(found: Mapping[str, Any], names: Mapping[str, str], currency: Cu
         "hash": found["hash"],
         "status": found["status"],
         "reason": found["reason"],
-        "block": found["block"] and f"{found['block']:,}{'' if found['final'] else ' (not final yet)'}",
+        "block": found["block"] and f"{found['block']:,}{show_depth(found['depth'])}",
         "from": party(found["from"]),
         "to": party(found["to"]),
         "new contract": found["contract"],
         "amount": coins(found["amount"]),
         "fee": coins(found["fee"]),
     }
-    if found["status"] == "failed" and found["amount"] not in (None, "0"):
+    if found["status"] in ("failed", "removed") and found["amount"] not in (None, "0"):
         shown["amount"] += " (not transferred)"
     for place, output in enumerate(found["outputs"] or (), 1):
         change = ", change" if output["to"] == found["from"] else ""

@@ -1,0 +1,122 @@
+"""What `chain tx`, `inbox` and `wallet history` say of payments that a fork has removed or may still remove."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from raclette.cli.names import names_at
+from raclette.cli.summaries import tell_summary
+from raclette.ledgers.traits import OUTPUTS
+from raclette.primitives.currency import show_money
+from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.keys import checksum_address, parse_address
+from raclette.wallet import operations
+from raclette.wallet.chain_facts import height_of, status_of
+from raclette.wallet.client import RpcClient
+from raclette.wallet.currency import currency_of
+from raclette.wallet.folder import Wallet
+from raclette.wallet.rpc_errors import RpcError, refusing_malformed
+from raclette.wallet.verification import read_bytes
+
+_OF_ACCOUNT = "raclette_removalsOf"
+_OBSTACLES = {
+    None: "it is not in the node's mempool",
+    "insufficient-funds": "the sender lacks the funds on this branch",
+    "unknown-output": "its coins are spent or do not exist on this branch",
+}
+
+
+class Heights(NamedTuple):
+    """The numbers of the last final block and of the head."""
+
+    final: int
+    head: int
+
+    def depth(self, block: int) -> int | None:
+        """Return the number of blocks on top of a block; None if it is final."""
+        return None if block <= self.final else max(0, self.head - block)
+
+
+class Notice(NamedTuple):
+    """An answer of `raclette_removal`, and its text for people."""
+
+    removal: dict[str, Any]
+    text: str
+
+
+async def heights_of(client: RpcClient) -> Heights:
+    """Read the heights. Call this before reading payments, so that none of a replaced block counts as final."""
+    return Heights((await status_of(client))["finalized"]["number"], await height_of(client))
+
+
+def show_depth(depth: int | None) -> str:
+    """Return what follows the number of a block."""
+    return "" if depth is None else f" (not final yet, depth {depth:,})"
+
+
+def explain(removal: Mapping[str, Any]) -> str:
+    """Say what became of a removed transaction, and whether it can still be executed."""
+    cause, reason = f"its block {removal['block']:,} was replaced by another branch", removal["reason"]
+    if removal["pending"]:
+        return f"{cause}; it waits for a new block"
+    if reason == "nonce-too-low":
+        return f"{cause}, where another transaction of the sender has used its nonce"
+    obstacle = _OBSTACLES.get(reason, f"the ledger now refuses it ({reason})")
+    return f"{cause}, and {obstacle}; it can still be executed if that changes"
+
+
+async def removal_of(client: RpcClient, transaction_hash: str) -> dict[str, Any] | None:
+    """Return a transaction's removal; None if there is none, or after a warning if the node does not tell."""
+    return await _ask(client, "raclette_removal", transaction_hash)
+
+
+async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[Notice]:
+    """Describe the removed transactions of an account, oldest first. Warns if the node does not list all."""
+    answer = await _ask(client, _OF_ACCOUNT, checksum_address(address))
+    if answer is None or not answer["removals"]:
+        return []
+    if omitted := answer["total"] - len(answer["removals"]):
+        tell_summary([f"Earlier removed transactions of this account that are not shown: {omitted:,}."])
+    names, currency = names_at(client, wallet, is_bulk=True), await currency_of(client)
+
+    async def label(account: bytes) -> str:
+        name = await names.name_of(account)
+        return await names.label(name, account) if name else checksum_address(account)
+
+    notices = []
+    for removal in answer["removals"]:
+        payments = [
+            f"{await label(payer)} to {await label(payee)}, {show_money(wei, currency)}"
+            for payer, payee, wei in await _payments(client, removal["transaction"])
+            if address in (payer, payee)
+        ]
+        what = removal["transaction"]["hash"] + (f" ({'; '.join(payments)})" if payments else "")
+        notices.append(Notice(removal, f"A fork removed the transaction {what}: {explain(removal)}."))
+    return notices
+
+
+async def _ask(client: RpcClient, method: str, subject: str) -> dict[str, Any] | None:
+    try:
+        answer: dict[str, Any] | None = await client.call(method, subject)
+    except RpcError as error:
+        status = await status_of(client)  # one answer, since blocks arrive between two
+        if status["finalized"]["number"] < status.get("height", 0):
+            cause = "it needs a release after 0.20" if error.is_unknown_method else error
+            tell_summary([f"This node does not report payments that a fork has removed: {cause}."])
+        return None
+    return answer
+
+
+async def _payments(client: RpcClient, sent: Mapping[str, Any]) -> list[tuple[bytes, bytes, int]]:
+    """Return payer, payee and wei of each payment that a transaction's signature covers, without change."""
+    from raclette.ledgers.coins.script import owner_of
+    from raclette.ledgers.coins.transaction import decode_spend
+
+    if "input" in sent:
+        wei = int(sent["value"], 16)
+        return [(parse_address(sent["from"]), parse_address(sent["to"]), wei)] if sent["to"] and wei else []
+    if OUTPUTS not in await operations.capabilities_of(client):
+        return []
+    with refusing_malformed(_OF_ACCOUNT, DecodeError, Refused):
+        spend = decode_spend(read_bytes(sent["raw"]), await operations.chain_id(client), names=True)
+    paid = ((owner_of(output.lock), output.amount) for output in spend.outputs if output.amount)
+    return [(spend.owner, payee, wei) for payee, wei in paid if payee != spend.owner]
