@@ -25,22 +25,23 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from raclette import Answer, Peer, Record, Tracker
+from raclette.library import History
 from raclette.primitives.errors import RacletteError
 
 WATCH_SECONDS = 365 * 24 * 60 * 60
 
 
-def check_duplicate(voters: list[str]) -> bool:
-    """Return whether a voter id is in the list twice."""
-    return len(voters) != len(set(voters))
+def check_duplicate(voter: str, past: History) -> bool:
+    """Return whether an earlier vote has this voter id."""
+    return past.has("voter", voter)
 
 
-def is_valid_vote(record: Record, past: Iterable[Record]) -> bool:
+def is_valid_vote(record: Record, past: History) -> bool:
     """Accept one vote for each voter id. Every peer calls this for every vote, with the votes before it."""
     vote = record.value
     if set(vote) != {"voter", "choice"} or not all(isinstance(text, str) and text for text in vote.values()):
         return False
-    return not check_duplicate([*dict.fromkeys(earlier.value["voter"] for earlier in past), vote["voter"]])
+    return not check_duplicate(vote["voter"], past)
 
 
 def make_vote(voter: str, choice: str) -> dict[str, str]:

@@ -7,11 +7,13 @@ valid on any branch.
 A read checks one dictionary per segment. Segments merge like a binary counter, so 100 blocks cost seven look-ups.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from enum import Enum
+from functools import partial
 from typing import Final, TypeAlias
 
 from raclette.chain.ledger import StateReader
+from raclette.chain.state_index import Indexer, Indexes, candidates_in
 from raclette.store.contract import Reader, Table
 
 Changes: TypeAlias = dict[bytes, bytes | None]
@@ -32,11 +34,12 @@ _MISSING: Final = _Missing.MISSING
 class FlatState:
     """The base state in the store, with a cache of what was read and written."""
 
-    __slots__ = ("_cache", "_reader")
+    __slots__ = ("_cache", "_indexes", "_reader")
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
         self._cache: Changes = {}
+        self._indexes = Indexes()
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value, or None."""
@@ -50,6 +53,11 @@ class FlatState:
         """Return the keys with this prefix, sorted."""
         return [key for key, _ in self._reader.scan(Table.STATE, prefix, end_of(prefix))]
 
+    def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
+        """Iterate over the keys whose records may have the term."""
+        rows = partial(self._reader.scan, Table.STATE, indexer.prefix, end_of(indexer.prefix))
+        return self._indexes.candidates(indexer, term, rows)
+
     def get_many(self, keys: Collection[bytes]) -> Changes:
         """Return the values of distinct keys, with one store read for all cache misses."""
         cache = self._cache
@@ -62,8 +70,9 @@ class FlatState:
         return found
 
     def replaced(self, changes: Changes) -> None:
-        """Update the cache with changes that were written to the store."""
+        """Update the cache and the indexes with changes that were written to the store."""
         self._remember(changes.items())
+        self._indexes.add(changes)
 
     def _remember(self, entries: Iterable[tuple[bytes, bytes | None]]) -> None:
         if len(self._cache) >= CACHED_ENTRIES_MAX:
@@ -83,8 +92,8 @@ def keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[b
     return sorted(key for key, is_there in found.items() if is_there)
 
 
-# (number of the newest block in it, how many blocks it holds, values).
-_Segment: TypeAlias = tuple[int, int, Changes]
+# (number of the newest block in it, how many blocks it holds, values, their indexes).
+_Segment: TypeAlias = tuple[int, int, Changes, Indexes]
 
 
 # Old and merged underlying values by the id of the old ones, so that the layers of a branch share one dictionary.
@@ -94,17 +103,18 @@ Merged: TypeAlias = dict[int, tuple[Changes, Changes]]
 class StateLayer:
     """The read-only state after one block. Valid until the chain drops the block."""
 
-    __slots__ = ("_base", "_maps", "_segments", "_under")
+    __slots__ = ("_base", "_maps", "_segments", "_under", "_under_indexes")
 
     def __init__(self, base: FlatState, segments: tuple[_Segment, ...] = (), under: Changes | None = None) -> None:
         """Create a layer from `segments`, newest first; `under` holds the values of former bases."""
         self._base = base
         self._segments = segments
         self._under = under
+        self._under_indexes = Indexes()
         self._maps = self._list_maps()
 
     def _list_maps(self) -> tuple[Changes, ...]:
-        maps = tuple(values for _, _, values in self._segments)
+        maps = tuple(values for _, _, values, _ in self._segments)
         return (*maps, self._under) if self._under else maps
 
     def get(self, key: bytes) -> bytes | None:
@@ -118,13 +128,23 @@ class StateLayer:
         """Return the existing keys with this prefix, sorted. Scans all changes over the base."""
         return keys_over(self._base.keys(prefix), self.difference(), prefix)
 
+    def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
+        """Iterate over the keys whose records may have the term."""
+        for _, _, values, indexes in self._segments:
+            yield from indexes.candidates(indexer, term, values.items)
+        if self._under:
+            yield from self._under_indexes.candidates(indexer, term, self._under.items)
+        yield from self._base.candidates(indexer, term)
+
     def child(self, number: int, changes: Changes) -> "StateLayer":
         """Return the layer of the child block `number`, which made `changes`."""
-        segments: list[_Segment] = [(number, 1, changes), *self._segments]
+        segments: list[_Segment] = [(number, 1, changes, Indexes()), *self._segments]
         while len(segments) > 1 and segments[0][1] >= segments[1][1]:
             newer, older = segments[0], segments[1]
-            segments[:2] = [(newer[0], newer[1] + older[1], {**older[2], **newer[2]})]
-        return StateLayer(self._base, tuple(segments), self._under)
+            segments[:2] = [(newer[0], newer[1] + older[1], {**older[2], **newer[2]}, Indexes())]
+        child = StateLayer(self._base, tuple(segments), self._under)
+        child._under_indexes = self._under_indexes
+        return child
 
     @property
     def underneath(self) -> int:
@@ -136,6 +156,7 @@ class StateLayer:
         old = self._under
         if old and id(old) not in merged:
             merged[id(old)] = old, {**before, **old}
+        self._under_indexes = Indexes()
         self._under = merged[id(old)][1] if old else before
         self._maps = self._list_maps()
 
@@ -165,7 +186,7 @@ class StateLayer:
 class StateJournal:
     """A state in which a block is being executed: writes stay here, and can be taken back to a checkpoint."""
 
-    __slots__ = ("_journal", "_parent", "_read", "_written")
+    __slots__ = ("_indexed", "_indexes", "_journal", "_parent", "_read", "_written")
 
     def __init__(self, parent: StateReader) -> None:
         self._parent = parent
@@ -173,6 +194,8 @@ class StateJournal:
         self._written: Changes = {}
         # (key, what `_written` held before), oldest first.
         self._journal: list[tuple[bytes, bytes | _Missing | None]] = []
+        # The indexes know the writes before the checkpoint `_indexed`.
+        self._indexes, self._indexed = Indexes(), 0
 
     def get(self, key: bytes) -> bytes | None:
         value = self._written.get(key, _MISSING)
@@ -189,6 +212,13 @@ class StateJournal:
     def keys(self, prefix: bytes) -> list[bytes]:
         return keys_over(self._parent.keys(prefix), self._written, prefix)
 
+    def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
+        """Iterate over the keys whose records may have the term."""
+        self._indexes.add(self.changes_since(self._indexed))
+        self._indexed = self.checkpoint()
+        yield from self._indexes.candidates(indexer, term, self._written.items)
+        yield from candidates_in(self._parent, indexer, term)
+
     def set(self, key: bytes, value: bytes | None) -> None:
         """Write a value. None or empty bytes remove the key, since a trie holds no empty values."""
         self._journal.append((key, self._written.get(key, _MISSING)))
@@ -198,6 +228,8 @@ class StateJournal:
         return len(self._journal)
 
     def revert(self, mark: int) -> None:
+        if mark < self._indexed:
+            self._indexes, self._indexed = Indexes(), 0
         for key, before in reversed(self._journal[mark:]):
             if before is _MISSING:
                 del self._written[key]

@@ -119,6 +119,15 @@ class Steps:
         finally:
             self._is_paused = before
 
+    def untraced(self, function: Callable[..., Result], *arguments: object) -> Result:
+        """Call a function like `uncounted`, with the trace function suspended: for long work without user code."""
+        before = sys.gettrace()
+        try:
+            sys.settrace(None)
+            return function(*arguments)
+        finally:
+            sys.settrace(before)
+
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count. Raises OutOfSteps, RecursionError. A debugger's trace function is suspended.
 

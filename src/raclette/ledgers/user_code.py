@@ -41,7 +41,7 @@ class GuardedState:
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
-        self._failure: StoreDamaged | StoreRefused | None = None
+        self._failure: StoreDamaged | StoreRefused | MemoryError | None = None
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, or None."""
@@ -52,6 +52,18 @@ class GuardedState:
         keys = self._access(self._state.keys, prefix)
         spend(len(keys))
         return keys
+
+    def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
+        """Return `reader(state, *arguments)` for the steps of one access, however much it reads or indexes."""
+        try:
+            steps = RUNNING.get()
+            if steps is None:
+                return reader(self._state, *arguments)
+            steps.spend(STEPS_OF_ACCESS)
+            return steps.untraced(reader, self._state, *arguments)
+        except (StoreDamaged, StoreRefused, MemoryError) as failure:
+            self._failure = failure
+            raise
 
     def set(self, key: bytes, value: bytes | None) -> None:
         """Set a value; None deletes the key."""
@@ -66,7 +78,7 @@ class GuardedState:
         self._writer.revert(mark)
 
     def check(self) -> None:
-        """Raise the StoreDamaged or StoreRefused of a failed read, if any."""
+        """Raise the StoreDamaged, StoreRefused or MemoryError of a failed read, if any."""
         if self._failure is not None:
             raise self._failure
 

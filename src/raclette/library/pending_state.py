@@ -4,6 +4,7 @@ For the ledger `data` it is kept and extended, since a verdict depends only on t
 act once per block or read its number, so their pending transactions are executed anew, as one block.
 """
 
+from collections.abc import Iterator
 from functools import partial
 from itertools import islice
 from weakref import WeakKeyDictionary
@@ -11,6 +12,7 @@ from weakref import WeakKeyDictionary
 from raclette.chain.ledger import BlockContext, StateReader, Transaction
 from raclette.chain.next_block_fees import terms_after
 from raclette.chain.state import Changes, StateJournal, keys_over
+from raclette.chain.state_index import Indexer, Indexes, candidates_in
 from raclette.ledgers.data import Data
 from raclette.node.node import Node
 
@@ -25,6 +27,7 @@ class _PendingEntries:
         self._head = node.chain.head
         self._state = node.chain.state(self._head.hash)
         self._changes: Changes = {}
+        self._indexes = Indexes()
         # Whether each executed entry was valid, by hash, in the mempool's order.
         self._verdicts: dict[bytes, bool] = {}
         # The entry that was checked last, and the mempool's version once only that has been added.
@@ -35,6 +38,11 @@ class _PendingEntries:
 
     def keys(self, prefix: bytes) -> list[bytes]:
         return keys_over(self._state.keys(prefix), self._changes, prefix)
+
+    def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
+        """Iterate over the keys whose records may have the term."""
+        yield from self._indexes.candidates(indexer, term, self._changes.items)
+        yield from candidates_in(self._state, indexer, term)
 
     def update(self, node: Node, new: Transaction) -> None:
         """Follow the head and the mempool, which `new` may enter next."""
@@ -47,6 +55,7 @@ class _PendingEntries:
             result = node.ledger.execute(context, [transaction], journal, strict=False)
             self._verdicts[transaction.hash] = bool(result.included)
             self._changes |= journal.changes()
+            self._indexes.add(journal.changes())
         self._expected = new, node.mempool.version + 1
 
     def _follow_head(self, node: Node) -> None:
@@ -56,6 +65,7 @@ class _PendingEntries:
         else:
             self._verdicts, self._changes = {}, {}
         self._head, self._expected = node.chain.head, None
+        self._indexes = Indexes()
 
     def _remove_mined(self, node: Node) -> bool:
         """Remove the verdicts of the new blocks' entries; return False at the first that was not foreseen."""
@@ -83,6 +93,7 @@ class _PendingEntries:
         waiting = list(node.mempool.candidates())
         if [transaction.hash for transaction in waiting[: len(self._verdicts)]] != list(self._verdicts):
             self._verdicts, self._changes = {}, {}
+            self._indexes = Indexes()
         return waiting[len(self._verdicts) :]
 
 

@@ -13,8 +13,9 @@ import orjson
 
 from raclette.ledgers.data import Entry, Past
 from raclette.ledgers.data import Rule as RawRule
-from raclette.ledgers.size_probe import probe_sizes
+from raclette.ledgers.size_probe import charge_size, probe_sizes
 from raclette.ledgers.steps import STEPS_MAX
+from raclette.library.field_search import has_field
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import checksum_address
 
@@ -44,6 +45,19 @@ class History:
 
     def __iter__(self) -> Iterator[Record]:
         return map(as_record, self._past)
+
+    def has(self, field: str, value: Any) -> bool:
+        """Return whether a record's value is a dictionary whose `field` equals `value`, without a scan.
+
+        Values compare with `==`, so 1, 1.0 and True are equal; tuples count as lists. The steps depend only on `value`.
+        Raises Misuse unless `field` is a text and `value` is JSON.
+        """
+        if not isinstance(field, str):
+            raise Misuse(f"the field of past.has is {field!r:.60}; accepted: a text")
+        charge_size(value)
+        # Decoding gives plain types, so the search runs no user code.
+        field, value = orjson.loads(encode_value(field)), orjson.loads(encode_value(value))
+        return self._past.read(has_field, field, value)
 
     def by(self, author: str) -> Iterator[Record]:
         """Iterate over one author's records, newest first, without reading those of others."""

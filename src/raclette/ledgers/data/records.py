@@ -6,15 +6,19 @@
 0x14 | entry id (32)        -> index + 1; 0x00 for a change of permissions, which is not listed
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import overload
 
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.chain.state_records import decodes_record
 from raclette.ledgers.data.entry import Entry
+from raclette.ledgers.user_code import GuardedState, Result
 from raclette.primitives import rlp
+from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 
+# The key of a balance is an address, which may have the same prefix.
+ENTRY_PREFIX, ENTRY_KEY_BYTES = b"\x12", 9
 _COUNT = b"\x11count"
 
 
@@ -52,6 +56,12 @@ class Past(Sequence[Entry]):
             entry, next_one = self._at(next_one - 1)
             yield entry
 
+    def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
+        """Return `reader(state, *arguments)`, which costs a rule the steps of one access."""
+        if isinstance(self._state, GuardedState):
+            return self._state.read(reader, *arguments)
+        return reader(self._state, *arguments)
+
     @decodes_record
     def _at(self, index: int) -> tuple[Entry, int]:
         record = self._state.get(_index_key(index))
@@ -59,6 +69,16 @@ class Past(Sequence[Entry]):
             raise IndexError(index)
         entry, before = rlp.decode_list(record, 2)
         return Entry.decode(as_bytes(entry)), bytes_to_int(before, size_max=8)
+
+
+def data_in(record: bytes) -> bytes:
+    """Return the data in an entry's state record, without decoding the rest. Raises DecodeError."""
+    start = 0
+    for _ in range(3):  # the headers of the record's list, its first string, and the entry's list
+        short = record[start] & 0x3F if start < len(record) else 0
+        start += 1 if short < 56 else short - 54
+    _, start, end = rlp.header_at(record, start + 1 + ADDRESS_BYTES, len(record))
+    return record[start:end]
 
 
 def append(state: StateWriter, entry: Entry) -> None:
@@ -82,7 +102,7 @@ def _number(record: bytes | None) -> int:
 
 
 def _index_key(index: int) -> bytes:
-    return b"\x12" + index.to_bytes(8)
+    return ENTRY_PREFIX + index.to_bytes(8)
 
 
 def _author_key(author: bytes) -> bytes:
