@@ -5,6 +5,7 @@ The document has genesis and each block's header (hex RLP), transactions and opt
 """
 
 import json
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from raclette.chain.block import BLOCK_TRANSACTIONS_MAX, Block
@@ -31,13 +32,15 @@ class CertifiedBlock(NamedTuple):
 
 def blocks(view: NodeView, first: int = 0) -> list[Block]:
     """Return the canonical blocks from number `first` on."""
-    found = []
+    return list(_each_block(view, first))
+
+
+def _each_block(view: NodeView, first: int) -> Iterator[Block]:
     for number in range(first, view.head.number + 1):
         header = view.canonical(number)
         block = None if header is None else view.block(header.hash)
         if block is not None:
-            found.append(block)
-    return found
+            yield block
 
 
 def records(view: NodeView, number: int | None = None) -> list[Record]:
@@ -45,7 +48,7 @@ def records(view: NodeView, number: int | None = None) -> list[Record]:
     if view.ledger.name != Data.name:
         raise Misuse(f"the ledger {view.ledger.name!r} keeps no data; ask it by `query`")
     if number is None:
-        chosen = blocks(view, 1)
+        chosen: Iterable[Block] = _each_block(view, 1)
     else:
         header = view.canonical(number)
         block = None if header is None else view.block(header.hash)
@@ -64,7 +67,7 @@ def records(view: NodeView, number: int | None = None) -> list[Record]:
 def write(view: NodeView, genesis: Genesis) -> str:
     """Return the document of the head's branch."""
     chapters: list[dict[str, Any]] = []
-    for block in blocks(view, 1):
+    for block in _each_block(view, 1):
         chapter: dict[str, Any] = {
             "header": block.header.encoded.hex(),
             "transactions": [raw.hex() for raw in block.transactions],
