@@ -15,6 +15,7 @@ import subprocess
 import sys
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from threading import Thread
 
 from waiting import eventually
 
@@ -29,13 +30,26 @@ class Terminal:
 
     def __init__(self, words: list[str], file: Path, environment: dict[str, str]) -> None:
         self._file = file
-        with file.open("wb") as output:
+        # Programs show a person other words on standard error than a log file.
+        screen, errors = os.openpty()
+        with file.open("ab") as output:
             self.process = subprocess.Popen(
-                words, stdin=subprocess.PIPE, stdout=output, stderr=output, env=environment, start_new_session=True
+                words, stdin=subprocess.PIPE, stdout=output, stderr=errors, env=environment, start_new_session=True
             )
+        os.close(errors)
+        self._copier = Thread(target=self._copy, args=(screen,), daemon=True)
+        self._copier.start()
+
+    def _copy(self, screen: int) -> None:
+        with self._file.open("ab", buffering=0) as output, suppress(OSError):  # EIO: the program has ended
+            while shown := os.read(screen, 65_536):
+                output.write(shown)
+        os.close(screen)
 
     @property
     def text(self) -> str:
+        if self.process.poll() is not None:
+            self._copier.join(PATIENCE_S)
         return self._file.read_text(errors="replace")
 
     def shows(self, words: str) -> "Terminal":
@@ -89,6 +103,7 @@ class Host:
             "XDG_CACHE_HOME": os.environ.get("XDG_CACHE_HOME", str(Path.home() / ".cache")),
             "RACLETTE_PASSPHRASE": f"the passphrase of {self.name}",
             "COLUMNS": "200",
+            "TERM": "dumb",
             "LANG": "C.UTF-8",
         }
         # A test that runs in a shell's background ignores SIGINT, and its children would too.

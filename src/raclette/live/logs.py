@@ -162,7 +162,7 @@ def set_up_logs(
 ) -> None:
     """Call once, before anything logs. `always` is part of every line (the node's name). Raises ConfigError.
 
-    A console log `for_person` has sentences instead of events, except at the level `debug` and in the journal.
+    On a terminal, a console log `for_person` has sentences instead of events, except at the level `debug`.
     """
     if level not in LEVELS:
         raise ConfigError(f"log.level: {level!r}; accepted: {', '.join(LEVELS)}")
@@ -182,7 +182,7 @@ def set_up_logs(
             structlog.processors.format_exc_info,
             structlog.processors.JSONRenderer(_to_json),
         ]
-    elif for_person and level != "debug" and not _is_journal(stream):
+    elif for_person and level != "debug" and stream.isatty():
         processors += [structlog.processors.format_exc_info, as_sentence]
     else:
         processors.append(structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText())

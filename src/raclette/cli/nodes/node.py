@@ -10,7 +10,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.nodes.restarts import restartable
-from raclette.cli.output import console, errors, one_line_errors, print_pairs
+from raclette.cli.output import console, one_line_errors, print_pairs
 from raclette.cli.results import file_for
 from raclette.primitives.errors import ConfigError
 
@@ -259,7 +259,7 @@ def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> 
 
     settings = load_config(TrackerConfigFile, config)
     _check_genesis(settings.tracker.genesis, config, "tracker.toml")
-    set_up_logs(settings.log.level, settings.log.format, for_person=errors.is_terminal and not end_with_input)
+    set_up_logs(settings.log.level, settings.log.format, for_person=True)
     settings = fitted(settings, raise_limit())
 
     def announce() -> None:
