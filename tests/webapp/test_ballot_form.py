@@ -7,6 +7,7 @@ from itertools import count
 import pytest
 from electors import Elector
 from members import Reader, network_up
+from treasury_walk import check as check_screen
 
 from raclette.chain.presets import sample_key
 from raclette.ledgers.poll.belenios.ballots import Question
@@ -19,7 +20,7 @@ pytestmark = [pytest.mark.live, pytest.mark.slow]
 WIDTH, HEIGHT = 390, 750
 TITLE = "Mitgliederversammlung des Gartenvereins 2027"
 QUESTIONS = [Question("Wer kommt in den Vorstand?", ("Ada", "<b>Ben</b>", "Cem"), 1, 2, blank=True)]
-STORED = "JSON.stringify([localStorage, sessionStorage, document.cookie, history.state, location.href])"
+STORED = "JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])"
 NUMBERS = count()
 
 
@@ -115,6 +116,7 @@ def test_checked_choice_is_not_stored(voter):
     before = voter.ask(STORED)
     check(voter, "Ada")
     assert voter.ask(STORED) == before
+    assert voter.ask("history.state") == "checking"
     voter.reload()
     voter.use("Check my choice", "You have chosen nothing")
 
@@ -126,3 +128,42 @@ def test_second_half_of_a_double_click_does_not_cast(voter):
     assert "not yet cast" in voter.text()
     voter.ask(click % 1)
     voter.sees("Your vote is recorded")
+
+
+def test_back_changes_the_choice_and_removing_the_code_leaves_no_link_in_the_tab(voter):
+    for answer, chosen in (("Ada", ["Ada"]), ("Cem", ["Ada", "Cem"])):
+        assert check(voter, answer) == chosen
+        voter.ask("history.back()")
+        voter.sees("Check my choice")
+    voter.cast("Your vote is recorded")
+    voter.use("Remove my code", "The ballot with this receipt is recorded")
+    assert [one for one in voter.call("Page.getNavigationHistory")["entries"] if "/vote" in one["url"]] == []
+
+
+def test_cast_button_is_never_where_the_check_button_was(voter):
+    place = "document.querySelector('.primary').getBoundingClientRect().toJSON()"
+    voter.tick("Ada")
+    for offset in range(0, 300, 30):  # as questions of different lengths do
+        voter.ask(f"document.querySelector('fieldset').style.paddingBottom = '{offset}px'; scrollTo(0, 0)")
+        tapped = voter.ask(place)
+        voter.ask("document.querySelector('.primary').click()")
+        voter.sees("Cast my vote")
+        found = voter.ask(place)
+        assert found["top"] > tapped["bottom"] or found["bottom"] < tapped["top"]
+        voter.use("Change", "Check my choice")
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "Object.defineProperty(window, 'localStorage', {get() { throw new DOMException('', 'SecurityError'); }})",
+        "localStorage.other = 'x'.repeat(5 * 2 ** 20 - 500)",
+    ],
+    ids=["blocked", "full"],
+)
+def test_unusable_storage_is_named_before_choosing(voter, script):
+    assert "storage" not in voter.text()
+    voter.call("Page.addScriptToEvaluateOnNewDocument", source=script)
+    voter.reload()
+    voter.sees("storage is full or disabled", "Check my choice")
+    check_screen(voter, "ballot-without-storage")

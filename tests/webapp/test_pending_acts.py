@@ -17,6 +17,8 @@ pytestmark = [pytest.mark.live, pytest.mark.slow]
 SEND = "eth_sendRawTransaction"
 ON_ITS_WAY = "Your ballot is on its way"
 RECORDED = "Your vote is recorded"
+EARLIER = "Your earlier ballot counts"
+MARCH_2027, MAY_2027 = 1_805_000_000, 1_810_000_000
 UNSENT = "has not been sent"
 NUMBERS = count()
 
@@ -165,6 +167,56 @@ def test_discarded_ballot_that_arrives_is_not_shown_as_the_earlier_one(browser, 
     browser.ask("dispatchEvent(new Event('online'))")
     browser.sees("arrived after all", RECORDED)
     assert "not recorded" not in browser.text()
+
+
+def test_receipt_names_its_ballot_also_if_voting_ends_during_a_change(browser, proxy, link, club, name, tmp_path):
+    club.run("election", "vote", read_table(tmp_path / "links/voters-1.csv")[1]["link"], "no")
+    answers = []
+    proxy.changes["page_ballotTimes"] = lambda times: answers.append(times) or [MARCH_2027, MAY_2027][: len(times)]
+    browser.visit(link)
+    cast(browser, RECORDED, "your first ballot", "March 2027")
+    check(browser, "receipt-first")
+    browser.use("Vote again")
+    cast(browser, RECORDED, "no. 2. It replaced no. 1", "May 2027")
+    check(browser, "receipt-second")
+    casts = club.call("raclette_query", "secret_casts", [name, 0])["entries"]
+    assert answers[-1] == [one["time"] for one in casts[1:]]
+    browser.use("Save receipt")
+    assert "May 2027" in browser.downloaded("*-receipt.txt").read_text("utf-8")
+    proxy.changes.clear()
+    proxy.failing = {"page_ballotTimes"}
+    browser.visit(link, RECORDED, "no. 2")
+    assert "Cast on" not in browser.text()
+    proxy.failing = set()
+    browser.use("Vote again")
+    check_choice(browser)
+    club.run("election", "close", name)
+    browser.ask("dispatchEvent(new Event('online'))")
+    browser.sees(EARLIER, "Voting has ended, and your new choice", "no. 2", "Cast on")
+    check(browser, "receipt-closed-during-change")
+
+
+def test_discarded_or_refused_ballot_is_named_after_a_reload(browser, proxy, link, club, name):
+    browser.visit(link)
+    cast(browser, RECORDED)
+    browser.use("Vote again")
+    proxy.blocked = {SEND}
+    cast(browser, ON_ITS_WAY)
+    proxy.changes["page_chain"] = lambda chain: chain | {"time": chain["time"] + 3_600}
+    browser.sees("did not reach the chain")
+    browser.use("Discard", "Your last ballot was not recorded")
+    proxy.changes.clear()
+    browser.visit(link, EARLIER, "has not been recorded", "your first ballot")
+    check(browser, "receipt-after-discard")
+    browser.use("Vote again")
+    browser.use("Keep the earlier one", RECORDED)
+    browser.use("Vote again")
+    cast(browser, ON_ITS_WAY)
+    club.run("election", "close", name)
+    proxy.blocked = set()
+    browser.sees(EARLIER, "Your last ballot was not recorded")
+    browser.visit(link, EARLIER, "Voting has ended, and your new choice")
+    check(browser, "receipt-after-refusal")
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from waiting import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 LOOK_UP = ["page_chain", "eth_getTransactionCount", "eth_getTransactionReceipt", "eth_getTransactionByHash"]
-POLL = [["raclette_query", "page_chain"], ["raclette_query"]]
+POLL = [["raclette_query", "page_chain"], ["raclette_query"], ["raclette_query", "page_ballotTimes"]]
 SENDING = [LOOK_UP, ["eth_sendRawTransaction"], LOOK_UP]
 
 

@@ -17,6 +17,7 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, is_ready, names_of
 from raclette.webapp.acts import acts_of
+from raclette.webapp.ballot_times import BallotTimes
 from raclette.webapp.batched_sender import BatchedSender
 from raclette.webapp.changes import PageChanges
 from raclette.webapp.election_queries import ElectionQueries
@@ -117,4 +118,5 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     shared = ElectionQueries()
     table.methods["raclette_query"] = replace(of_node["raclette_query"], handler=shared.query)
     table.add("page_weights", Reads.NODE, election, returns="array")(shared.weights)
+    table.add("page_ballotTimes", Reads.NODE, election, address, returns="array")(BallotTimes().read)
     return table

@@ -188,6 +188,11 @@ export class Element {
   }
   focus() {}
 
+  /** Return no coordinates: these pages have no layout. */
+  getBoundingClientRect() {
+    return {};
+  }
+
   get open() {
     return this.hasAttribute("open");
   }

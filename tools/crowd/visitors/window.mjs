@@ -27,6 +27,7 @@ export function createWindow(url, visitor) {
     document,
     location,
     history: {
+      pushState() {},
       replaceState(_state, _title, address) {
         location.href = new URL(address ?? location, location);
       },

@@ -1,6 +1,7 @@
 // The ballot's two screens: choosing and checking. The choice exists only in the page's memory.
 import { banner, form } from "../lib/components.js";
 import { h } from "../lib/dom.js";
+import * as storage from "../lib/storage.js";
 import { number, t } from "../lib/texts.js";
 import { button, card, readers, ruleOf, tick } from "./parts.js";
 
@@ -12,6 +13,31 @@ import { button, card, readers, ruleOf, tick } from "./parts.js";
 const UNFOLDED_CHARACTERS_MAX = 160;
 const UNFOLDED_LINES_MAX = 2;
 const NO_ANSWER = -1;
+// The state of the history's entry that the check screen adds, so that the browser's Back stays on the ballot.
+const CHECKING = "checking";
+// Phones give a tap to a button that is merely near it.
+const TAP_MARGIN_PX = 16;
+// Estimates of the characters that a signed ballot takes in the storage.
+const STORED_PER_QUESTION = 4000;
+const STORED_PER_ANSWER = 1000;
+
+/** @type {(() => void) | null} */
+let onBack = null;
+addEventListener("popstate", () => onBack?.());
+
+/**
+ * Open another page in place of this one, and of the check screen's entry: both have the voter's link.
+ * @param {string} address
+ */
+export function leaveFor(address) {
+  if (history.state !== CHECKING) return location.replace(address);
+  onBack = () => {
+    history.replaceState(null, "", address);
+    history.pushState(null, ""); // only a new entry removes those ahead
+    location.reload();
+  };
+  history.back();
+}
 
 /** @param {Question} question */
 const noAnswerLabel = ({ blank }) => (blank ? t("Blank vote") : t("None of these"));
@@ -116,6 +142,35 @@ export const weightWarning = (weight, exposure) =>
   ]);
 
 /**
+ * Return a warning if the browser would refuse to store a signed ballot.
+ * @param {Question[]} questions
+ */
+function storageWarning(questions) {
+  const answers = questions.flatMap(question => question.answers);
+  const size = STORED_PER_QUESTION * questions.length + STORED_PER_ANSWER * answers.length;
+  const hasRoom = storage.trySave("probe", "0".repeat(size));
+  storage.remove("probe");
+  if (hasRoom) return null;
+  return banner(
+    "bad",
+    t(
+      "This browser's storage is full or disabled. To vote, allow this site to store data, or open your link in another browser.",
+    ),
+  );
+}
+
+/**
+ * Move a button below a place on the screen if a second tap there could hit it.
+ * @param {HTMLElement} control
+ * @param {DOMRect} tapped
+ */
+function keepClear(control, tapped) {
+  const { top, bottom } = control.getBoundingClientRect();
+  const shift = tapped.bottom + TAP_MARGIN_PX - top;
+  if (shift > 0 && bottom > tapped.top - TAP_MARGIN_PX) control.style.marginTop = `${shift}px`;
+}
+
+/**
  * Return the ballot. `cast` gets the numbers of the answers that the voter has checked, and its error is shown.
  * @param {Status} status
  * @param {Question[]} questions
@@ -125,7 +180,8 @@ export function ballotForm(status, questions, { weight, cast }) {
   const parts = questions.map(questionPart);
   const fields = parts.map(part => part.element);
   const choosing = form(t("Check my choice"), check, descriptionOf(status), fields);
-  const element = h("div", choosing);
+  const element = h(".stack", storageWarning(questions), choosing);
+  onBack = () => element.isConnected && !choosing.isConnected && turnTo(choosing);
 
   /** @param {HTMLElement} screen */
   function turnTo(screen) {
@@ -136,6 +192,7 @@ export function ballotForm(status, questions, { weight, cast }) {
 
   function check() {
     const selected = parts.map(part => part.selected());
+    const tapped = choosing.lastChild.getBoundingClientRect();
     const answers = questions.map((question, place) => inWords(question, selected[place]));
     const summary = card(
       null,
@@ -145,11 +202,13 @@ export function ballotForm(status, questions, { weight, cast }) {
       button(t("Change"), () => turnTo(choosing)),
     );
     const checking = form(t("Cast my vote"), () => cast(selected), summary, secrecyOf(status));
-    // The second half of a double click on "Check my choice" can land on this button.
+    // The second half of a double click on "Check my choice" never casts, even if a banner has moved this button.
     checking.lastChild.addEventListener("click", (/** @type {MouseEvent} */ event) => {
       if (event.detail > 1) event.preventDefault();
     });
+    if (history.state !== CHECKING) history.pushState(CHECKING, "");
     turnTo(checking);
+    keepClear(checking.lastChild, tapped);
   }
 
   return element;

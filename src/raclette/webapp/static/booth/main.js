@@ -3,7 +3,7 @@ import { banner } from "../lib/components.js";
 import { NodeError } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { FINAL, LATEST, ask, pause } from "./chain.js";
-import { lossOfLink } from "./lost-ballot.js";
+import { lossOfLink } from "./last-ballot.js";
 import { markSample, outcome, root, show, title } from "./parts.js";
 import { fitsLink } from "./pins.js";
 import { followChain } from "./polling.js";

@@ -6,13 +6,13 @@ import { icon } from "../lib/icons.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
-import { ballotForm, weightWarning } from "./ballot-form.js";
+import { ballotForm, leaveFor, weightWarning } from "./ballot-form.js";
 import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.js";
 import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt } from "./chain.js";
 import { exposureOf, rollOfWeights } from "./exposure.js";
+import { ballotTimes, describeBallot, forgetBallot, forgetSigned, lossOf, noteBallot, noteSigned, unrecordedBallot, verdictOf } from "./last-ballot.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
-import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, markSample, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
 import { paceOfVoter, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
@@ -37,12 +37,12 @@ export function start(name, lookedUp) {
   const key = linkKey(secret);
   const subject = { from: key.address, kind: "ballot", election: name };
   // `changing` is the receipt that the voter wants to replace.
-  let status, voter, changing, failure, exposure, loss = "";
+  let status, voter, changing, failure, exposure, castTimes, loss = "";
   // After a casting in this tab, the receipt that counts unless another tab or device has cast a ballot too.
   let expected;
   // The failure whose ballot is in a final block after all.
   let disproved;
-  const slot = () => `election/${status.uuid}/credential/${key.address}`;
+  const slot = () => `election/${lookedUp.uuid}/credential/${key.address}`;
   const fits = credential => textOf(times(credentialSecret(status.uuid, credential))) === voter.credential;
   // These change beside a form, which must keep its input.
   const top = h(".compact"), lost = h(".stack", { role: "status" }), weight = h("div");
@@ -66,8 +66,9 @@ export function start(name, lookedUp) {
       askAt(read, "voter", key.address),
       read.phase === "voting" ? rollOfWeights(read) : [],
       hasArrived(failed, read.height),
+      storage.load(slot()) ? ballotTimes(name, key.address) : [], // without the code, no receipt is shown
       !status && markSample(read.organiser)] });
-    const [found, roll, arrived] = checked.answers;
+    const [found, roll, arrived, readTimes] = checked.answers;
     if (arrived && failed === failure && failed !== disproved) expected = found?.receipt;
     disproved = arrived ? failed : null;
     status = checked.status;
@@ -75,15 +76,19 @@ export function start(name, lookedUp) {
     exposure = exposureOf(roll, found?.weight);
     loss = await lossOf(name, key.address, found);
     voter = found;
+    castTimes = readTimes;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
   }, { accounts: () => [key.address], pace: () => paceOfVoter(status, voter), report });
-  drawNotices({ explain: () => (failure && !failure.hash ? null : "") }); // such a failure has its own banner
+  // A failure before the signing has its own banner, and after the end no ballot can be repeated.
+  drawNotices({ explain: () => ((failure && !failure.hash) || (status ?? lookedUp).phase !== "voting" ? null : "") });
   watchNotes(() => voter && draw());
 
   function draw() {
+    const unrecorded = unrecordedBallot(name, key.address, voter);
     if (failure && failure === disproved) fill(lost, banner("warn", t("Your last ballot has arrived after all, and replaces any earlier one.")));
-    else fill(lost, failure && banner("bad", t("Your last ballot was not recorded. {problem}", { problem: failure.message })));
+    else if (failure) fill(lost, banner("bad", t("Your last ballot was not recorded. {problem}", { problem: failure.message })));
+    else fill(lost, unrecorded && unrecorded.replaces === voter?.receipt && banner("bad", t("Your last ballot has not been recorded.")));
     const notice = (picture, headline, text) => screen(headline, () => [lost, outcome(picture, headline, text, publicLink(status))]);
     if (!voter) return notice("alert.bad", t("This link is no invitation"), t("It is not on this election's list. Check that it is complete, or ask the organiser for a new one."));
     if (voter.removed) return notice("alert.bad", t("This link was removed"), t("The organiser has taken it off the list of voters. If you may vote, report that to the trustees."));
@@ -93,7 +98,7 @@ export function start(name, lookedUp) {
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
     if (voter.ballots) noteBallot(name, key.address, voter);
     const unsent = unsentNotes().find(note => note.from === key.address && note.election === name);
-    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure} ${unsent?.id}`, () => [lost, counted(credential, unsent)]);
+    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure} ${unsent?.id} ${unrecorded?.receipt} ${castTimes}`, () => [lost, counted(credential, unsent, unrecorded)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
     fill(weight, isWeighted(status) && weightWarning(voter.weight, exposure));
@@ -105,33 +110,37 @@ export function start(name, lookedUp) {
       const credential = grouped(readSecret(values.credential, t("The voting code")));
       if (!fits(credential)) throw new Error(t("This voting code does not belong to this link. Check its capital and small letters."));
       storage.save(slot(), credential);
-      draw();
+      return refresh();
     };
     return [outcome("alert", t("This link is already used"), t("A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees.")),
       status.phase !== "voting" ? publicLink(status) : card(t("Voted on another device?"),
         form(t("Continue"), restore, field(t("Voting code"), { name: "credential" }, t("It is in your saved receipt file. With it, you can vote again."))))];
   }
 
-  function counted(credential, unsent) {
+  function counted(credential, unsent, unrecorded) {
+    const description = describeBallot(voter, castTimes);
     const page = `${pathOf(status)}#${voter.receipt}`, mayChange = status.phase === "voting" && voter.ballots < BALLOTS_MAX;
     const save = () => download(`${name}-receipt.txt`, [
-      status.title, "", t("Receipt (public): {receipt}", { receipt: voter.receipt }), t("Listed at: {address}", { address: location.origin + page }), "",
+      status.title, "", ...description, t("Receipt (public): {receipt}", { receipt: voter.receipt }), t("Listed at: {address}", { address: location.origin + page }), "",
       t("Voting code (SECRET):"), credential, t("With this code and your link, you can vote again until the end."), ""].join("\r\n"), "text/plain");
     const forget = () => {
       storage.remove(slot());
       forgetBallot(name, key.address);
       dismissNote(subject);
-      location.replace(page);
+      leaveFor(page);
     };
-    const [isCounted, isRecorded] = (failure && failure !== disproved) || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
-    const known = unsent ? unsent.details.replaces : expected;
-    const isFromElsewhere = !loss && (known === undefined ? failure?.reason === "overtaken" : voter.receipt !== known);
-    const verdict = isFromElsewhere
-      ? ["alert", t("The ballot of another tab or device counts"), t("If you are not sure of its choice, vote again while you can.")]
-      : unsent ? ["alert", t("Your earlier ballot counts"), t("Your new ballot has not been sent. This is the receipt of the earlier one.")]
-      : ["check.good", status.result ? isCounted : isRecorded, t("Your encrypted ballot is in a final block. Its receipt does not show your choice.")];
+    const meant = expected === undefined ? unrecorded?.replaces : expected;
+    const known = unsent ? unsent.details.replaces : meant;
+    const verdict = verdictOf(status, {
+      isFromElsewhere: known === undefined ? failure?.reason === "overtaken" : voter.receipt !== known,
+      isLost: Boolean(loss),
+      isUnsent: Boolean(unsent),
+      hasFailed: Boolean(failure && failure !== disproved) || unrecorded?.replaces === voter.receipt,
+      isChanging: changing === voter.receipt,
+    });
     return [
       outcome(...verdict,
+        h(".which-ballot", h("b", description[0]), h("p", description[1])),
         copyable(voter.receipt, t("Copy the receipt")), h("button.primary", { onclick: save }, icon("save"), t("Save receipt")),
         h("a.secondary", { href: page }, status.result ? t("See the result") : t("Find it on the election's page"))),
       mayChange && card(t("Changed your mind?"), h("p.muted", t("You can vote again until {time}; only your last ballot counts. On another device you need your link and this voting code.", { time: when(status.closes_at) })),
@@ -148,11 +157,13 @@ export function start(name, lookedUp) {
       // Stored first: without it, a ballot that arrives after a reload could not be changed.
       if (!storage.load(slot())) storage.save(slot(), grouped(newSecret()));
       const credential = storage.load(slot()), exponent = credentialSecret(election.uuid, credential);
+      const replaces = voter.receipt;
       let made;
-      expected = voter.receipt;
+      expected = replaces;
       try {
-        await submit(key, { ...subject, details: { replaces: voter.receipt } }, nonce => {
+        await submit(key, { ...subject, details: { replaces } }, nonce => {
           made = makeBallot(election, exponent, selected, key.address, nonce);
+          noteSigned(name, key.address, { receipt: made.receipt, replaces });
           return actions.cast(name, nonce, made);
         });
         expected = made.receipt;
@@ -166,8 +177,9 @@ export function start(name, lookedUp) {
       }
     };
     return [
-      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep the earlier one"), () => [changing = null, dismissNote(subject), draw()])),
+      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep the earlier one"), () => [changing = null, forgetSigned(name, key.address), dismissNote(subject), draw()])),
       ballotForm(status, election.questions, { weight, cast }),
-      h("small.footnote", t("Fingerprint of this election, to compare with the one that the trustees announced:"), " ", h("code", election.fingerprint))];
+      h("small.footnote", t("Fingerprint of this election, to compare with the one that the trustees announced:"), " ", h("code", election.fingerprint)),
+      h("small.footnote", t("Changing the language clears your answers, since they are never stored."))];
   }
 }
