@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from functools import cache
+from functools import cache, cached_property
 from typing import Any
 
 from raclette.chain.genesis import Genesis, make_genesis_block
@@ -227,6 +227,21 @@ class Simulation:
         if self._revenue is not None:
             self.world.observers.append(self._revenue)
         self._recorder = self._make_recorder(warm_up) if record else None
+        # Called after each slice of virtual time.
+        self.on_slice: Callable[[], None] = lambda: None
+
+    @property
+    def progress(self) -> float:
+        """The part of the planned time and heights that is reached, from 0 to 1. A run may go on until it settles."""
+        config, (head, final) = self.config, self._heights()
+        goals = (self.world.kernel.now, self._planned_end), (head, config.blocks), (final, config.final_blocks)
+        return min([1.0, *(reached / goal for reached, goal in goals if goal)])
+
+    @cached_property
+    def _planned_end(self) -> int:
+        config = self.config
+        end = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed), self.mischief.end)
+        return max([end, config.usage.end + 1, *(change.at for change in config.changes)])
 
     @property
     def record(self) -> RunRecord | None:
@@ -246,9 +261,7 @@ class Simulation:
 
     def steps(self) -> Iterator[None]:
         """Run in slices of at most `LOOK_NS`, yielding after each; call `finish` afterwards."""
-        config, world = self.config, self.world
-        start = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed), self.mischief.end)
-        start = max([start, config.usage.end + 1, *(change.at for change in config.changes)])
+        config, world, start = self.config, self.world, self._planned_end
         if config.blocks or config.final_blocks:
             while world.kernel.now < config.limit and (world.kernel.now < start or self._too_low()):
                 self._run_on(world.kernel.now + LOOK_NS)
@@ -272,12 +285,17 @@ class Simulation:
         self.upkeep.look(self.world)
         for checker in self.checkers:
             checker.look(self.world)
+        self.on_slice()
+
+    def _heights(self) -> tuple[int, int]:
+        """Return the lowest head and the lowest final block of the honest nodes that run."""
+        views = [view_of(host) for host in self.world.hosts if host.honest and host.alive]
+        head = min((view.head.number for view in views), default=0)
+        return head, min((view.finalized.number for view in views), default=0)
 
     def _too_low(self) -> str:
         """Describe a required height that is not reached yet; empty if all are."""
-        views = [view_of(host) for host in self.world.hosts if host.honest and host.alive]
-        head = min((view.head.number for view in views), default=0)
-        final = min((view.finalized.number for view in views), default=0)
+        head, final = self._heights()
         if head < self.config.blocks:
             return f"height {head} of {self.config.blocks} is reached"
         return f"height {final} of {self.config.final_blocks} is final" if final < self.config.final_blocks else ""

@@ -3,6 +3,7 @@
 import json as jsonlib
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -12,6 +13,7 @@ from rich.text import Text
 from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.laboratory.playback import PlaybackFile
+from raclette.cli.laboratory.run_progress import run_progress
 from raclette.cli.laboratory.violations import show_blame, show_violations
 from raclette.cli.output import (
     USAGE,
@@ -246,11 +248,15 @@ def tell_outcomes(
 
 def _run_seeds(order: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
     """Return the finished outcomes in seed order, and whether all finished."""
-    from raclette.lab.scenario import run_scenario
+    from raclette.lab.scenario import run_scenario, run_seed
     from raclette.live.process_usage import usable_cores
 
     scenario, ended = order.scenario, list["Outcome"]()
-    with progress_bar(wanted=len(scenario.seeds) > 1) as progress:
+    if len(scenario.seeds) == 1:
+        with suppress(KeyboardInterrupt), run_progress(order.file.name) as follow:
+            ended.append(run_seed(scenario, scenario.seeds[0], order.file.folder, record=record, before=follow))
+        return ended, bool(ended)
+    with progress_bar() as progress:
         bar = progress.add_task(order.file.name, total=len(scenario.seeds))
 
         def heard(outcome: "Outcome") -> None:

@@ -10,6 +10,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.extras import need
 from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
+from raclette.cli.laboratory.run_progress import run_progress
 from raclette.cli.laboratory.scenarios import (
     Beyond,
     ScenarioRequest,
@@ -40,7 +41,7 @@ from raclette.cli.results import file_for
 from raclette.cli.values import read_parameters
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.primitives.units import ETHER, MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from raclette.explorer.film import Film
@@ -151,6 +152,13 @@ def sim(
         ),
     ] = "",
     json: bool = Json,
+    chain: Annotated[
+        str | None,
+        typer.Option(
+            metavar="PRESET",
+            help="Divide a scenario's money as `up --start` does: `genic`, `10_rich_man`, `100_rich_man`, `unequal`.",
+        ),
+    ] = None,
 ) -> None:
     """Simulate a network reproducibly in virtual time.
 
@@ -175,6 +183,8 @@ def sim(
         refuse(said & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
+        if chain is not None:
+            put = [*_preset_keys(chain), *(put or [])]
         order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
         order.tell_tables()
         if (explore or page) and not said & {"seed", "seeds"}:
@@ -202,7 +212,16 @@ def sim(
 
 # Options that make sense only without, or only with, a scenario file.
 _WITHOUT_FILE = frozenset({"protocol", "ledger", "nodes", "network", "seconds", "transactions", "faults"})
-_WITH_FILE = frozenset({"seeds", "beyond", "out", "jobs", "kernel"})
+_WITH_FILE = frozenset({"seeds", "beyond", "out", "jobs", "kernel", "chain"})
+
+
+def _preset_keys(name: str) -> list[str]:
+    """Return the scenario's keys that divide the money as this preset of `up` does. Raises ConfigError."""
+    from raclette.chain.presets import preset_alloc
+
+    balances = [int(entry["balance"]) // ETHER for entry in preset_alloc(name).values()]
+    stake = 'kind="equal"' if len(set(balances)) == 1 else f'kind="list", values={balances}'
+    return [f"workload.accounts={len(balances)}", f"stake={{{stake}}}"]
 
 
 def _plain(
@@ -261,10 +280,19 @@ def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None
     folder = place_for_report(order, out)
     entries: list[Entry] = []
     ended: list[Simulation] = []
-    with filming(entries.append if kept.needs_entries else None, blocks=scenario.stop.blocks) as recorder:
+    with (
+        filming(entries.append if kept.needs_entries else None, blocks=scenario.stop.blocks) as recorder,
+        run_progress(title) as follow,
+    ):
         sink = recorder if kept.screen else entries.append if kept.needs_entries else None
         outcome = run_seed(
-            scenario, seed, order.file.folder, record=True, log=sink, before=kept.trace.follow, after=ended.append
+            scenario,
+            seed,
+            order.file.folder,
+            record=True,
+            log=sink,
+            before=lambda simulation: follow(kept.trace.follow(simulation)),
+            after=ended.append,
         )
     kept.trace.finish(outcome.report, outcome.record)
     unwritten = _write_entries(entries, config, title, outcome.violations, kept)
@@ -389,11 +417,12 @@ def _single(
         if report is None:
             return
     elif kept.screen is not None:
-        with filming(remember) as recorder:
+        with filming(remember) as recorder, run_progress(title) as follow:
             simulation = kept.trace.follow(Simulation(config, recorder, record=True))
-            report = simulation.run()
+            report = follow(simulation).run()
     else:
-        report = kept.trace.follow(Simulation(config, remember)).run()
+        with run_progress(title) as follow:
+            report = follow(kept.trace.follow(Simulation(config, remember))).run()
     kept.trace.finish(report.to_json())
     unwritten = _write_entries(entries, config, title, report.violations, kept)
 

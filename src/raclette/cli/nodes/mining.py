@@ -7,6 +7,7 @@ from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.nodes.inspection import block_for_people
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, readable
+from raclette.cli.progress_bars import waiting_line
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import POLL_S
@@ -43,10 +44,19 @@ def mine(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
 async def _mine(client: RpcClient) -> tuple[dict[str, Any], str | None, dict[str, Any]]:
     """Return the next block, its miner's name if known, and the engine's status. Raises RpcError."""
     head = await client.call("raclette_mine")
-    while (found := await client.call("eth_getBlockByNumber", hex(head["number"] + 1), False)) is None:
-        await asyncio.sleep(POLL_S)
+    number = head["number"] + 1
+    with waiting_line(f"mining block {number:,}") as say:
+        while (found := await client.call("eth_getBlockByNumber", hex(number), False)) is None:
+            if say is not None:
+                say(f"mining block {number:,}{_effort(await client.call('raclette_consensusState'))}")
+            await asyncio.sleep(POLL_S)
     status, peers = await client.call("raclette_status"), await client.call("raclette_peers")
     names = {status["nodeId"]: "this node"} | {peer["nodeId"]: peer["name"] or peer["nodeId"] for peer in peers}
     tag = found["extraData"][: 2 + _TAG_DIGITS]
     miner = next((name for node_id, name in names.items() if len(tag) > 2 and node_id.startswith(tag)), None)
     return found, miner, await client.call("raclette_consensusState")
+
+
+def _effort(state: dict[str, Any]) -> str:
+    """Describe the work that a block takes on average. A search has no memory, so no part of it is ever done."""
+    return f", which takes about {int(state['difficulty']):,} hashes" if state.get("difficulty") else ""

@@ -64,11 +64,14 @@ class DownloadScheduler:
         self._queue = queue
         self._requests = requests
 
-    def is_idle(self) -> bool:
-        """Return whether nothing is being downloaded, and no peer's claim, doubted or not, can start a download."""
+    def is_idle(self, only: SyncPeer | None = None) -> bool:
+        """Return whether nothing is being downloaded, and no peer's claim, doubted or not, can start a download.
+
+        With `only`, no other peer's claim is examined.
+        """
         if self.main or self.fetches or self.put_off or self.waiting or not self._queue.is_unused():
             return False
-        peers = self._requests.peers.values()
+        peers = self._requests.peers.values() if only is None else (only,)
         return not (any(map(_DOUBTED, peers)) or any(map(self.is_better, peers)))
 
     # Fetches

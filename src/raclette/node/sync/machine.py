@@ -21,6 +21,7 @@ from raclette.node.sync.effects import Ask, Import, Penalise
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
+from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import LISTEN, Effects, Request, Requests
 from raclette.node.view import SyncProgress
@@ -61,6 +62,8 @@ class Sync:
         self._room = self.limits.imports_at_once
         self._ready: dict[bytes, None] = {}
         self._starting: int | None = None
+        # The head and the final height at the last turn, if that found nothing to do.
+        self._idle_at: tuple[bytes, int] | None = None
         # The height of the highest stored block whose certificate a peer has sent.
         self._proven = 0
         # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
@@ -135,7 +138,7 @@ class Sync:
     def up(self, now: int, peer: bytes) -> Effects:
         """Add a peer."""
         self._requests.link(peer)
-        return self._turn(now)
+        return self._turn(now, self._peers.get(peer))
 
     def down(self, now: int, peer: bytes) -> Effects:
         """Remove a peer and reassign its requests."""
@@ -156,7 +159,7 @@ class Sync:
             return ()
         known.says((head_hash, height, weight, final))
         known.first = first
-        return self._turn(now)
+        return self._turn(now, known)
 
     def retry(self, now: int) -> Effects:
         """Begin anew after a reset, since a proof may reach above it (TERM-36).
@@ -327,10 +330,13 @@ class Sync:
 
     # End of the turn: use free capacity
 
-    def _turn(self, now: int) -> Effects:
-        if self._downloads.is_idle():
-            self._starting = None
+    def _turn(self, now: int, greeter: SyncPeer | None = None) -> Effects:
+        """Start what can be started. A `greeter` is the only peer whose claim has changed since the last turn."""
+        place = self._chain.head.hash, self._chain.finalized.number
+        if self._downloads.is_idle(greeter if place == self._idle_at else None):
+            self._starting, self._idle_at = None, place
             return self._requests.take_effects()
+        self._idle_at = None
         for known in self._peers.values():
             known.reconsider(now)
         self._downloads.resume(now)
