@@ -21,27 +21,32 @@ For votes signed with enrolled keys see `raclette docs elections`.
 import argparse
 import sys
 import threading
+import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from raclette import Answer, Peer, Record, Tracker
-from raclette.library import History
+from raclette.library import History, Lag
 from raclette.primitives.errors import RacletteError
 
 WATCH_SECONDS = 365 * 24 * 60 * 60
+# Longest wait for missing blocks before a tally.
+FETCH_SECONDS = 10
 
 
-def check_duplicate(voter: str, past: History) -> bool:
-    """Return whether an earlier vote has this voter id."""
-    return past.has("voter", voter)
+def check_duplicate(voters: list[str]) -> bool:
+    """Return whether a voter id is in the list twice."""
+    return len(voters) != len(set(voters))
 
 
-def is_valid_vote(record: Record, past: History) -> bool:
+def is_valid_vote(record: Record, past: Iterable[Record]) -> bool:
     """Accept one vote for each voter id. Every peer calls this for every vote, with the votes before it."""
     vote = record.value
     if set(vote) != {"voter", "choice"} or not all(isinstance(text, str) and text for text in vote.values()):
         return False
-    return not check_duplicate(vote["voter"], past)
+    if isinstance(past, History):  # a chain has an index; a plain list of votes needs a scan
+        return not past.has("voter", vote["voter"])
+    return not check_duplicate([*{earlier.value["voter"] for earlier in past}, vote["voter"]])
 
 
 def make_vote(voter: str, choice: str) -> dict[str, str]:
@@ -55,6 +60,12 @@ def tally_votes(records: Iterable[Record]) -> Iterator[str]:
     for choice, votes in tally.most_common():
         # Other peers wrote these names, so control characters must not reach the terminal.
         yield f"{choice if choice.isprintable() else repr(choice)}: {votes}"
+
+
+def describe_lag(lag: Lag) -> str:
+    """Return a line that says how far the peer is behind."""
+    state = "Fetching votes" if lag.is_fetching else "Waiting for votes that a peer has reported"
+    return f"{state}: block {lag.height:,} of {lag.highest:,}"
 
 
 class VotingMachine:
@@ -84,6 +95,8 @@ class VotingMachine:
         while True:
             if isolation := self.peer.isolation:
                 print(f"Warning: votes and tally are not shared with the other voters. {isolation}")
+            if lag := self.peer.lag:
+                print(describe_lag(lag))
             option = input("Enter option ('a' add record, 'd' display tally, 'q' quit): ").strip()
             if option == "q":
                 return
@@ -91,9 +104,21 @@ class VotingMachine:
                 voter = input("Enter voter id: ").strip()
                 self.mining(make_vote(voter, input("Enter choice: ").strip()))
             elif option == "d":
-                print("\n".join(tally_votes(self.peer.get_data())) or "No votes yet")
+                self.display_tally()
             elif option:
                 print(f"Unknown option {option!r}")
+
+    def display_tally(self) -> None:
+        """Show the progress of a fetch, then print the tally, marked if blocks are still missing."""
+        deadline = time.monotonic() + FETCH_SECONDS
+        while (lag := self.peer.lag) and lag.is_fetching and time.monotonic() < deadline:
+            print(describe_lag(lag), flush=True)
+            time.sleep(1)
+        records = self.peer.get_data(timeout=0)
+        # A fetch may end or begin during the read, so the lag before it counts as well as the lag after it.
+        if lag or self.peer.lag:
+            print("Partial tally, since this peer is behind; try again later")
+        print("\n".join(tally_votes(records)) or "No votes yet")
 
     def mining(self, vote: dict[str, str]) -> None:
         """Add a vote and wait for its block."""

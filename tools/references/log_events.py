@@ -71,6 +71,7 @@ _MEANINGS = {
     "peer-left": "A peer signed off at the tracker.",
     "peer-silent": "The tracker removed a peer that answers no pings.",
     "python-warning": "A Python warning, in a JSON log.",
+    "read-while-behind": "A program read the chain of a library peer at `height`, while peers had reported `highest`.",
     "rules-unknown": "The node has stopped before `term`, whose rules or parameters it does not know.",
     "self-check-not-recorded": "The `file` that keeps the node stopped after a failed self-check could not be written.",
     "signature-process-failed": "The child process of a long sync failed. The node verifies certificates itself.",

@@ -20,6 +20,7 @@ from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
 from raclette.library.identity import Identity
 from raclette.library.peer import Peer
+from raclette.library.peer_lag import Lag
 from raclette.library.values import History, Record
 
-__all__ = ["Answer", "Block", "Blockchain", "History", "Identity", "Peer", "Record", "Status"]
+__all__ = ["Answer", "Block", "Blockchain", "History", "Identity", "Lag", "Peer", "Record", "Status"]

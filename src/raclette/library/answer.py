@@ -48,6 +48,18 @@ class Answer:
             return (self.status, self.reason, self.hash) == (other.status, other.reason, other.hash)
         return int(self) == other if isinstance(other, int) else NotImplemented
 
+    def __lt__(self, other: int) -> bool:
+        return int(self) < other
+
+    def __le__(self, other: int) -> bool:
+        return int(self) <= other
+
+    def __gt__(self, other: int) -> bool:
+        return int(self) > other
+
+    def __ge__(self, other: int) -> bool:
+        return int(self) >= other
+
     def __hash__(self) -> int:
         return hash(int(self))
 

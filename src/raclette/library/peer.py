@@ -6,9 +6,11 @@ the end of a `with` block or the program's exit disconnects it and stops the thr
 
 import atexit
 from collections.abc import Callable, Mapping, Sequence
+from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
-from typing import Any
+from threading import TIMEOUT_MAX
+from typing import Any, TypeVar
 
 from raclette.chain import block as chain_block
 from raclette.chain.genesis import Genesis
@@ -17,12 +19,13 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.data import sign_entry
 from raclette.library import reading, validation
 from raclette.library.answer import Answer, Status
-from raclette.library.background_loop import NotConnected, NotRunning
+from raclette.library.background_loop import CALL_SECONDS_MAX, NotConnected, NotRunning
 from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
+from raclette.library.peer_lag import Lag
 from raclette.library.peer_links import Neighbour, PeerLinks
 from raclette.library.peer_node import PeerNode
 from raclette.library.peer_transport import CONNECT_SECONDS
@@ -42,7 +45,12 @@ from raclette.store.slow_work_notice import disable_notice
 
 __all__ = ["Neighbour", "NotConnected", "NotRunning", "Peer"]
 
+T = TypeVar("T")
+
 _log = Logger("peer")
+
+# True while the caller is inside `wait_until`, whose timeout a read must not exceed.
+_is_polling = ContextVar("is_polling", default=False)
 
 _PENDING = "waits for a block"
 # Recent own transactions kept so that `outcome` can explain them.
@@ -205,6 +213,12 @@ class Peer:
         """The cause and the remedy while the peer has no link, although its tracker lists others; else empty."""
         return self._live.call(lambda: self._live.host.watch.isolation(), str)
 
+    @property
+    def lag(self) -> Lag | None:
+        """How far this peer is behind: `height`, `highest`, `is_fetching`. None if it knows of no missing block."""
+        monitor = self._links.monitor
+        return self._live.call(lambda: monitor.lag(self._live.node), lambda: monitor.unfinished(self._live.node))
+
     # Data
 
     def add_data(self, value: Any, *, wait: bool | None = None, timeout: float = 30.0) -> Answer:
@@ -245,13 +259,37 @@ class Peer:
             del self._submitted[next(iter(self._submitted))]
         return answer
 
-    def get_data(self, number: int | None = None) -> list[Record]:
-        """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger)."""
-        return self._live.read(lambda: reading.records(self._live.node.view, number))
+    def get_data(self, number: int | None = None, *, timeout: float = CONNECT_SECONDS) -> list[Record]:
+        """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger).
+
+        A peer that is fetching blocks waits up to `timeout` seconds. If it still has a `lag`, it logs a warning and
+        returns the records that it has.
+        """
+        return self._read_synced(lambda: reading.records(self._live.node.view, number), timeout)
+
+    def _read_synced(self, function: Callable[[], T], timeout: float = CONNECT_SECONDS) -> T:
+        """Wait up to `timeout` seconds for missing blocks, warn if some remain, and return `function()`."""
+        if _is_polling.get():
+            return self._live.read(function)
+        monitor = self._links.monitor
+
+        def read(lag: Lag | None) -> T:
+            if lag is not None:
+                _log.warning("read-while-behind", name=self.name, height=lag.height, highest=lag.highest)
+            return function()
+
+        async def wait_and_read() -> T:
+            await self._links.wait_for_blocks(timeout)
+            return read(monitor.lag(self._live.node))
+
+        return self._live.run(
+            lambda background: background.run(wait_and_read(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)),
+            lambda: read(monitor.unfinished(self._live.node)),
+        )
 
     def query(self, path: str, *arguments: Any) -> Any:
         """Run a ledger query on the head's state. Raises Misuse."""
-        return self._live.read(
+        return self._read_synced(
             lambda: self._ledger.query(path, arguments, self._live.node.chain.state(self._live.node.view.head.hash))
         )
 
@@ -265,13 +303,13 @@ class Peer:
     @property
     def blocks(self) -> list[Block]:
         """All blocks of the head's branch, genesis first."""
-        return self._live.read(
+        return self._read_synced(
             lambda: [Block.of(block, self._ledger.decode) for block in reading.blocks(self._live.node.view)]
         )
 
     def to_json(self) -> str:
         """Return the whole chain as JSON text, for `Blockchain.load_json`."""
-        return self._live.read(lambda: reading.write(self._live.node.view, self.genesis))
+        return self._read_synced(lambda: reading.write(self._live.node.view, self.genesis))
 
     def blockchain(self) -> Blockchain:
         """Return a verified, independent copy of the chain."""
@@ -333,5 +371,12 @@ class Peer:
         return bool(answer) and self._live.node.chain.header(bytes(answer.hash)) is not None
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:
-        """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close."""
-        return self._live.wait_until(condition, timeout)
+        """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close.
+
+        Reads in the condition neither wait for missing blocks nor warn.
+        """
+        token = _is_polling.set(True)
+        try:
+            return self._live.wait_until(condition, timeout)
+        finally:
+            _is_polling.reset(token)

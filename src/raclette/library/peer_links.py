@@ -8,6 +8,7 @@ from typing import NamedTuple
 from raclette.library.background_loop import NotConnected
 from raclette.library.hashes import Hash
 from raclette.library.identity import Identity
+from raclette.library.peer_lag import LagMonitor
 from raclette.library.peer_tracker import TrackerMembership, tracker_address
 from raclette.library.peer_transport import POLL_SECONDS, PeerTransport, identify
 from raclette.live.addresses import host_and_port
@@ -62,6 +63,7 @@ class PeerLinks:
         self._disconnected: set[bytes] = set()
         # Peers that `connect` has named, which count as a node's configured ones.
         self._named: set[bytes] = set()
+        self.monitor = LagMonitor()
 
     def new_transport(self, node: Node, listen: tuple[str, int]) -> PeerTransport:
         """Create the transport for the node's next run."""
@@ -105,23 +107,36 @@ class PeerLinks:
         deadline = time.monotonic() + timeout
         name = await self._link(host, port, node_id, timeout)
         self._has_caught_up = False
+        self.monitor.renew_wait()
         await self.catch_up(deadline - time.monotonic())
         return name
 
     async def catch_up(self, timeout: float) -> bool:
         """Wait until the node has had its peers' chain once since it connected; False after `timeout` seconds."""
+        return self._has_caught_up or await self.wait_for_blocks(timeout)
+
+    async def wait_for_blocks(self, timeout: float) -> bool:
+        """Wait while the node fetches blocks, or is about to; False after `timeout` seconds."""
         node, began = self._node, time.monotonic()
-        while not self._has_caught_up:
-            waited = time.monotonic() - began
-            is_behind = node.sync.progress() is not None or node.sync.may_be_shown_more()
-            if not is_behind and not (waited < GREETING_SECONDS and self._awaits_greeting()):
+        while True:
+            now, lag = time.monotonic(), self.monitor.lag(node)
+            waited = now - began
+            is_fetching = lag is not None and lag.is_fetching
+            if not is_fetching and not self._expects_headers(waited):
                 # A peer that is alone may still be dialled by one with a longer chain.
-                self._has_caught_up = bool(node.links.told()) or waited >= GREETING_SECONDS
-                break
+                self._has_caught_up |= bool(node.links.told()) or waited >= GREETING_SECONDS
+                return True
             if waited >= timeout:
                 return False
             await asyncio.sleep(POLL_SECONDS)
-        return True
+            if not is_fetching:
+                self.monitor.count_wait(now, time.monotonic())
+
+    def _expects_headers(self, waited: float) -> bool:
+        if not self.monitor.may_wait_for_claims(self._node):
+            return False
+        is_joining = not self._has_caught_up and waited < GREETING_SECONDS
+        return self._node.sync.may_be_shown_more() or (is_joining and self._awaits_greeting())
 
     def _awaits_greeting(self) -> bool:
         is_dialling = "" in self.transport.obstacles().values()

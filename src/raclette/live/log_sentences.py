@@ -16,6 +16,8 @@ _SENTENCES = {
     "peer-joined": "{name} has joined, and listens at {at}.",
     "peer-left": "{name} has left.",
     "peer-silent": "{name} no longer answers.",
+    "read-while-behind": "The data that {name} has read may be incomplete: it is behind, at block {height:,} of "
+    "{highest:,} that its peers have reported.",
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "unsafe-genesis": "{what}",
 }
