@@ -22,6 +22,8 @@ EXCEPTIONS = {
     "live/test_kill_node.py:settled": "a deadline of a minute, whose message names the late nodes",
     "live/test_rolling_upgrade.py:until": "a deadline of minutes, whose message names the last answer",
     "live/test_slow_return.py": "measures time on purpose, so `make long` runs it alone",
+    "live/test_tracker_invariants.py": "its loop has a virtual clock, which skips every wait",
+    "live/tracker_world.py": "that loop",
     "rpc/test_load_throttle.py": "its loop has a virtual clock, which skips every wait",
     "rpc/test_repeated_requests.py": "outlasts a timer; a longer sleep passes, too",
     "rpc/test_websocket.py:test_a_connection_may_end_at_any_moment": "spreads the moments; any moment must pass",

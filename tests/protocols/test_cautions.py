@@ -62,7 +62,7 @@ def test_cautions_are_absent_for_new_genesis(protocol: str) -> None:
         ("pbft", {"weights": [3, 1, 1, 1]}, ["weights 3", "alternate false"]),
         ("pbft", {"weights": [2, 2, 2, 2]}, []),
         ("pbft", {"view_timeout_ms": 100, "view_timeout_cap_ms": 200}, []),
-        ("simplex", {"delta_ms": 20, "delta_cap_ms": 40}, []),
+        ("simplex", {"delta_ms": 20, "delta_cap_ms": 40}, ["delta_ms 20"]),
         ("simplex", {"idle_interval_ms": 5}, ["idle_interval_ms 5"]),
         ("simplex", {"idle_interval_ms": 200}, []),
     ],

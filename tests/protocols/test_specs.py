@@ -33,7 +33,7 @@ FOLDERS = {
     "belenios": ("ledgers/poll", "wallet/secret_elections"),
     "self-checks": ("node/consensus",),
     "treasury": ("ledgers/community/treasury",),
-    "repetition": ("node",),
+    "repetition": ("node", "protocols"),
     "forks": ("node",),
 }
 each_page = pytest.mark.parametrize("name", PAGES)
