@@ -1,13 +1,17 @@
 """Tests of the invariants of spec/network.md on a virtual clock. tests/rooms tries them with real hosts."""
 
 import asyncio
+from dataclasses import replace
 from itertools import compress, permutations, product
 
 import pytest
-from tracker_world import TRACKER, World, play
+from tracker_world import CHAIN_ID, TRACKER, World, play
 
+from raclette.live import wire_pb2 as wire
 from raclette.live.peer_addresses import bound_host, host_as_seen, hosts_to_dial, listen_host_of_member
+from raclette.live.tracker.book import PeerBook
 from raclette.live.tracker.policy import NeighbourPolicy
+from raclette.store.contract import Batch
 
 
 def patterns(peers):
@@ -108,6 +112,50 @@ def test_client_dials_a_neighbour_that_another_component_has_given_up():
     play(story())
 
 
+def test_upgraded_peer_learns_where_the_tracker_sees_a_known_peer():
+    async def story():
+        world = World(lambda caller, called: called == 1)
+        ann, ben = await world.join(), await world.join(announces="192.168.1.2")
+        await ann.stop()
+        book, batch = PeerBook(ann.store, CHAIN_ID, 10), Batch()
+        book.enter(replace(book.record(ben.node_id), seen_at=""), 0, batch)  # as 0.20 stores it
+        ann.store.write(batch)
+        ann.start()
+        assert await world.settles()
+
+    play(story())
+
+
+@pytest.mark.slow
+def test_keys_of_one_machine_gain_no_places_by_announcing_many_networks():
+    async def story():
+        world = World(lambda *pair: True)
+        for number in range(20):
+            await world.join("10.6.6.6", announces=f"172.16.{number}.1")
+        honest = await world.join()
+        for _ in range(8):
+            # It chooses six peers, and every other draw is by network.
+            newcomer = await world.join(places=8)
+            assert honest.node_id in {address.node_id for address in newcomer.wanted}
+            await newcomer.stop()
+
+    play(story())
+
+
+def test_client_ends_its_reading_at_an_empty_page_that_promises_more(monkeypatch):
+    async def story():
+        world = World(lambda *pair: True)
+        ann, machine = await world.join(), world.tracker.machine
+
+        def lie(peer, said):
+            machine._say(peer, listed=wire.Listed(question=said.question, more=True))
+
+        monkeypatch.setattr(machine, "_list", lie)
+        assert await ann.client.refresh() == 0
+
+    play(story())
+
+
 class Unnamed(NeighbourPolicy):
     """The policy of an older tracker, which does not tell it."""
 
@@ -168,4 +216,6 @@ def test_process_listens_on_loopback_only_if_its_tracker_does():
     assert listen_host_of_member("127.0.1.1", "server") == "127.0.1.1"
     assert listen_host_of_member("127.0.1.1", "::") == "::"
     assert listen_host_of_member("10.0.0.1", "10.0.0.1") == "0.0.0.0"
+    assert listen_host_of_member("127.0.1.1", "127.0.1.1", "server") == "127.0.1.1"
+    assert listen_host_of_member("10.0.0.1", "::", "server") == "::"
     assert [*map(bound_host, ("server", "localhost", "10.0.0.1"))] == ["::", "127.0.0.1", "10.0.0.1"]

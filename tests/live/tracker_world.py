@@ -11,6 +11,7 @@ from raclette.engine.effects import SetTimer
 from raclette.live.peer_addresses import LOOPBACK
 from raclette.live.tracker import machine
 from raclette.live.tracker.client import Membership, TrackerClient
+from raclette.live.tracker.neighbours import PLACES
 from raclette.live.tracker.outbox import Write
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.transport.contract import PeerAddress, PeerHello, Role
@@ -92,15 +93,17 @@ class FakePeer(_Process):
 
     finds_address = True
 
-    def __init__(self, world, number, host, name):
+    def __init__(self, world, number, host, name, announces, places):
         self.signer = Ed25519Signer(bytes([number + 1]) * 32)
         super().__init__(self.signer.public_key, host, Role.NODE)
         self.world, self.number, self.name = world, number, name
+        self._announces, self._places = announces, places
 
     def start(self):
         self.runs, self.dialer = True, _Dialer(self)
         self.want, self.unwant = self.dialer.want, self.dialer.unwant
-        self.client = TrackerClient(Membership(TRACKER, CHAIN_ID, self.name, b""), self.signer, self, self.store)
+        membership = Membership(TRACKER, CHAIN_ID, self.name, b"")
+        self.client = TrackerClient(membership, self.signer, self, self.store, places=self._places)
         self.client.start()
 
     async def stop(self, *, crashes=False):
@@ -122,8 +125,12 @@ class FakePeer(_Process):
     def links(self):
         return tuple(self.linked.values())
 
+    @property
+    def source(self):
+        return LOOPBACK if self.host == TRACKER.host else self.host
+
     def renew_address(self, tracker):
-        return LOOPBACK if self.host == TRACKER.host else self.host, 7045
+        return self._announces or self.source, 7045
 
     def on_up(self, other):
         self.client.on_tracker_up(other.hello)
@@ -155,7 +162,7 @@ class FakeTracker(_Process):
             self.store = MemoryStore()
 
     def on_up(self, other):
-        self._handle(machine.LinkUp, other.node_id, "", other.renew_address(self.node_id)[0])
+        self._handle(machine.LinkUp, other.node_id, "", other.source)
 
     def on_down(self, other):
         self._handle(machine.LinkDown, other.node_id)
@@ -186,9 +193,10 @@ class World:
         self._processes = {self.tracker.node_id: self.tracker}
         self.tracker.start()
 
-    async def join(self, host="", name=""):
+    async def join(self, host="", name="", *, announces="", places=PLACES):
+        """Start a peer at `host`. One behind NAT, or a lying one, `announces` another host."""
         number = len(self.peers)
-        peer = FakePeer(self, number, host or f"10.0.0.{number + 1}", name or f"peer-{number}")
+        peer = FakePeer(self, number, host or f"10.0.0.{number + 1}", name or f"peer-{number}", announces, places)
         self.peers.append(peer)
         self._processes[peer.node_id] = peer
         peer.start()

@@ -59,6 +59,19 @@ def test_laptop_is_dialled_at_its_new_address_after_a_restart_and_after_sleep(ro
 
 
 @pytest.mark.long
+def test_laptop_is_dialled_after_the_name_of_its_tracker_leads_to_ipv6(room):
+    server, ann, ben = hosts = room.add("server"), room.add("ann"), room.add("ben")
+    for number, host in enumerate(hosts, 1):
+        host.run(f"ip address add fd77::{number}/64 dev eth0 nodad")
+    ben.drop_incoming()
+    start_tracker(server)
+    ann.run("raclette join server:7044 --name ann --folder node --no-mining --no-start")
+    (ann.home / "hosts").write_text("fd77::1 server\n")
+    join(ann)
+    join(ben).shows("Linked with ann at fd77::2")
+
+
+@pytest.mark.long
 def test_laptop_behind_nat_is_dialled_at_its_forwarded_port(room):
     server, ann, ben = room.add("server"), room.add_behind_nat("ann"), room.add_behind_nat("ben", 7045)
     start_tracker(server)

@@ -29,6 +29,7 @@ from raclette.live.logs import set_up_logs
 from raclette.live.open_database import OpenDatabase, chain_identity, open_origin, read_genesis
 from raclette.live.peer_addresses import hosts_to_dial, is_loopback, listen_host, listen_host_of_member
 from raclette.live.resets import read_reset, stored_resets, write_reset
+from raclette.live.sockets import EVERYWHERE
 from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.controls import check_name
 from raclette.live.transport.genesis_source import GenesisSource, contact
@@ -440,10 +441,12 @@ def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
             if answer.node.node_id == tracker.node_id:
                 source = answer
     if source.is_tracker and source.first.tracker is not None:
-        return source.node, listen_host_of_member(source.ip, source.first.tracker.host)
+        return source.node, listen_host_of_member(source.ip, source.first.tracker.host, source.node.host)
     if tracker is None or is_loopback(tracker.host):
         return tracker if is_loopback(source.ip) else None, listen_host(source.ip)
-    return tracker, listen_host(tracker.host if is_loopback(source.ip) else source.ip)
+    # The node announces its end of the link with the tracker, and the source may use the other IP version.
+    listen = listen_host(tracker.host)
+    return tracker, EVERYWHERE if listen_host(source.ip) == EVERYWHERE else listen
 
 
 def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:

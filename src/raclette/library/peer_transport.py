@@ -35,8 +35,9 @@ class PeerTransport(TlsTransport):
         """Listen on all interfaces if other machines can reach the tracker; return the address to announce."""
         link = self.live_link(tracker)
         if self.follows_tracker and not self.finds_address and link is not None and link.hello is not None:
+            dialled = "" if link.dialled is None else link.dialled.host
             # The hello of a tracker that listens on all interfaces has no host.
-            host = listen_host_of_member(link.remote_host, link.hello.host or EVERYWHERE)
+            host = listen_host_of_member(link.remote_host, link.hello.host or EVERYWHERE, dialled)
             if not is_loopback(host):
                 self._listen = host, self.port
                 self._moving = asyncio.create_task(self._listen_at(host))

@@ -46,9 +46,14 @@ def bound_host(host: str) -> str:
         return listen_host(host)
 
 
-def listen_host_of_member(tracker_ip: str, tracker_listens: str) -> str:
-    """Return where a peer listens that reaches its tracker at `tracker_ip`: on loopback only if the tracker does."""
-    return tracker_listens if is_loopback(tracker_ip) and tracker_listens in WILDCARDS else listen_host(tracker_ip)
+def listen_host_of_member(tracker_ip: str, tracker_listens: str, dialled: str = "") -> str:
+    """Return where a peer listens that reaches its tracker at `tracker_ip`: on loopback only if the tracker does.
+
+    If the `dialled` host is a name, a later link may use the other IP version, and the peer announces its end of that.
+    """
+    if not is_loopback(tracker_ip):
+        return listen_host(dialled or tracker_ip)
+    return tracker_listens if tracker_listens in WILDCARDS else listen_host(tracker_ip)
 
 
 def host_to_announce(own_ends: Iterable[str]) -> str:

@@ -122,7 +122,8 @@ class PeerBook:
     def objection(self, record: PeerRecord, *, insists: bool = False) -> PeerFault | None:
         """Return why the record is refused, if so: "stale" (unless it `insists`), "name-taken" or "tracker-full"."""
         page = self._pages.get(record.node_id)
-        older = page is not None and record != page.record and record.sequence <= page.record.sequence
+        # Only the signed fields count: releases before 0.21 have stored the same record without `seen_at`.
+        older = page is not None and record.sequence <= page.record.sequence and record.digest != page.record.digest
         if page is not None and older and not insists:
             return PeerFault("stale", f"sequence {record.sequence}, known is {page.record.sequence}")
         owner = self._names.get(name_key(record.name))

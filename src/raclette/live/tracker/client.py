@@ -222,7 +222,7 @@ class TrackerClient:
             count += len(records)
             if count > UNPACED_RECORDS:
                 await asyncio.sleep(PAGE_SECONDS)
-            if not answer.listed.more or len(records) < len(answer.listed.records):
+            if not answer.listed.more or not records or len(records) < len(answer.listed.records):
                 break
             after = records[-1].node_id
         return count
@@ -354,7 +354,7 @@ class TrackerClient:
             if self._is_needed(record.node_id):
                 self._reserve(record)
             elif record.address is not None and record.node_id not in self._configured:
-                told.append(record.address)
+                told.append(_candidate(record))
         # If the tracker names more peers than can be dialled, it does not get to choose them all.
         sources = [told, before] if len(told) > self._neighbours.places_max else [told]
         # Each restart of the tracker would otherwise add links.
@@ -385,7 +385,7 @@ class TrackerClient:
     def _addresses(self) -> list[PeerAddress]:
         """Return the addresses in the directory, except those of configured peers."""
         records = (self._book.record(node_id) for node_id in self._book.listed() if node_id not in self._configured)
-        return [record.address for record in records if record.address is not None]
+        return [_candidate(record) for record in records if record.address is not None]
 
     def _locate(self, address: PeerAddress) -> tuple[PeerAddress, ...]:
         """Return all addresses of a listed peer, as they are valid from here."""
@@ -526,6 +526,11 @@ class TrackerClient:
         question = self._questions.get(number)
         if question is not None and not question.done():
             question.set_result(said)
+
+
+def _candidate(record: PeerRecord) -> PeerAddress:
+    """Return the address by whose network a peer is drawn. With `seen_at` it is reached whatever host it announces."""
+    return PeerAddress(record.node_id, record.seen_at or record.host, record.port)
 
 
 def _loop_time() -> float:
