@@ -4,6 +4,7 @@ import json
 import subprocess
 import time
 from datetime import UTC, datetime
+from itertools import count
 from pathlib import Path
 
 
@@ -12,19 +13,37 @@ def values(words, option):
 
 
 class FakeRestic:
-    """The commands that Raclette gives restic. Of the policies of `forget`, it knows only --keep-last."""
+    """The commands that Raclette gives restic. Of the policies of `forget`, it knows only --keep-last.
+
+    All machines have one host name, so `unlock` takes every lock for stale. A command calls `while_locked` with its
+    verb, and leaves its lock behind if that raises.
+    """
 
     def __init__(self, _folder):
         self.stored, self.files = {}, {}
+        self.held, self.lock_names = {}, (f"{number:08x}" for number in count())
 
     def ids(self):
         return set(self.stored)
 
-    def run(self, command, cwd=None, **_):
+    def locks(self):
+        return set(self.held)
+
+    def run(self, command, while_locked, cwd=None, **_):
         _program, _quiet, verb, *words = command
+        if verb in ("backup", "forget"):
+            if self.held and "forget" in (verb, *self.held.values()):
+                return subprocess.CompletedProcess(command, 1, "", "repository is already locked")
+            lock = next(self.lock_names)
+            self.held[lock] = verb
+            while_locked(verb)
+            assert self.held.pop(lock, None), "a server has removed a live lock"
         self.cwd = cwd
-        output = "" if verb in ("cat", "unlock") else getattr(self, verb)(*words)
+        output = "" if verb == "cat" else getattr(self, verb)(*words)
         return subprocess.CompletedProcess(command, 0, output, "")
+
+    def unlock(self):
+        self.held.clear()
 
     def backup(self, *words):
         name, date = f"{len(self.files):08x}", datetime.fromtimestamp(time.time(), UTC).isoformat()
@@ -35,8 +54,8 @@ class FakeRestic:
     def snapshots(self, *_):
         return json.dumps([*self.stored.values()])
 
-    def list(self, *_):
-        return "\n".join(self.stored)
+    def list(self, kind, *_):
+        return "\n".join({"snapshots": self.stored, "locks": self.held}[kind])
 
     def dump(self, *words):
         *_, name, path = words
@@ -67,6 +86,9 @@ class RealRestic:
     def ids(self):
         return {file.name[:8] for file in self.folder.glob("snapshots/*")}
 
-    def run(self, command, env, **options):
+    def locks(self):
+        return {file.name for file in self.folder.glob("locks/*")}
+
+    def run(self, command, _while_locked, env, **options):
         date = [f"--time={datetime.fromtimestamp(time.time(), UTC):%F %T}"] if "backup" in command else []
         return subprocess.run([*command, "--no-cache", *date], env=env | {"TZ": "UTC"}, **options)

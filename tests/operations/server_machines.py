@@ -19,6 +19,7 @@ from raclette.deploy.network_folders import write_service
 from raclette.live.keyfile import create_key, load_key
 from raclette.live.open_database import open_origin, read_genesis
 from raclette.live.server_copies import describe_backup
+from raclette.primitives.hashing import keccak256
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import SECOND
 from raclette.store.database import open_existing
@@ -47,6 +48,18 @@ class Machine:
     # How many decisions the operators had made at its last one, and those of its own that it has not uploaded.
     decided_at: int = 0
     untold: tuple = ()
+    # The uploads that it must thin out, and whether its next one carries a decision, and therefore stays.
+    thinnable: frozenset = frozenset()
+    has_news: bool = False
+    has_repository: bool = True
+    # The blocks of its folder `backup`, and whether a command has named that copy before a confirmation.
+    local: tuple = ()
+    is_local_given_up: bool = False
+    # The blocks of the chain's file that `node restore` has left in its folder.
+    restored: tuple = ()
+    # The locks that its last backup has met, and the time on its clock since which it has met no other.
+    locks: frozenset = frozenset()
+    locks_since: int = 0
 
     @property
     def data(self):
@@ -102,11 +115,12 @@ def verify_with_short_windows(archive, genesis, head, base, reward_of, _windows,
     return verify_chain(archive, genesis, head, base, reward_of, WINDOWS, plan)
 
 
-def found(folders):
+def found(folders, idle_seconds):
     """Return the machines of a new chain. The last one is a quorum alone."""
     machines = [Machine(one, Ed25519Signer(create_key(one / "data/node.key")).public_key) for one in folders]
     seats = {"validators": [f"0x{one.key.hex()}" for one in machines], "weights": [1, 9][: len(folders)]}
-    genesis = replace(Cluster(1, accounts=1).genesis, protocol_parameters=seats)
+    idling = {"idle_interval_ms": 1000 * idle_seconds}
+    genesis = replace(Cluster(1, accounts=1).genesis, protocol_parameters=seats | idling)
     for folder in folders:
         (folder / "genesis.json").write_text(json.dumps(genesis.to_json()))
         (folder / "node.toml").write_text(SETTINGS)
@@ -115,22 +129,38 @@ def found(folders):
     return machines
 
 
-def make_blocks(machines, count, seconds, settings):
-    """Run these machines' nodes until all have `count` more blocks than the last. The time makes each block unique."""
+def make_blocks(machines, payments, seconds, settings):
+    """Run these machines' nodes for a block with each payment, or else for an empty one. Return the former's hashes.
+
+    The time makes each block unique.
+    """
     net = Cluster(
         len(machines), accounts=1, signers=[Ed25519Signer(load_key(one.data / "node.key")) for one in machines]
     )
     net.genesis, net.now, net.more = read_genesis(machines[0].folder / "genesis.json"), seconds * SECOND, settings
-    payer = sample_key(0)
     with ExitStack() as stack:
         origins = (open_origin(one.folder / "genesis.json", one.data, with_chain=True) for one in machines)
         net.stores = [stack.enter_context(closing(origin.store)) for origin in origins]
         net.start()
-        for _ in range(count):
-            nonce, goal = net.node(-1).view.next_nonce(payer.address), net.node(-1).chain.finalized.number + 1
-            payment = sign_transfer(payer, chain_id=net.genesis.chain_id, nonce=nonce, to=b"F" * 20, value=seconds)
-            net.submit(len(machines) - 1, payment)
+        paid = set()
+        for _ in range(payments or 1):
+            goal = len(machines[-1].blocks) + 1
+            if payments:
+                block = _pay(net, seconds)
+                paid.add(block.hash)
+                goal = block.number
             net.run_until(lambda goal=goal: all(node.chain.finalized.number >= goal for node in net.nodes))
             net.run(100)
             for machine, store in zip(machines, net.stores, strict=True):
                 machine.read_chain(store)
+    return paid
+
+
+def _pay(net, value):
+    """Pay at the last node, and return the header of the payment's block."""
+    payer, archive = sample_key(0), Archive(net.stores[-1])
+    nonce = net.node(-1).view.next_nonce(payer.address)
+    payment = sign_transfer(payer, chain_id=net.genesis.chain_id, nonce=nonce, to=b"F" * 20, value=value)
+    net.submit(len(net.nodes) - 1, payment)
+    net.run_until(lambda: archive.place(keccak256(payment)))
+    return archive.need_header(archive.place(keccak256(payment))[0])

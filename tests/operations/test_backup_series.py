@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import subprocess
 from hashlib import sha256
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 from community_server import FINN, NODE, VERA, fire_timer, node_running, run, server
 from programs import output_of, program
 from server_recipes import mock
+from waiting import eventually
 
 from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.server import retention
@@ -79,6 +81,11 @@ def test_retention_keeps_the_last_twelve_and_the_last_of_each_hour_day_and_month
     assert (format_time(kept[0].time, "%Y-%m-%d"), kept[-12:]) == ("2024-01-31", uploads[-12:])
 
 
+def test_record_of_format_4_opens(tmp_path):
+    (tmp_path / "copies.json").write_text('{"format": 4, "local": 7, "locks": ["0123abcd"], "locks_since": 5}')
+    assert read_copies(tmp_path) == Copies(7, locks=("0123abcd",), locks_since=5)
+
+
 def test_record_of_format_3_opens(tmp_path):
     (tmp_path / "copies.json").write_text("""{
         "format": 3, "local": 7, "has_repository": true, "uploaded": 6, "thinned": 5, "problem": "", "read_back": 4,
@@ -120,8 +127,33 @@ def repository(tmp_path, monkeypatch, plain_restic):
 def test_tags_of_release_0_20_are_read(repository, plain_restic):
     tags = f"raclette-01,series-{SECOND}.2,height-9,key-02,final-8-c0ffee,gives-up-b3e0979985626a27"
     plain_restic("backup", f"--tag={tags}", "copy")
-    [found] = repository.snapshots()
+    [found] = repository.listing().snapshots
     assert found == Snapshot(found.time, found.id, "01", SECOND, 9, "02", 8, "c0ffee", ("b3e0979985626a27",))
+
+
+@pytest.mark.slow
+def test_list_shows_the_last_transaction_where_a_valid_tag_names_it(repository, plain_restic):
+    block_hash = "c0" * 32
+    for last in (f"7-{block_hash}-1800000000", f"0-{block_hash}-0", f"7-{block_hash}-{2**64}"):
+        plain_restic("backup", f"--tag=raclette-01,last-transaction-{last}", "copy")
+    paid, empty, invalid = run(f"{RESTORE} storage --list").splitlines()
+    assert paid.endswith(f"last transaction {format_time(1_800_000_000)} in 7:0xc0c0c0c0")
+    assert (empty.endswith("no transaction"), "transaction" in invalid) == (True, False)
+    first, *_ = json.loads(run(f"{RESTORE} storage --list --json"))
+    assert first["last_transaction"] == {"number": 7, "hash": block_hash, "time": 1_800_000_000}
+
+
+@pytest.mark.slow
+def test_lock_of_a_killed_restic_is_listed_and_fails_the_thinning_until_it_is_removed(repository):
+    made = repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
+    waiting_upload = [program("restic"), "--no-cache", "--repo=storage", "backup", "--stdin"]
+    with subprocess.Popen(waiting_upload, stdin=subprocess.PIPE) as upload:
+        eventually(repository.locks, "the lock")
+        upload.kill()
+    with pytest.raises(StoreRefused, match="in 30 minutes"):
+        repository.forget([made])
+    repository.unlock()
+    assert not repository.locks()
 
 
 @pytest.mark.slow
@@ -130,7 +162,7 @@ def test_thinning_of_release_0_18_keeps_a_snapshot_of_each_height(repository, pl
         repository.upload(Path("copy"), Snapshot(0, "", "01", height=height, key="02"))
     plain_restic("backup", "--tag=raclette-01", "copy")
     plain_restic("forget", "--tag=raclette-01", "--group-by=tags", "--keep-last=1")
-    assert [one.height for one in repository.snapshots()] == [1, 2, None]
+    assert [one.height for one in repository.listing().snapshots] == [1, 2, None]
 
 
 @pytest.mark.slow
@@ -140,7 +172,7 @@ def test_incomplete_upload_leaves_no_snapshot(repository, monkeypatch):
     monkeypatch.setenv("PATH", str(Path("mocks").resolve()), prepend=":")
     with pytest.raises(StoreRefused, match="backup failed"):
         repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
-    assert repository.snapshots() == []
+    assert repository.listing().snapshots == []
 
 
 @pytest.mark.slow
@@ -154,7 +186,7 @@ def test_restore_names_a_damaged_snapshot_instead_of_taking_another(repository):
 def test_damaged_snapshot_stops_no_upload(repository):
     Path("storage/snapshots", "ab" * 32).write_bytes(bytes(300))
     made = repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
-    assert [one.id for one in repository.snapshots()] == [made.id]
+    assert [one.id for one in repository.listing().snapshots] == [made.id]
 
 
 @pytest.mark.slow

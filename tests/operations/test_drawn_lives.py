@@ -1,6 +1,7 @@
 """Lives of a few servers that Hypothesis draws. RACLETTE_LIVES=2000 plays more than the gate's."""
 
 import os
+import sys
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,7 +10,7 @@ import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
-from server_lives import DAY, HOUR, Life
+from server_lives import DAY, HOUR, NO_LISTING, SHORT_LISTING, Life
 from server_machines import SharedReaders
 
 from raclette.deploy.server import retention
@@ -22,7 +23,11 @@ FAULTS = st.sampled_from(
         "backup hangs",
         "backup is locked out",
         "forget is locked out",
-        "killed after unlock",
+        NO_LISTING,
+        SHORT_LISTING,
+        "killed during backup",
+        "killed during forget",
+        "killed after snapshots",
         "killed after backup",
         "killed after forget",
     ]
@@ -35,7 +40,7 @@ class Lives(RuleBasedStateMachine):
 
     def __init__(self):
         super().__init__()
-        self.stack = ExitStack()
+        self.stack, self.machines = ExitStack(), []
 
     @initialize(kind=st.just({}) | st.sampled_from(KINDS))
     def found(self, kind):
@@ -46,12 +51,15 @@ class Lives(RuleBasedStateMachine):
         )
         for module in ("raclette.live.backup", "raclette.deploy.server.backup", "server_lives"):
             patch.setattr(f"{module}.open_existing", readers)
-        self.life = Life(root, patch, **kind)
+        self.life = Life(root, patch, idles=True, **kind)
         patch.setattr(retention, "KEPT", retention.Policy(last=1, hourly=0, daily=0, monthly=0))
         self.machines = [self.life.founder]
 
     def teardown(self):
-        self.stack.close()
+        with self.stack:
+            if self.machines and sys.exception() is None:
+                self.wait_for_all_timers(2 * DAY)
+                self.restore(earlier=None, fault=None)
 
     def machine(self, place):
         return self.machines[place % len(self.machines)]
@@ -67,6 +75,23 @@ class Lives(RuleBasedStateMachine):
         if blocks and machine.signs:
             self.life.pay(machine, blocks)
         self.life.timer(machine, fault)
+
+    @rule(place=PLACES, hours=st.integers(1, 3))
+    def stay_idle(self, place, hours):
+        machine = self.machine(place)
+        for _ in range(hours if machine.signs else 0):
+            self.life.make_empty_block(machine)
+        self.power_on_and_work(place, blocks=0)
+
+    @rule(place=PLACES, pause=PAUSES)
+    def back_up_at_once(self, place, pause):
+        if len(self.machines) == 1:
+            self.move_or_clone(place, retires=True, upgrades=True)
+        twin = self.machine(place + 1)
+        twin.is_0_19 = False
+        self.life.timer(twin)
+        self.life.wait(pause)
+        self.life.timer(self.machine(place), twin=twin)
 
     @rule(seconds=PAUSES)
     def wait_for_all_timers(self, seconds):
@@ -96,17 +121,35 @@ class Lives(RuleBasedStateMachine):
         self.machines.insert(0, new)
         self.power_on_and_work(0)
 
-    @rule(place=PLACES, blocks=st.integers(0, 2))
-    def roll_back(self, place, blocks):
+    @rule(place=PLACES, blocks=st.integers(0, 2), hours=st.integers(0, 3))
+    def roll_back(self, place, blocks, hours):
         image = self.life.clone(self.machine(place))
         self.power_on_and_work(place)
         self.machines[place % len(self.machines)] = image
+        if hours:
+            self.stay_idle(place, hours)
         self.power_on_and_work(place, blocks)
 
     @rule(earlier=st.none() | PLACES, fault=st.none() | FAULTS)
     def restore(self, earlier, fault):
-        if new := self.life.restore(None if earlier is None else self.snapshot(earlier), fault):
+        if fault in (NO_LISTING, SHORT_LISTING):
+            self.life.fail_to_restore(fault)
+        new = self.life.restore(None if earlier is None else self.snapshot(earlier), fault)
+        if new is None and self.life.advised:
+            new = self.life.restore(self.life.advised, fault)
+        if new:
             self.machines.insert(0, new)
+
+    @rule(place=PLACES, drops_repository=st.booleans(), loses_database=st.booleans())
+    def restore_copy(self, place, drops_repository, loses_database):
+        if drops_repository:
+            self.life.drop_repository(self.machine(place))
+        new = self.life.restore_copy(self.machine(place))
+        self.machines.insert(0, new)
+        if loses_database:
+            self.power_on_and_work(0)
+            self.life.restore_database(new)
+            self.life.timer(new)
 
     @rule(place=PLACES, earlier=st.none() | PLACES, fault=st.none() | FAULTS, pause=PAUSES)
     def sign_again(self, place, earlier, fault, pause):

@@ -5,7 +5,9 @@ from functools import partial
 import pytest
 from programs import program
 from restic_programs import FakeRestic, RealRestic
-from server_lives import DAY, HOUR, Life
+from server_lives import DAY, HOUR, NO_LISTING, SHORT_LISTING, Life
+
+from raclette.live.replaced_backups import NotContinued
 
 pytestmark = pytest.mark.slow
 
@@ -52,6 +54,79 @@ def test_rolled_back_server_names_the_restore_that_saves_its_blocks(life):
     assert life.restore().blocks == life.founder.blocks
 
 
+@pytest.mark.parametrize("hours", [1, 3])
+def test_refusal_names_the_history_with_all_payments_while_there_is_one(begin, hours):
+    life = begin(idles=True)
+    image = life.clone(life.founder)
+    work(life, life.founder, blocks=2)
+    paid = life.snapshots()[-1]
+    for _ in range(hours):
+        life.make_empty_block(image)
+    life.timer(image)
+    assert (life.restore(), life.advised) == (None, paid)
+    work(life, image)
+    assert (life.restore(), life.advised) == (None, None)
+
+
+def test_sign_again_names_the_later_copy_of_a_server_without_a_repository(life):
+    life.drop_repository(life.founder)
+    new = life.restore_copy(life.founder)
+    work(life, new)
+    life.restore_database(new)
+    life.timer(new)
+    assert len(list(new.folder.glob("backup/*abandoned*"))) == 1
+
+
+def test_consent_to_replace_the_local_copy_counts_once(life, monkeypatch):
+    work(life, life.founder)
+    earlier, later = life.snapshots()
+    for snapshot in (earlier, later):
+        life.restore_database(life.founder, snapshot)
+        life.timer(life.founder)
+    monkeypatch.setattr(life, "sign_again", lambda machine: None)
+    life.restore_database(life.founder, earlier)
+    with pytest.raises(NotContinued):
+        life.timer(life.founder)
+
+
+@pytest.mark.parametrize("fault", [NO_LISTING, SHORT_LISTING])
+def test_disturbed_listing_orphans_no_snapshot_and_misleads_no_restore(life, fault):
+    life.timer(life.founder, fault)
+    idle(life, life.founder, days=3)
+    assert len(life.snapshots()) == 2
+    life.fail_to_restore(fault)
+
+
+@pytest.mark.parametrize("has_stale_lock", [False, True])
+def test_twin_removes_no_live_lock(life, has_stale_lock):
+    new = life.move(life.founder)
+    life.timer(life.founder, "killed during backup" if has_stale_lock else None)
+    life.timer(life.founder)
+    life.wait(2 * DAY)
+    life.pay(new)
+    life.timer(new, twin=life.founder)
+    assert life.restore().blocks == new.blocks
+
+
+@pytest.mark.parametrize(("verb", "failures"), [("backup", 0), ("forget", 3)])
+def test_lock_of_a_killed_backup_is_removed_after_half_an_hour(life, verb, failures):
+    life.timer(life.founder)
+    life.wait(DAY)
+    life.timer(life.founder, f"killed during {verb}")
+    for attempt in range(4):
+        assert life.restic.locks()
+        life.timer(life.founder)
+        assert bool(life.founder.warning()) == (attempt < failures)
+    assert not life.restic.locks()
+
+
+def test_thinning_does_not_revive_blocks_that_were_given_up(life):
+    work(life, life.founder)
+    new = life.restore(life.snapshots()[0])
+    idle(life, new, days=2)
+    assert life.restore().blocks == new.blocks
+
+
 def test_hanging_upload_is_a_failed_attempt(life):
     life.timer(life.founder, "backup hangs")
     assert "has failed" in life.founder.warning()
@@ -67,7 +142,7 @@ def test_lock_of_a_lost_server_fails_no_backup_on_the_first_day(life):
 
 
 def test_restored_server_whose_backups_are_killed_warns_after_three_hours(life):
-    new = life.restore(fault="killed after unlock")
+    new = life.restore(fault="killed after snapshots")
     assert not new.warning()
     life.wait(3 * HOUR)
     assert "three hours" in new.warning()
@@ -138,7 +213,7 @@ def test_clock_that_jumps_neither_loses_nor_hides_the_highest_snapshot(life):
 
 
 def test_snapshot_with_an_impossible_number_stops_no_upload(life):
-    [true] = life.repository.snapshots()
+    [true] = life.repository.listing().snapshots
     life.repository.upload(life.founder.folder / "backup", true._replace(final=2**64, height=2**64))
     life.timer(life.founder)
     assert len(life.snapshots()) == 2
@@ -203,5 +278,5 @@ def test_real_restic_keeps_the_same_snapshots_as_the_fake(tmp_path, monkeypatch,
 
     for restic in (FakeRestic, RealRestic):
         story(begin(restic) if fixture == "life" else partial(begin, restic))
-        kept.append([(one.time, one.height, len(one.gives_up)) for one in lives[-1].repository.snapshots()])
+        kept.append([(one.time, one.height, len(one.gives_up)) for one in lives[-1].repository.listing().snapshots])
     assert kept[0] == kept[1]

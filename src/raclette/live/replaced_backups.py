@@ -4,9 +4,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from raclette.chain.archive import FINALIZED_KEY, GENESIS_KEY, HEAD_KEY, Archive, read_kept
 from raclette.live.folder_metadata import CHAIN_FILE, has_run, is_in_copy, read_past
 from raclette.node import snapshot
 from raclette.primitives.errors import StoreRefused
+from raclette.store.contract import Store, Table
 from raclette.store.database import FORMAT_VERSION
 from raclette.store.row_file import manifest_of
 
@@ -46,6 +48,15 @@ class Extent(NamedTuple):
                 return cls(genesis, last + 1, last, last_hash, last)
         raise _refusal(file, "does not say which blocks it has")
 
+    @classmethod
+    def of_database(cls, store: Store) -> Self:
+        """Return what a backup of this database would have. Raises StoreDamaged."""
+        archive = Archive(store)
+        genesis = archive.need_hash(Table.META, GENESIS_KEY)
+        head, final = (archive.need_header(archive.need_hash(Table.META, key)) for key in (HEAD_KEY, FINALIZED_KEY))
+        first = max(read_kept(store).block, 1)
+        return cls(f"0x{genesis.hex()}", first, final.number, f"0x{final.hash.hex()}", head.number)
+
     @property
     def blocks(self) -> int:
         """The number of blocks after block 0, final or not."""
@@ -62,7 +73,8 @@ def check_replaced(
     new, old = Extent.of(file, manifest), extent_of(file, manifest["kind"])
     if old is None:
         return None
-    _check_continues(file, old, new, hash_at)
+    if problem := why_not_continued(old, new, hash_at):
+        raise _refusal(file, problem)
     if not loses_history(old, new):
         return None
     # After a restore, a pruning node can pass the same heights a second time.
@@ -100,19 +112,17 @@ def extent_of(file: Path, kind: str) -> Extent | None:
     return Extent.of(file, manifest) if manifest else None
 
 
-def _check_continues(file: Path, old: Extent, new: Extent, hash_at: Callable[[int], bytes | None]) -> None:
-    """Raise StoreRefused unless the database's chain continues that of `file`. `hash_at` is None for pruned numbers."""
+def why_not_continued(old: Extent, new: Extent, hash_at: Callable[[int], bytes | None]) -> str:
+    """Return what a file has that the database does not continue, or "". `hash_at` is None for pruned numbers."""
     if old.genesis != new.genesis:
-        problem = f"is of another chain, with block 0 {old.genesis:.66}"
-    elif old.last > new.last:
-        problem = f"has final blocks up to {old.last:,}, but the database only up to {new.last:,}"
-    elif old.head > new.head:  # under proof of work, no block may ever be final
-        problem = f"has blocks up to {old.head:,}, but the database only up to {new.head:,}"
-    elif (found := hash_at(old.last)) is not None and f"0x{found.hex()}" != old.last_hash:
-        problem = f"has another final block {old.last:,} than the database"
-    else:
-        return
-    raise _refusal(file, problem)
+        return f"is of another chain, with block 0 {old.genesis:.66}"
+    if old.last > new.last:
+        return f"has final blocks up to {old.last:,}, but the database only up to {new.last:,}"
+    if old.head > new.head:  # under proof of work, no block may ever be final
+        return f"has blocks up to {old.head:,}, but the database only up to {new.head:,}"
+    if (found := hash_at(old.last)) is not None and f"0x{found.hex()}" != old.last_hash:
+        return f"has another final block {old.last:,} than the database"
+    return ""
 
 
 def _refusal(file: Path, problem: str) -> StoreRefused:

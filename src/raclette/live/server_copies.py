@@ -13,7 +13,7 @@ from raclette.node.view import NodeView
 from raclette.store.files import write_file
 from raclette.store.times import format_time
 
-FILE, FORMAT = "copies.json", 3
+FILE, FORMAT = "copies.json", 4
 OVERDUE_SECONDS, UPLOAD_OVERDUE_SECONDS = 24 * 60 * 60, 3 * 60 * 60
 # The series of a database that was never restored, and of all backups of release 0.18.
 FIRST_SERIES = "first"
@@ -26,7 +26,8 @@ class Copies(NamedTuple):
     `problem` says why the last attempt failed. It names paths and hosts, so it is only for the server's operator.
     Format 2 adds the times of the last copy that was `read_back`, and of the last one of a `rival` server. Format 3
     adds the time `since` which there is a repository, the ids of the server's `own` snapshots in the order of their
-    upload, and a final block of the repository that the chain `lacks`.
+    upload, and a final block of the repository that the chain `lacks`. Format 4 adds the ids of the repository's
+    `locks`, and the time since which none has joined them.
     """
 
     local: int = 0
@@ -40,6 +41,8 @@ class Copies(NamedTuple):
     own: tuple[str, ...] = ()
     lacks: int = 0
     lacks_hash: str = ""
+    locks: tuple[str, ...] = ()
+    locks_since: int = 0
 
     def with_repository(self, has_one: bool) -> Self:
         """Return the record of a server that now has a repository, or has none."""

@@ -1,16 +1,21 @@
 """The later backups of a server, which `node restore` and `db sign-again` show before they give them up."""
 
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
+from raclette.chain.archive import Archive
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import errors
 from raclette.cli.progress_bars import progress_bar
-from raclette.deploy.server.backup import DATA, KEY
+from raclette.deploy.server.backup import DATA, FOLDER, KEY
 from raclette.deploy.server.giving_up import later_snapshots, read_marks
 from raclette.deploy.server.histories import compare, key_in, not_given_up
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import listed
+from raclette.live.backup import KIND
+from raclette.live.folder_metadata import CHAIN_FILE
+from raclette.live.replaced_backups import Extent, extent_of, why_not_continued
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.contract import Store
 
@@ -24,12 +29,38 @@ def fetch_later(folder: Path, store: Store, date: float) -> list[Snapshot] | Non
             return None
         with progress_bar(elapsed=True) as progress:
             progress.add_task("listing the backups", total=None)
-            snapshots = repository.snapshots(_PATIENCE_SECONDS)
+            snapshots, unreadable = repository.listing(_PATIENCE_SECONDS)
     except (ConfigError, StoreRefused) as error:
         say(f"warning: {error}. The repository may have later blocks; none of its backups is given up.", to=errors)
         return None
+    warn_of_unreadable(unreadable)
     counted = not_given_up(snapshots, read_marks(folder / DATA))
     return later_snapshots(compare(counted, store, key_in(folder / DATA / KEY)), date)
+
+
+def warn_of_unreadable(ids: Sequence[str]) -> None:
+    """Name the snapshots that a listing has left out."""
+    if ids:
+        say(f"warning: these snapshots are damaged or cannot be read, and not listed: {', '.join(ids)}", to=errors)
+
+
+def show_later_copy(data_dir: Path, store: Store) -> Extent | None:
+    """Show a server's local copy if the database does not continue it, and return what was shown."""
+    file = data_dir.absolute().parent / FOLDER / CHAIN_FILE
+    try:
+        copy = extent_of(file, KIND)
+    except StoreRefused:  # no backup replaces such a file
+        return None
+    if copy is None or not (problem := why_not_continued(copy, Extent.of_database(store), Archive(store).canonical)):
+        return None
+    command = shlex.join(["raclette", "db", "restore", str(file), str(data_dir)])
+    say(
+        f"This server's own copy {file} {problem}.",
+        f"To keep its blocks, answer no, move {data_dir / 'db'} away, and run: {command}",
+        f"If you continue, you give them up. The next backup renames that file to {CHAIN_FILE}.abandoned-TIME.",
+        to=errors,
+    )
+    return copy
 
 
 def show_later(snapshots: Sequence[Snapshot] | None) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shlex
 import shutil
 import time
 from collections.abc import Mapping
@@ -17,7 +18,7 @@ from raclette.cli.formatting import moment
 from raclette.cli.keystores import unlocked
 from raclette.cli.nodes.backup import restore_database
 from raclette.cli.nodes.db import open_checked
-from raclette.cli.nodes.later_backups import fetch_later, show_later
+from raclette.cli.nodes.later_backups import fetch_later, show_later, warn_of_unreadable
 from raclette.cli.nodes.restored_state import restored_lines
 from raclette.cli.nodes.server_backup import PASSWORD, Address, Variables, address_of, variables_of
 from raclette.cli.nodes.validators.display import say
@@ -27,7 +28,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.deploy.network_folders import OWNER
 from raclette.deploy.server.backup import DATA, KEY, server_settings
 from raclette.deploy.server.giving_up import give_up, later_snapshots
-from raclette.deploy.server.histories import compare, doubt_about, key_in, not_given_up
+from raclette.deploy.server.histories import compare, doubt_about, has_transactions_of, key_in, not_given_up
 from raclette.deploy.server.public_page import publish, renew_scripts
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import (
@@ -77,7 +78,9 @@ def restore(
     repository: Address = None,
     env: Variables = None,
     snapshot: Annotated[str | None, typer.Option(help="The id of a backup, instead of the highest.")] = None,
-    only_list: Annotated[bool, typer.Option("--list", help="Only list the backups, with date and last block.")] = False,
+    only_list: Annotated[
+        bool, typer.Option("--list", help="Only list the backups, with their last transactions.")
+    ] = False,
     copy: Annotated[Path | None, typer.Option(help="A copy of the folder `backup`, instead of a repository.")] = None,
     cancel: Annotated[
         bool | None,
@@ -113,7 +116,7 @@ def restore(
             if isinstance(source, Path):
                 found, later = _restore_copy(source, staging)
             else:
-                found, later = _restore_snapshot(source, snapshot, staging)
+                found, later = _restore_snapshot(source, snapshot, staging, folder)
             show_later(later)
             say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
             renew_scripts(staging, folder)
@@ -140,14 +143,18 @@ def _repository(address: str, names: list[str] | None) -> Repository:
 
 
 def _print_list(repository: Repository, *, json: bool) -> None:
-    snapshots = repository.snapshots()
-    if damaged := repository.unreadable():
-        say(f"warning: these snapshots are damaged, and not listed: {', '.join(damaged)}", to=errors)
+    snapshots, unreadable = repository.listing()
+    warn_of_unreadable(unreadable)
     if json:
         counted = set(not_given_up(snapshots))
-        print_json([one._asdict() | {"given_up": one not in counted} for one in snapshots])
+        print_json([_described(one) | {"given_up": one not in counted} for one in snapshots])
     else:
-        say(*listed(snapshots) or ["The repository has no backup."])
+        say(*listed(snapshots) or [f"The repository has no {'readable ' if unreadable else ''}backup."])
+
+
+def _described(snapshot: Snapshot) -> dict[str, Any]:
+    last = snapshot.last_transaction
+    return snapshot._asdict() | {"last_transaction": last and last._asdict()}
 
 
 def _is_restored(folder: Path, origin: str) -> bool:
@@ -169,13 +176,15 @@ def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snaps
         return found, fetch_later(staging, store, time.time()) or []
 
 
-def _restore_snapshot(source: Repository, wanted: str | None, staging: Path) -> tuple[dict[str, Any], list[Snapshot]]:
-    """Restore a snapshot in `staging`. Return what it brings back, and the later ones."""
+def _restore_snapshot(
+    source: Repository, wanted: str | None, staging: Path, folder: Path
+) -> tuple[dict[str, Any], list[Snapshot]]:
+    """Restore a snapshot in the `staging` of `folder`. Return what it brings back, and the later ones."""
     with progress_bar(elapsed=True) as progress:
         progress.add_task("fetching the backup", total=None)
-        if wanted is None and (damaged := source.unreadable()):
+        snapshots, damaged = source.listing()
+        if wanted is None and damaged:
             raise needs_choice(f"damaged backups ({', '.join(damaged)}), which may have more blocks than the others")
-        snapshots = source.snapshots()
         chosen = choose_snapshot(snapshots, wanted)
         source.download(chosen, staging)
     check_complete(staging)
@@ -184,12 +193,25 @@ def _restore_snapshot(source: Repository, wanted: str | None, staging: Path) -> 
     with closing(open_existing(staging / DATA / "db")[0]) as store:
         key = key_in(staging / DATA / KEY)
         compared = compare(not_given_up(snapshots), store, key)
+        with_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
     if wanted is None and any(one.key not in (key, None) for one in not_given_up(snapshots)):
         raise needs_choice("backups of several nodes' keys")
     if wanted is None and (doubt := doubt_about(chosen, compared)):
-        raise needs_choice(doubt)
+        if remaining := doubt_about(chosen, compared._replace(lacking=with_transactions)):
+            raise needs_choice(remaining)
+        raise ConfigError(
+            f"the repository has {doubt}. Backup {chosen.id} has every transaction, and lacks only empty blocks. "
+            f"Restore it with:\n  {_command_for(chosen, source, folder)}"
+        )
     say(f"Backup {chosen.id} of the series {chosen.series} was made on {moment(chosen.time)}.", to=errors)
     return found, later_snapshots(compared, chosen.time)
+
+
+def _command_for(snapshot: Snapshot, source: Repository, folder: Path) -> str:
+    """Return the command that restores a snapshot. It asks for an address that contains a password."""
+    address = source.address if source.address == source.name else "-"
+    options = ["--repository", address, *(f"--env={name}" for name in source.variables), "--snapshot", snapshot.id]
+    return shlex.join(["raclette", "node", "restore", str(folder), *options])
 
 
 def _verify(staging: Path) -> dict[str, Any]:

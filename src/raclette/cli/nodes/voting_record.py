@@ -18,12 +18,11 @@ from raclette.cli.nodes.db import (
     open_checked,
     settings_nearby,
 )
-from raclette.cli.nodes.later_backups import fetch_later, show_later
+from raclette.cli.nodes.later_backups import fetch_later, show_later, show_later_copy
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.prompts import confirm
-from raclette.deploy.server.backup import give_up_copy
-from raclette.deploy.server.giving_up import give_up
+from raclette.deploy.server.giving_up import add_marks, give_up
 from raclette.live.database_stamp import is_outdated, lose_record, read_stamp
 from raclette.live.folder_metadata import accept_database, read_past
 from raclette.live.open_database import chain_identity, open_origin, read_genesis
@@ -67,7 +66,8 @@ def sign_again(
     """Let a stopped node vote although it has lost its voting record, as after a restore of all nodes.
 
     This can fork the chain, so the command shows the node's last final block and asks first: see
-    `raclette docs backup-and-upgrade`. On a server, it also shows the repository's later backups, and gives them up.
+    `raclette docs backup-and-upgrade`. On a server, it also shows the later backups in the folder `backup` and in
+    the repository, and gives them up.
     Exit code 1 if you decline, 3 if the node runs, is `replaced`, or has lost all its blocks.
     """
     with _stopped_database(path, needs_blocks=True) as (folder, store, identity):
@@ -87,9 +87,11 @@ def sign_again(
             say(*(line.format(block=block) for line in lines), to=errors if json else console)
             later = fetch_later(folder.absolute().parent.parent, store, time.time())
             show_later(later)
+            copy = show_later_copy(folder.parent, store)
             if not yes:
                 confirm(QUESTION)
-            give_up_copy(folder.parent)
+            if copy is not None:
+                add_marks(folder.parent, [copy.last_hash])
             if later is not None:
                 give_up(folder.parent, later)
             waive(store, terms)

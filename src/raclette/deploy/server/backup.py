@@ -9,8 +9,8 @@ from pathlib import Path
 
 from raclette.chain.archive import HEAD_KEY
 from raclette.deploy.server.backup_service import COPY_SETTINGS
-from raclette.deploy.server.giving_up import add_marks, read_marks
-from raclette.deploy.server.histories import Comparison, compare, key_in, not_given_up, overlapping
+from raclette.deploy.server.giving_up import drop_copy_marks, read_marks
+from raclette.deploy.server.histories import Comparison, compare, key_in, last_transaction, not_given_up, overlapping
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.retention import surplus
 from raclette.live.addresses import parse_host_port
@@ -28,6 +28,7 @@ from raclette.store.locks import folder_locked, lock_holder
 FOLDER, DATA, KEY = "backup", "data", "node.key"
 _DAY_SECONDS = 24 * 60 * 60
 _CONNECT_SECONDS = 5
+_STALE_LOCK_SECONDS = 30 * 60
 
 
 def server_settings(folder: Path) -> NodeConfigFile:
@@ -103,16 +104,21 @@ def _steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     yield copies
     refuse_other_node(folder)
     content = _copy_chain(folder, now, marks)
+    drop_copy_marks(folder / DATA, marks)
     _copy_files(folder)
     copies = copies._replace(local=now)
     yield copies
     if repository is None:
         return
 
-    snapshots = repository.snapshots()
+    copies = _remove_stale_locks(repository, copies)
+    yield copies
+    snapshots, unreadable = repository.listing()
     with closing(open_existing(folder / DATA / "db")[0]) as store:
         found = compare(not_given_up(snapshots, marks), store, content.key)
         superseded = _superseded(copies, compare(snapshots, store, content.key), content)
+        if content.final_hash:
+            content = content._replace(last_transaction=last_transaction(store, content.final_hash))
     copies = _with_findings(copies, found, content)
     if any(content.mark in one.gives_up for one in snapshots):
         copies = copies._replace(rival=now)  # another server has replaced this one
@@ -120,8 +126,8 @@ def _steps(folder: Path, copies: Copies) -> Iterator[Copies]:
 
     untold = marks & {one.mark for one in not_given_up(snapshots)}
     made = repository.upload(folder / FOLDER, content._replace(gives_up=tuple(sorted(untold))))
-    own = [*superseded, made]
-    copies = copies._replace(own=tuple(one.id for one in own))
+    remembered = {*unreadable, *(one.id for one in superseded)}
+    copies = copies._replace(own=(*(name for name in copies.own if name in remembered), made.id))
     yield copies
 
     # After a failure, every backup tries again: nothing counts or is thinned out until one can be read.
@@ -131,9 +137,23 @@ def _steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     # The first day thins out nothing: after a restore, the lost server's lock may remain.
     copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
     yield copies
-    if abs(now - copies.thinned) >= _DAY_SECONDS:
-        repository.forget(surplus(own))
+    # Any lock fails the thinning, which therefore waits for up to a day.
+    if abs(now - copies.thinned) >= (2 if copies.locks else 1) * _DAY_SECONDS:
+        repository.forget(surplus([*superseded, made]))
         yield copies._replace(thinned=now)
+
+
+def _remove_stale_locks(repository: Repository, copies: Copies) -> Copies:
+    """Note the repository's locks, and remove them if this server has seen each of them half an hour ago.
+
+    A lock's own host name and date prove nothing: clones share the name, and a clock can be wrong.
+    """
+    locks, now = repository.locks(), int(time.time())
+    if set(locks) - set(copies.locks) or now < copies.locks_since:
+        return copies._replace(locks=locks, locks_since=now)
+    if locks and now - copies.locks_since >= _STALE_LOCK_SECONDS:
+        repository.unlock()
+    return copies._replace(locks=locks)
 
 
 def _with_findings(copies: Copies, found: Comparison, content: Snapshot) -> Copies:
@@ -166,13 +186,6 @@ def _read_back(repository: Repository, snapshot: Snapshot) -> None:
             f"backup {snapshot.id} cannot be read back: {error}. If that persists, the repository is damaged, and "
             "later backups share the damage; name a new one: raclette node backup FOLDER --repository ADDRESS"
         ) from error
-
-
-def give_up_copy(data_dir: Path) -> None:
-    """Let the next backup replace a server's local copy, even if the chain does not continue it."""
-    with suppress(StoreRefused):  # no backup replaces such a file
-        if copy := extent_of(data_dir.absolute().parent / FOLDER / CHAIN_FILE, KIND):
-            add_marks(data_dir, [copy.last_hash])
 
 
 def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:

@@ -45,5 +45,15 @@ def read_marks(data_dir: Path) -> set[str]:
 
 def add_marks(data_dir: Path, marks: Iterable[str]) -> None:
     """Add to the result of `read_marks`. Raises ConfigError, OSError."""
-    said = {"format": FORMAT, "marks": sorted({*read_marks(data_dir), *marks})}
+    _write_marks(data_dir, {*read_marks(data_dir), *marks})
+
+
+def drop_copy_marks(data_dir: Path, marks: Iterable[str]) -> None:
+    """Drop those `marks` that name a local copy, since a consent covers one file. Raises ConfigError, OSError."""
+    if spent := {mark for mark in marks if mark.startswith("0x")}:
+        _write_marks(data_dir, read_marks(data_dir) - spent)
+
+
+def _write_marks(data_dir: Path, marks: set[str]) -> None:
+    said = {"format": FORMAT, "marks": sorted(marks)}
     write_file(data_dir / FILE, orjson.dumps(said, option=orjson.OPT_INDENT_2))

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.chain.archive import GENESIS_KEY, HEAD_KEY, Archive
-from raclette.deploy.server.restic import Snapshot
+from raclette.chain.header import EMPTY_ROOT
+from raclette.deploy.server.restic import Snapshot, TransactionBlock
 from raclette.live.keyfile import load_key
 from raclette.live.server_copies import series_start
 from raclette.primitives.signing import Ed25519Signer
@@ -60,6 +61,21 @@ def compare(snapshots: Sequence[Snapshot], store: Store, key: str | None) -> Com
         else:
             found.lacking.append(one)
     return found
+
+
+def last_transaction(store: Store, block_hash: str) -> TransactionBlock | None:
+    """Return the last block with a transaction up to this one; None if the store has pruned it."""
+    archive = Archive(store)
+    header = archive.header(bytes.fromhex(block_hash))
+    while header is not None and header.number and header.transactions_root == EMPTY_ROOT:
+        header = archive.header(header.parent_hash)
+    return None if header is None else TransactionBlock(header.number, header.hash.hex(), header.timestamp)
+
+
+def has_transactions_of(snapshot: Snapshot, store: Store) -> bool:
+    """Return whether a database is known to have all of a snapshot's final blocks with a transaction."""
+    last = snapshot.last_transaction
+    return last is not None and Archive(store).canonical(last.number) == bytes.fromhex(last.hash)
 
 
 def is_dated_ahead(snapshot: Snapshot) -> bool:

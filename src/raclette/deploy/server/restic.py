@@ -15,7 +15,7 @@ from datetime import datetime
 from hashlib import sha256
 from operator import itemgetter
 from pathlib import Path
-from typing import Any, NamedTuple, Self
+from typing import NamedTuple, Self
 
 from raclette.deploy.local_network import write_toml
 from raclette.live.server_copies import FIRST_SERIES
@@ -26,6 +26,7 @@ FILE, FORMAT = "repository.toml", 1
 # Prefixes of a snapshot's tags. Release 0.18 takes every tag with the first for a chain, and thins out only among
 # snapshots with equal tags.
 _CHAIN, _SERIES, _HEIGHT, _KEY, _FINAL, _GIVES_UP = "raclette-", "series-", "height-", "key-", "final-", "gives-up-"
+_LAST_TRANSACTION = "last-transaction-"
 # Release 0.19 thins out all snapshots with its series' tag. With this ending, ours are another series to it.
 _SERIES_END = ".2"
 _SHORT_ID, _MARK_DIGITS = 8, 16
@@ -35,13 +36,28 @@ _INCOMPLETE = 3
 _INHERITED = ("PATH", "HOME", "TMPDIR")
 _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
 _REASON_LINES = 4
+# restic's only sign that the storage has failed to list the snapshots: it prints none, and exits with 0.
+_NOT_LISTED = "could not load snapshots:"
+_LOCKED = (
+    "the repository is already locked by another restic, which runs or was killed. Repeat the command in 30 minutes: "
+    "a backup then removes the lock of a killed one"
+)
+
+
+class TransactionBlock(NamedTuple):
+    """A chain's last final block with a transaction, or its block 0 if it has none. `time` is the block's."""
+
+    number: int
+    hash: str
+    time: int
 
 
 class Snapshot(NamedTuple):
     """A complete copy in a repository: its `time` in seconds since 1970, its short id, and its chain's fingerprint.
 
     Each restore begins a new `series`. Release 0.18 noted no `height`, and 0.19 neither the node's `key` nor the last
-    `final` block, which a chain without finality lacks too. `gives_up` has the marks of other snapshots.
+    `final` block, which a chain without finality lacks too. `gives_up` has the marks of other snapshots. The
+    `last_transaction` is unknown up to release 0.20, without finality, and if its block was pruned.
     """
 
     time: int
@@ -53,6 +69,7 @@ class Snapshot(NamedTuple):
     final: int | None = None
     final_hash: str | None = None
     gives_up: tuple[str, ...] = ()
+    last_transaction: TransactionBlock | None = None
 
     @property
     def mark(self) -> str:
@@ -61,6 +78,13 @@ class Snapshot(NamedTuple):
         A retired server's timer repeats the mark with its blocks. A restore of those blocks gives them a new one.
         """
         return sha256(f"{self.key} {self.series} {self.final_hash or self.id}".encode()).hexdigest()[:_MARK_DIGITS]
+
+
+class Listing(NamedTuple):
+    """The snapshots of all chains, oldest first, and the ids of those that exist but could not be read."""
+
+    snapshots: list[Snapshot]
+    unreadable: list[str]
 
 
 def full_address(text: str) -> str:
@@ -114,7 +138,6 @@ class Repository:
 
     def upload(self, folder: Path, content: Snapshot) -> Snapshot:
         """Store the files of `folder` with the tags of `content`, and return that with its id."""
-        self._run("unlock")  # only stale locks
         tags = [f"--tag={tag}" for tag in _tags_of(content)]
         # Without --force, restic seeks a parent among all snapshots, and fails if any of them is damaged.
         done = self._execute("backup", "--json", "--force", *tags, ".", cwd=folder)
@@ -134,16 +157,24 @@ class Repository:
         if snapshots:
             self._run("forget", "--prune", *(one.id for one in snapshots))
 
-    def snapshots(self, seconds: int | None = None) -> list[Snapshot]:
-        """Return the readable snapshots of all chains, oldest first. Wait for at most so many `seconds`."""
-        dated = [(datetime.fromisoformat(one["time"]), one) for one in self._listed(seconds)]
+    def listing(self, seconds: int | None = None) -> Listing:
+        """List the snapshots. Wait for at most so many `seconds` for each of two answers."""
+        # Reading takes no lock, which a lost server may hold.
+        files = set(self._run("list", "snapshots", "--no-lock", seconds=seconds).split())
+        # restic leaves out a snapshot that it cannot read, without failing.
+        read = json.loads(self._run("snapshots", "--json", "--no-lock", seconds=seconds)) or []
+        dated = [(datetime.fromisoformat(one["time"]), one) for one in read]
         found = [_snapshot(date, one["id"], one.get("tags") or ()) for date, one in sorted(dated, key=itemgetter(0))]
-        return [one for one in found if one.chain]
+        unreadable = sorted(name[:_SHORT_ID] for name in files - {one["id"] for one in read})
+        return Listing([one for one in found if one.chain], unreadable)
 
-    def unreadable(self) -> list[str]:
-        """Return the ids of damaged snapshots, which restic leaves out of its list without failing."""
-        files = set(self._run("list", "snapshots", "--no-lock").split())
-        return sorted(name[:_SHORT_ID] for name in files - {one["id"] for one in self._listed()})
+    def locks(self) -> tuple[str, ...]:
+        """Return the ids of the locks. A running restic gives its lock a new id every five minutes."""
+        return tuple(sorted(self._run("list", "locks", "--no-lock").split()))
+
+    def unlock(self) -> None:
+        """Remove the locks that restic takes for stale. They include live ones of a machine with this host's name."""
+        self._run("unlock")
 
     def read_back(self, snapshot: Snapshot, path: str) -> None:
         """Fetch and verify every byte of a snapshot's file or folder as a new machine would, without storing it."""
@@ -153,21 +184,20 @@ class Repository:
         """Write a snapshot's files into `folder`, and verify them."""
         self._run("restore", snapshot.id, "--no-lock", "--verify", f"--target={folder.resolve()}")
 
-    def _listed(self, seconds: int | None = None) -> list[dict[str, Any]]:
-        # Reading takes no lock, which a lost server may hold.
-        return json.loads(self._run("snapshots", "--json", "--no-lock", seconds=seconds)) or []
-
     def _run(self, *arguments: str, output: int = subprocess.PIPE, seconds: int | None = None) -> str:
         try:
             done = self._execute(*arguments, output=output, seconds=seconds)
         except subprocess.TimeoutExpired:
             raise StoreRefused(f"repository {self.name}: no answer within {seconds} s") from None
-        if done.returncode:
+        if done.returncode or _NOT_LISTED in done.stderr:
             raise self._failure(arguments[0], done)
         return done.stdout or ""
 
     def _failure(self, verb: str, done: subprocess.CompletedProcess[str]) -> StoreRefused:
-        return StoreRefused(f"repository {self.name}: restic {verb} failed: {_reason(done.stderr) or done.returncode}")
+        reason = _reason(done.stderr) or done.returncode
+        if "already locked" in done.stderr:  # restic's own text advises `unlock`, which can remove a live lock
+            reason = _LOCKED
+        return StoreRefused(f"repository {self.name}: restic {verb} failed: {reason}")
 
     def _execute(
         self, *arguments: str, cwd: Path | None = None, output: int = subprocess.PIPE, seconds: int | None = None
@@ -195,6 +225,8 @@ def _tags_of(one: Snapshot) -> list[str]:
     tags = [_CHAIN + one.chain, _SERIES + one.series + _SERIES_END, f"{_HEIGHT}{one.height}", f"{_KEY}{one.key}"]
     if one.final is not None:
         tags.append(f"{_FINAL}{one.final}-{one.final_hash}")
+    if last := one.last_transaction:
+        tags.append(f"{_LAST_TRANSACTION}{last.number}-{last.hash}-{last.time}")
     return tags + [_GIVES_UP + mark for mark in one.gives_up]
 
 
@@ -210,7 +242,13 @@ def _snapshot(date: datetime, name: str, tags: Sequence[str]) -> Snapshot:
         final=_number(final),
         final_hash=final_hash or None,
         gives_up=tuple(tag.removeprefix(_GIVES_UP) for tag in tags if tag.startswith(_GIVES_UP)),
+        last_transaction=_transaction_block(_tagged(tags, _LAST_TRANSACTION)),
     )
+
+
+def _transaction_block(text: str) -> TransactionBlock | None:
+    found = re.fullmatch(r"([0-9]{1,18})-([0-9a-f]{64})-([0-9]{1,11})", text)
+    return TransactionBlock(int(found[1]), found[2], int(found[3])) if found else None
 
 
 def _number(text: str) -> int | None:

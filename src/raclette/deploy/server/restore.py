@@ -37,6 +37,9 @@ def listed(snapshots: Sequence[Snapshot]) -> list[str]:
             parts.append(f"key 0x{one.key[:8]}")
         if one.final_hash:
             parts.append(f"final {one.final}:0x{one.final_hash[:8]}")
+        if last := one.last_transaction:
+            place = f"{format_time(last.time)} in {last.number}:0x{last.hash[:8]}"
+            parts.append(f"last transaction {place}" if last.number else "no transaction")
         if one not in counted:
             parts.append("given up")
         lines.append("  " + "  ".join(parts))
@@ -44,7 +47,7 @@ def listed(snapshots: Sequence[Snapshot]) -> list[str]:
 
 
 def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapshot:
-    """Return the `wanted` snapshot, or the one that may have all blocks. Raises ConfigError, StoreRefused.
+    """Return the `wanted` snapshot, or the one that may have all transactions. Raises ConfigError, StoreRefused.
 
     Only the latter's chain can show that it has them: see `histories.doubt_about`.
     """
@@ -61,7 +64,11 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
         return counted[-1]
     # Among equal chains, the newest copy has the newest settings.
     comparable = [one for one in reversed(counted) if one.final is not None]
-    return max(comparable, key=lambda one: (one.final, one.height, not is_dated_ahead(one)))
+    ranked = sorted(comparable, key=lambda one: (one.final, one.height, not is_dated_ahead(one)), reverse=True)
+    if ranked[0].last_transaction is None:
+        return ranked[0]
+    # Within one history, this is the highest too. Of two, the higher one may have only empty blocks.
+    return max(ranked, key=lambda one: one.last_transaction.number if one.last_transaction else 0)
 
 
 def needs_choice(doubt: str) -> ConfigError:
