@@ -6,7 +6,7 @@ from itertools import product
 import pytest
 
 from cli.shell import BALANCE, Shell, World, up_here
-from raclette.cli.accounts.console import SHORTCUTS, completion, has_message, split_line
+from raclette.cli.accounts.console import SHORTCUTS, completion, has_message, joined_lines, split_line
 from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
 
@@ -154,3 +154,17 @@ def test_console_reads_lines_that_end_in_a_carriage_return(shell: Shell, people:
 def test_console_keeps_no_message_in_its_history(option: str) -> None:
     assert has_message(f"send bob 1 {option}")
     assert not has_message("send ann-marie 1 --from bob")
+
+
+def test_console_continues_and_unescapes_lines_as_the_shell_does() -> None:
+    endings = ("1\\\n0", "1 \\\n --from \\\n bob", '"a \\\n#b"', "a\\\\", "a # b \\", r'"\$5 \` \\\$ \a"', r"'\$' \$")
+    script = "".join(f"printf '<%s>' {ending}\n" for ending in endings)
+    printed = subprocess.run(["sh"], input=script, capture_output=True, text=True, check=True).stdout
+    lines = joined_lines(script.splitlines(keepends=True))
+    assert "".join(f"<{word}>" for line in lines for word in split_line(line)[2:]) == printed
+
+
+@pytest.mark.slow
+def test_console_pays_no_part_of_a_continued_line(shell: Shell, people: Wallet, node: World) -> None:
+    outcome = shell("console", typed="send bob 1\\\n0\nsend bob 2\\\n")
+    assert (outcome.code, outcome.out.splitlines()[::2]) == (2, ["10 to bob: in block 1"])

@@ -6,7 +6,7 @@ A line is split as in a shell, and runs as that command with the console's node 
 import re
 import shlex
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import BufferedReader, TextIOWrapper
 from pathlib import Path
@@ -50,8 +50,9 @@ _NEEDS = {"send": PAYMENTS, "balance": PAYMENTS, "inbox": MESSAGES, "contract": 
 # Commands that run until they are stopped, and keep the process's signal handlers and logging afterwards.
 _SERVERS = ("up", "dev", "node", "node tracker", "join")
 _QUIT = ("quit", "exit")
-# A word, whose quotes and backslashes may enclose spaces and `#`. An unclosed quote is left for `shlex` to refuse.
-_WORD = re.compile(r"""(?:'[^']*'?|"(?:\\.|[^"\\])*"?|\\.?|[^ \t\r\n'"\\])+""", re.DOTALL)
+# A part of a word: quoted text, an escaped character or a plain one. An unclosed quote is left for `shlex` to refuse.
+_PART = re.compile(r"""'[^']*'?|"(?:\\.|[^"\\])*"?|\\.?|[^ \t\r\n'"\\]""", re.DOTALL)
+_WORD = re.compile(f"(?:{_PART.pattern})+", re.DOTALL)
 
 
 def split_line(line: str) -> list[str]:
@@ -59,9 +60,30 @@ def split_line(line: str) -> list[str]:
 
     Raises ValueError for an unclosed quote.
     """
+    return shlex.split(_PART.sub(_unescaped, _without_comment(line)))
+
+
+def _without_comment(line: str) -> str:
     line = with_plain_signs(line)
     comment = next((word.start() for word in _WORD.finditer(line) if word[0].startswith("#")), None)
-    return shlex.split(line[:comment])
+    return line[:comment]
+
+
+def _unescaped(part: re.Match[str]) -> str:
+    """Remove the backslash before a dollar sign or backtick in double quotes, which `shlex` would keep."""
+    return re.sub(r"(\\\\)|\\([$`])", r"\1\2", part[0]) if part[0].startswith('"') else part[0]
+
+
+def joined_lines(lines: Iterable[str]) -> Iterator[str]:
+    """Yield a script's lines. As in a shell, a backslash at the end of one continues it on the next."""
+    begun = ""
+    for line in lines:
+        whole = begun.removesuffix("\\") + line.removesuffix("\n")
+        begun = whole if _PART.findall(_without_comment(whole))[-1:] == ["\\"] else ""
+        if not begun:
+            yield whole
+    if begun:
+        yield begun  # `split_line` refuses it, since the script may be truncated
 
 
 def has_message(line: str) -> bool:
@@ -193,7 +215,7 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
             with _history(user_wallet.default_folder().parent / "history") as remember:
                 prompt.run(_typed(remember))
         else:
-            prompt.run(_piped(sys.stdin), is_script=True)
+            prompt.run(joined_lines(_piped(sys.stdin)), is_script=True)
             if prompt.code:
                 raise typer.Exit(prompt.code)
 
