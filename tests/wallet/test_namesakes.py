@@ -199,7 +199,7 @@ def test_register_confirms_the_name_of_a_peer_with_another_account(shell, net, t
     height, refused = net.head.number, first("register", "ben")
     assert (refused.code, net.head.number) == (1, height)
     assert address(40) in refused.err
-    assert first("register", "ben", typed="y\n").code == 0
+    assert at_terminal(first, "register", "ben", typed="y\n").code == 0
     assert "already taken" in second.refusal(5, "register", "ben")
     assert second("register", "cem", "--yes").code == 0
     assert dee("register", "dee").code == 0
@@ -221,3 +221,10 @@ def test_commands_resolve_names_only_by_the_lookup_that_asks_or_warns():
     folder = Path(raclette.cli.__file__).parent
     direct = re.compile(r"operations\.resolve\b|\bNames\(|raclette_resolve")
     assert [path for path in folder.rglob("*.py") if direct.search(path.read_text())] == [folder / "names.py"]
+
+
+def test_unconfirmed_registration_leaves_a_script_its_next_lines(shell: Shell, net: TrackedBackend) -> None:
+    net.join("cem", 7)
+    outcome = shell("console", typed="register cem --from alice\nsend bob 1\n")
+    assert (outcome.code, "--yes" in outcome.err) == (1, True)
+    assert "1 to bob: in block 1" in outcome.out

@@ -11,6 +11,8 @@ from raclette.cli.output import errors, fail, print_table, readable
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.recipients import Payee
 
+NOT_CONFIRMED = "not confirmed, so nothing was changed; --yes confirms without a question"
+
 
 def is_terminal() -> bool:
     """Return whether standard input is a terminal."""
@@ -37,7 +39,7 @@ def confirm(question: str) -> None:
     with suppress(typer.Abort):
         if typer.confirm(question, err=True):
             return
-    fail("not confirmed, so nothing was changed; --yes confirms without a question")
+    fail(NOT_CONFIRMED)
 
 
 def ask_which(title: str, choices: Sequence[str]) -> int:

@@ -18,6 +18,7 @@ from raclette.cli.output import (
     Json,
     console,
     errors,
+    fail,
     one_line_errors,
     print_json,
     print_table,
@@ -201,6 +202,8 @@ def register(
     if not yes and (peers := at_node(rpc, lambda client: _displaced_peers(client, user_wallet, name, key.address))):
         claims = ", ".join(map(describe, peers))
         warn(readable(f"{name!r} already names {claims}; a registered name takes precedence in payments"))
+        if not prompts.is_terminal():  # a question would consume the script's next lines
+            fail(prompts.NOT_CONFIRMED)
         prompts.confirm(f"Register {name} for {checksum_address(key.address)} permanently?")
 
     async def work(client: RpcClient) -> dict[str, Any]:
