@@ -88,8 +88,10 @@ def test_commands_follow_a_payment_that_loses_its_funding_and_returns(shell: She
     assert "7 (not transferred)" in shell(*asked).out
     for name in ("erin", "bob"):
         history = shell("wallet", "history", name, "--json")
-        (row,) = (row for row in history.json if row["transaction"] == found.json["hash"])
-        assert (row["kind"], row["amount"]) == ("note", "0")
+        (row,) = (row for row in history.json if row.get("removed") == found.json["hash"])
+        assert (row["kind"], row["amount"], row["transaction"]) == ("note", "0", None)
+        assert row in shell("wallet", "history", name, "--json", "--since", "2001-01-01").json
+        assert shell("wallet", "history", name, "--json", "--year", "2001").json == []
         assert "(erin to bob, 7)" in history.err
         assert "can still be executed" in row["note"]
     assert rent.hash.hex() not in shell("wallet", "history", "alice").err

@@ -66,12 +66,13 @@ def history(
         if await currency_of(client) is not None:
             entries = await _across_recoveries(client, entries)
         await _add_depths(client, entries)
-        entries += map(_note, reversed(await notices_of(client, Wallet(wallet), address)))
+        removed = [_note(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
         if not (period.first or period.last):
-            return entries
+            return entries + removed
         tell_summary([str(period)])
         seconds = period.seconds
-        return [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
+        entries = [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
+        return entries + [entry for entry in removed if seconds.start <= entry["time"] < seconds.stop]
 
     entries = at_node(rpc, work, Wallet(wallet).folder)
     currency = at_node(rpc, currency_of)
@@ -100,10 +101,10 @@ async def _add_depths(client: RpcClient, entries: list[dict[str, Any]]) -> None:
 
 
 def _note(notice: Notice) -> dict[str, Any]:
-    """Return the entry of a removed transaction. It has no amount, so that sums stay right."""
+    """Return the entry of a removed transaction. Without `amount` and `transaction`, no script takes it for paid."""
     removal = notice.removal
-    entry = {"time": removal["time"], "block": removal["block"], "transaction": removal["transaction"]["hash"]}
-    entry |= dict.fromkeys(("succeeded", "direction", "from", "to", "token", "tokenId", "depth"))
+    entry = {"time": removal["time"], "block": removal["block"], "removed": removal["transaction"]["hash"]}
+    entry |= dict.fromkeys(("transaction", "succeeded", "direction", "from", "to", "token", "tokenId", "depth"))
     return entry | {"final": False, "kind": "note", "amount": "0", "note": notice.text}
 
 
