@@ -10,6 +10,9 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.chain.validator_registry import ROLL_ADDRESS, with_nodes
 from raclette.engine.contract import Draft
+from raclette.ledgers.coins.script import lock_to
+from raclette.ledgers.coins.transaction import Output, sign_spend
+from raclette.ledgers.coins.wallet import read_coin
 from raclette.node.wire import encode_transactions
 from raclette.primitives.errors import Refused
 from raclette.protocols import PROTOCOLS
@@ -20,11 +23,11 @@ STAKE, STRANGER = 1_000, b"s" * 20
 WEIGHTED = [name for name in PROTOCOLS if PROTOCOLS[name].enrolls]
 
 
-def started(holders, protocol="senate"):
+def started(holders, protocol="senate", ledger="bank"):
     """Return a cluster without fees whose first nodes have equal stakes; the last one has none."""
     cluster = Cluster(holders, 1)
     alloc = with_nodes(even_alloc(4, STAKE), [signer.public_key for signer in cluster.signers[:holders]])
-    cluster.genesis = replace(Genesis(protocol, "bank", alloc=alloc), base_fee=0)
+    cluster.genesis = replace(Genesis(protocol, ledger, alloc=alloc), base_fee=0)
     return cluster.start().run(100)
 
 
@@ -73,3 +76,16 @@ def test_block_without_any_stake_stays_valid_and_the_status_names_it(protocol):
     node.chain.check(block)
     node.chain.adopt(block.hash)
     assert (stakes(node), node.view.facts().lacks_stake) == ([0], True)
+
+
+def test_joint_spend_of_the_last_stake_is_refused_from_a_client_and_dropped_from_a_peer():
+    cluster, keys = started(1, ledger="coins"), [sample_key(1), sample_key(0)]
+    chain = cluster.node(0).chain
+    coins = [read_coin(chain.ledger.query("outputs", [key.address], chain.state(chain.head.hash))[0]) for key in keys]
+    raw = sign_spend(cluster.genesis.chain_id, coins, [Output(2 * STAKE, lock_to(STRANGER))], [[key] for key in keys])
+    with pytest.raises(Refused, match="no stake that can vote"):
+        cluster.submit(1, raw)
+    cluster.inject(0, 1, encode_transactions([raw]))
+    assert len(cluster.node(0).mempool) == 1
+    node = cluster.run(3_000).node(0)
+    assert (stakes(node), len(node.mempool)) == ([STAKE], 0)

@@ -15,15 +15,20 @@ PENDING_MAX = 16
 
 
 class StakeGuard:
-    """Checks of transactions on the head. They execute nothing while two or more enrolled accounts have a stake."""
+    """Checks of transactions on the head. Admission executes nothing while several enrolled accounts have a stake."""
 
     def __init__(self, chain: Chain, mempool: Mempool) -> None:
         self._chain, self._mempool = chain, mempool
         self._holder: tuple[bytes, bytes | None] = b"", None
+        self._suspect: bytes | None = None
 
     def check(self, transaction: Transaction) -> None:
         """Raise Refused if the transaction, after its sender's pending ones, would leave no stake that can vote."""
-        if transaction.sender != self._last_holder() or transaction.hash in self._mempool:
+        holder = self._last_holder()
+        if holder is None or transaction.hash in self._mempool:
+            return
+        # The sender of a spend is only the owner of its first coin.
+        if transaction.sender != holder and len(transaction.conflicts) < 2:
             return
         nonce, pending = transaction.nonce, self._pending(transaction.sender)
         before = [one for one in pending if nonce is None or one.nonce is None or one.nonce < nonce]
@@ -37,7 +42,14 @@ class StakeGuard:
     def pooled_ending(self) -> Transaction | None:
         """Return a pooled transaction that would end the chain: a relayed one, or one that was harmless at first."""
         holder = self._last_holder()
+        suspect, self._suspect = self._suspect, None
+        if suspect is not None and (ending := self._ending(self._pending(suspect))) is not None:
+            return ending
         return None if holder is None else self._ending(self._pending(holder))
+
+    def suspect(self, transaction: Transaction) -> None:
+        """Let the next `pooled_ending` check this sender too: a contract or a joint spend can take another's stake."""
+        self._suspect = transaction.sender
 
     def _pending(self, sender: bytes) -> list[Transaction]:
         return [transaction for transaction, _ in islice(self._mempool.waiting(sender), PENDING_MAX)]
