@@ -455,3 +455,27 @@ def test_record_of_format_1_is_honoured_once(tries_other_chain: bool, shell: She
                 assert ([shell(*PAY).code for _ in range(2)], paid(shell)) == ([0, 0], 10)
         assert (shell(*PAY, "--json").json["hash"], mine(world)) == (sent, 0)
         assert (shell(*PAY).code, mine(world)) == (WAITS, 1)
+
+
+def test_command_that_loses_its_nonce_without_finality_ends_and_names_its_record(
+    shell: Shell, people: Wallet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(submission, "PATIENCE_S", 0)
+    monkeypatch.setattr(submission, "POLL_S", None)  # a wait fails
+    with node(shell, kind=FakeBackend) as stale, node(shell, kind=FakeBackend) as world:
+        monkeypatch.setattr(world.backend, "consensus", lambda: {"mines_on_request": True})
+        shell("send", "bob", "1")
+        mine(world, final=False)
+        with repeating(shell, lambda body: (world.url, stale.url if b'"pending"' in body else world.url)):
+            shell.refusal(REFUSED, *PAY)
+        (record,) = people.folder.glob("waiting/*.open")
+        assert f"delete {record}" in shell.refusal(REFUSED, *PAY)
+        record.unlink()
+        assert (shell(*PAY).code, mine(world), paid(shell)) == (0, 1, 5)
+
+
+def test_payment_on_a_chain_without_stake_names_that_cause(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    with node(shell) as world:
+        host = world.backend.host_info() | {"conditions": [{"name": "no-stake", "detail": "no stake"}]}
+        monkeypatch.setattr(world.backend, "host_info", lambda: host)
+        assert shell(*PAY, "--json").json["waits"] == "no stake"

@@ -25,6 +25,7 @@ from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
+from raclette.wallet.chain_facts import mines_on_request
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
@@ -145,10 +146,7 @@ async def awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool =
 
 async def _mines_on_request(client: RpcClient) -> bool:
     """Return whether blocks come only after `raclette chain mine`, and print a note if so. False if the call fails."""
-    try:
-        if not (await client.call("raclette_consensusState")).get("mines_on_request"):
-            return False
-    except (RpcError, Unreachable):
+    if not await mines_on_request(client):
         return False
     errors.print("this node mines on request: `raclette chain mine` makes the next block", markup=False, soft_wrap=True)
     return True

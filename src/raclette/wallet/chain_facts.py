@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from raclette.wallet.client import RpcClient
-from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.rpc_errors import RpcError, Unreachable
 
 # `extraData` of block 0 in the networks of `raclette up`; as long as the default, since protocols parse this field.
 SAMPLE_MARK = b"Test net"
@@ -53,6 +53,14 @@ async def base_fee_of(client: RpcClient) -> int:
     """Return the head's base fee in wei; 0 if it has none, or at a page's port."""
     block = await _call(client, lambda page: {}, "eth_getBlockByNumber", "latest", False)
     return int(block.get("baseFeePerGas") or "0x0", 16)
+
+
+async def mines_on_request(client: RpcClient) -> bool:
+    """Return whether the node makes blocks only after `raclette chain mine`. False if the call fails."""
+    try:
+        return bool((await client.call("raclette_consensusState")).get("mines_on_request"))
+    except (RpcError, Unreachable):
+        return False
 
 
 async def _call(client: RpcClient, from_page: Callable[[dict[str, Any]], Any], method: str, *parameters: Any) -> Any:

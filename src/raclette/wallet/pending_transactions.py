@@ -26,7 +26,17 @@ POLL_S = 0.1
 # Time that an equal transaction may take to be included before it counts as stuck.
 ON_ITS_WAY_S = 2.0
 # Conditions of a node (`node/health/condition_rules.py`) during which it sees no new blocks.
-_HALTING = ("damaged", "failed", "wrong-genesis", "other-version", "isolated", "no-quorum", "forked", "too-far-behind")
+_HALTING = (
+    "damaged",
+    "failed",
+    "wrong-genesis",
+    "other-version",
+    "isolated",
+    "no-stake",
+    "no-quorum",
+    "forked",
+    "too-far-behind",
+)
 
 
 # Advice for a transaction whose outcome is unknown.

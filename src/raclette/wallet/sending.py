@@ -140,13 +140,13 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
         except RpcError as error:
             if not await is_known(client, sent):
                 why = str(error).partition(":")[0]
-                pruned = unless_pruned(await first_block(client))
-                if pruned and record.name is None:  # the record would refuse every later equal command, too
-                    pruned += f", or delete {record.path} if you know the outcome"
+                advice = unless_pruned(await first_block(client))
+                if record.name is None:  # the record would refuse every later equal command, too
+                    advice += f", or delete {record.path} if you know the outcome"
                 second = "--again" if record.name is None else "another --id"
                 said = (
                     f"the same was sent before as {sent['hash']}, which this node lacks and refuses for now ({why}); "
-                    f"it may be paid: repeat the command when the node has caught up{pruned}; "
+                    f"it may be paid: repeat the command when the node has caught up{advice}; "
                     f"{second} sends a second one"
                 )
                 raise Refused("outcome-unknown", said) from None

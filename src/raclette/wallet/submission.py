@@ -10,10 +10,12 @@ from contextlib import suppress
 from weakref import WeakValueDictionary
 
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.chain_facts import mines_on_request
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import (
     INCLUSION_TIMEOUT_S,
     LOOK_FIRST,
+    PATIENCE_S,
     POLL_S,
     Equal,
     Keep,
@@ -142,14 +144,14 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
     If the nonce is in use, an empty lookup proves nothing: a lagging node may answer it, and a pending rival may lose.
     """
     now = asyncio.get_running_loop().time
-    deadline = now() + INCLUSION_TIMEOUT_S
+    patience, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
     with suppress(RpcError, Unreachable):
         while not await is_known(client, sent):
             if not is_nonce_used(refusal):
                 return False
             if sender is not None and await is_nonce_superseded(client, sender, sent):
                 return False
-            if now() >= deadline or await why_halted(client):
+            if now() >= deadline or await why_halted(client) or (now() >= patience and await mines_on_request(client)):
                 return None
             await asyncio.sleep(POLL_S)
         return True
