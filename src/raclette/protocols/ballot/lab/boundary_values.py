@@ -192,7 +192,7 @@ def _ask_patience(poll: Poll) -> None:
             timers = [effect for effect in effects if isinstance(effect, SetTimer) and effect.name == name]
             waits += [timer.delay // MILLISECOND for timer in timers]
             poll.now += waits[-1] if waits else 0
-        expect(f"how long each round at height {height + 1} lasts", waits, wanted)
+        expect(f"how long each round at height {height + 1} lasts", waits, [max(20, ms) for ms in wanted])  # REP-9
         for voter in voters:
             poll.show(poll.vote(voter, block))
         if poll.chain.head.hash != block.hash or poll.round:  # BAL-55: with two phases what was learnt is kept
