@@ -9,10 +9,10 @@ import { lockWhenHidden } from "./auto-lock.js";
 import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat } from "./chats.js";
 import { enter } from "./entrance.js";
-import { NOT_LOADED, homeView, loadForOffline } from "./home.js";
+import { homeView, loadForOffline } from "./home.js";
+import { notaryView, openFiles, treasuryView } from "./lazy-tabs.js";
 import { openedLink } from "./links.js";
 import { earlierChainBanner, lostBanner } from "./lost-list.js";
-import { notaryView, openFiles } from "./notary.js";
 import { openPay } from "./pay-form.js";
 import { pendingBanners, unsentBanners } from "./pending.js";
 import { openProfile } from "./profile.js";
@@ -35,17 +35,6 @@ const root = document.getElementById("app"), title = h("h1", { tabindex: -1 }), 
 const banners = h(".stack.tight", { role: "status" }), content = h(".content"), tabs = h(".tabs");
 const offered = () => TABS.filter(({ needs }) => !needs || can(needs));
 let view, tab, linkWaits = false;
-
-/** Return the treasury's tab, whose code is fetched when it is first shown. */
-function treasuryView(account) {
-  const made = { title: t("Treasury"), element: h(".stack"), update: () => {} };
-  const start = ({ startTab }) => {
-    made.update = startTab(made.element, account);
-    draw();
-  };
-  import("./treasury/tab.js").then(start, () => fill(made.element, banner("bad", NOT_LOADED)));
-  return made;
-}
 
 function route() {
   if (openedLink().path === "join") return; // the page is reloading

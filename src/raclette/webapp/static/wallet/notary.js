@@ -20,7 +20,8 @@ const NO_RECEIPT = {
 
 const fileName = hash => storage.load(`file/${hash}`);
 
-export function notaryView() {
+/** Fill the tab's element, and return the function that updates it. */
+export function startTab(element) {
   const list = h(".stack.tight"), rows = pager();
   const onchange = ({ target }) => {
     openFiles([...target.files]);
@@ -36,7 +37,8 @@ export function notaryView() {
     const stamps = items().filter(item => item.kind === "stamp" && item.state !== "failed");
     fill(list, stamps.length > 0 && [h("h2", t("Your stamps")), h(".card.list", rows.cut(stamps).map(stampRow))], rows.end(stamps));
   };
-  return { title: t("Notary"), update, element: h(".stack", drop, list) };
+  fill(element, drop, list);
+  return update;
 }
 
 /** Hash the one file of the list. Show its stamps, and offer to add the account's own. */
