@@ -78,6 +78,9 @@ function memberAccount(ticket) {
 async function signJoining(attempt, ticket, typed) {
   const name = await freeName(typed);
   const { address } = memberAccount(ticket);
+  // Another tab's joining may have reached the node. Discarding it would only lose its name.
+  const onItsWay = unsettled(ticket.address).find(record => record.state === "waiting");
+  if (onItsWay) return { name, ...onItsWay };
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
   const joining = { ...(await prepare(ticket, action("join", address))), name };
   // If another tab has signed meanwhile, both follow its joining.
