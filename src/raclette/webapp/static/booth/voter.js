@@ -95,9 +95,12 @@ export function start(name, lookedUp) {
     if (voter.replaced) return notice("alert.bad", t("This link was replaced"), t("The organiser has made a new link for you. If you did not ask for that, report it to the trustees."));
     if (isUncounted(status)) return screen("void", () => [voidNotice(status), publicLink(status)]);
     const credential = storage.load(slot());
-    if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
-    if (voter.ballots) noteBallot(name, key.address, voter);
     const unsent = unsentNotes().find(note => note.from === key.address && note.election === name);
+    if (voter.ballots && !(credential && fits(credential))) {
+      if (unsent && status.phase !== "voting") fill(lost, banner("bad", t("Voting has ended, and your new choice has not been recorded.")));
+      return screen("used", () => [lost, used()]);
+    }
+    if (voter.ballots) noteBallot(name, key.address, voter);
     if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at} ${expected} ${failure} ${unsent?.id} ${unrecorded?.receipt} ${castTimes}`, () => [lost, counted(credential, unsent, unrecorded)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
