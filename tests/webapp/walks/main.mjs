@@ -1,58 +1,89 @@
 // One seeded walk of a person through the pages. It prints its steps, and exits with 1 if an invariant is broken.
+// OMISSIONS.md lists what it leaves out.
 import assert from "node:assert/strict";
 import { plan } from "../../../tools/crowd/visitors/plan.mjs";
 import { pick, random, weighted } from "./chance.mjs";
-import { pass, sleep } from "./clock.mjs";
+import { after, pass, sleep } from "./clock.mjs";
+import { fillIn, readSecret } from "./forms.mjs";
 import * as invariants from "./invariants.mjs";
 import { note, steps } from "./log.mjs";
-import { CONDITIONS, control, setCondition } from "./network.mjs";
+import { CONDITIONS, control, makeBlock, setCondition } from "./network.mjs";
 import { isSubmit, labelOf, Tab, tabs, textOf } from "./tab.mjs";
-import { ENTRIES, FACTS, HOMEWARD, ONWARD, OTHER_ACCOUNT } from "./wording.mjs";
+import { CHANGED_VOTE, FACTS, HOMEWARD, KEEP, ONWARD, OTHER_ACCOUNT, RARE, SIGN_IN } from "./wording.mjs";
 
-const STEPS = 120;
+const STEPS = 150;
 const PAUSES_MS = [0, 50, 400, 400, 1000, 3000];
 // Longer than the longest delay of a request and the slowest poll together.
 const HEALING_MS = 65_000;
 // The weight of pressing nothing while the page works.
 const PATIENCE = 20;
 const HOMEWARD_PRESSES_MAX = 6;
+// The shares of confirmations before which the network stalls, or begins to hinder transactions.
+const STALL_SHARE = 0.3;
+const HINDERED_SHARE = 0.6;
+const HINDRANCES = ["stalling transactions", "stalling transactions", "losing answers", "overloaded", "stalled"];
+// The step from which the organiser may close the voting, if the walk is a voter's.
+const CLOSING_STEP = plan.role === "voter" && plan.seed % 2 ? STEPS / 2 : Infinity;
 // Whether the person repeats each press in the other tab.
 const IS_DOUBLING = plan.seed % 3 === 1;
 const wait = milliseconds => pass(milliseconds, invariants.readPages);
 let tab = new Tab(invariants.noteWrite);
-// A trustee writes the secret down.
-let secret = "";
-
-function fillIn(form) {
-  for (const input of [...form.elements].filter(one => !one.value)) {
-    const { name } = input.attributes;
-    input.value = name === "secret" ? secret : (ENTRIES[name]?.() ?? "");
-    if (input.value) input.fire("input");
-  }
-}
+let step = 0;
 
 function weightOf(one) {
   if (OTHER_ACCOUNT.test(labelOf(one))) return 0;
+  if (RARE.test(labelOf(one))) return 40;
   if (one.localName === "input") return one.checked ? 1 : 8;
   if (isSubmit(one)) return one.closest("form").querySelector(".problem")?.textContent ? 4 : 16;
   if (ONWARD.test(labelOf(one))) return 12;
-  return labelOf(one) === "Close" ? 4 : 1;
+  return labelOf(one) === "Close" || KEEP.test(labelOf(one)) ? 4 : 1;
+}
+
+function prepare(chosen) {
+  if (isSubmit(chosen) && !chosen.hasAttribute("aria-disabled")) fillIn(chosen.form);
 }
 
 function press(chosen) {
-  if (isSubmit(chosen)) fillIn(chosen.form);
+  prepare(chosen);
   invariants.press(tab, chosen);
 }
 
+/** Confirm an act on a connection that has already stalled, lose patience, and reload. */
+async function confirmInStall(chosen) {
+  const { form } = chosen;
+  setCondition("stalled");
+  const pressed = invariants.press(tab, chosen);
+  await wait(pick(PAUSES_MS));
+  const isUnsent = !pressed.hash && !form?.querySelector(".problem").textContent;
+  setCondition("sound");
+  reload();
+  await wait(2000);
+  const signIn = tab.controls().find(one => SIGN_IN.test(labelOf(one)));
+  if (signIn) press(signIn);
+  await wait(2000);
+  if (isUnsent) invariants.checkUnsentActIsNamed(tab, pressed);
+}
+
+async function closeVoting() {
+  await makeBlock(); // the block of the closing would hide a pooled ballot from the walk
+  if (await control("walk_close")) note("the organiser closes the voting");
+}
+
 async function pressAny() {
-  secret = tab.document.querySelector(".large-code code")?.textContent ?? secret;
+  readSecret(tab);
   const chosen = weighted([
     [null, tab.shown(".spinner").length && PATIENCE],
     ...tab.controls().map(one => [one, weightOf(one)]),
   ]);
   if (!chosen) return;
   const label = labelOf(chosen);
-  press(chosen);
+  prepare(chosen);
+  if (step >= CLOSING_STEP && isSubmit(chosen) && random() < 0.5) after(pick(PAUSES_MS), closeVoting);
+  if (invariants.titleOf(tab, chosen)) {
+    if (random() < STALL_SHARE) return confirmInStall(chosen);
+    if (random() < HINDERED_SHARE) setCondition(pick(HINDRANCES));
+  }
+  invariants.press(tab, chosen);
   if (!IS_DOUBLING) return;
   await wait(pick(PAUSES_MS));
   switchTab();
@@ -63,6 +94,19 @@ async function pressAny() {
 function reload() {
   note(`${tab.name}: reload`);
   tab.window.location.reload();
+}
+
+async function openLinkInOutage() {
+  setCondition(pick(["down", "overloaded"]));
+  note(`${tab.name}: open the link`);
+  tab.openLink();
+  await wait(pick([50, 400, 3000]));
+  setCondition("sound");
+}
+
+function goBack() {
+  note(`${tab.name}: back`);
+  tab.history.back();
 }
 
 function switchTab() {
@@ -88,6 +132,17 @@ async function goHome() {
   }
 }
 
+/** Cast a changed answer. The count reveals only the last ballot, which random presses rarely make such a one. */
+async function castChangedVote() {
+  tab.openLink();
+  for (const label of CHANGED_VOTE) {
+    await wait(1000);
+    const chosen = tab.controls().find(one => labelOf(one).startsWith(label));
+    if (chosen) press(chosen);
+  }
+  await wait(5000);
+}
+
 async function checkReloadShowsTheSame() {
   const facts = async () => {
     await goHome();
@@ -103,15 +158,18 @@ async function walk() {
   const moves = [
     [pressAny, 70],
     [switchTab, 30 * random()],
-    [changeNetwork, 10],
-    [reload, 6],
+    [changeNetwork, 6],
+    [() => setCondition("sound"), 6],
+    [reload, 3],
+    [openLinkInOutage, 3],
+    [goBack, 3],
     [outlastConsent, 2],
   ];
   if (IS_DOUBLING) switchTab();
   await wait(2000);
   assert(tab.controls().length, "the page has not loaded");
-  changeNetwork();
-  for (let step = 0; step < STEPS; step++) {
+  await pick([changeNetwork, openLinkInOutage])();
+  for (; step < STEPS; step++) {
     await weighted(moves)();
     await wait(pick(PAUSES_MS));
     invariants.checkWaitingActIsNamed();
@@ -119,6 +177,7 @@ async function walk() {
   setCondition("sound");
   await wait(HEALING_MS);
   for (tab of tabs) await goHome();
+  if (plan.role === "voter" && plan.seed % 4 === 2) await castChangedVote();
   await wait(HEALING_MS / 2);
   for (tab of tabs) await checkReloadShowsTheSame();
   invariants.checkExecutions();

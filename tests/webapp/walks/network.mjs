@@ -1,4 +1,4 @@
-// The way to the node, on which requests are delayed, dropped or repeated, or lose their answer.
+// The way to the node, on which requests are delayed, stalled, dropped, refused or repeated, or lose their answer.
 import { once } from "node:events";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
@@ -11,13 +11,17 @@ import { note, short } from "./log.mjs";
 const HOP_MS = 20;
 const DELAYS_MS = [500, 3000, 8000, 30_000];
 const BLOCK_MS = [10, 300, 2000];
-const FAULTS = { delayed: 1, dropped: 1, unanswered: 1, repeated: 1 };
+// The statuses with which a proxy answers in the node's place: before the node has got the request, and afterwards.
+const HTTP_ERRORS = { refused: [403, 429, 502, 503], "cut off": [500, 502, 504] };
+const FAULTS = { delayed: 1, dropped: 1, unanswered: 1, repeated: 1, refused: 1, "cut off": 1 };
 // The weights of a request's fates.
 export const CONDITIONS = {
   sound: { read: { served: 1 }, send: { served: 1 } },
-  flaky: { read: { served: 20, ...FAULTS }, send: { served: 1, ...FAULTS } },
+  flaky: { read: { served: 30, ...FAULTS }, send: { served: 1, ...FAULTS } },
   "losing answers": { read: { served: 1 }, send: { unanswered: 1, repeated: 2 } },
   "stalling transactions": { read: { served: 1 }, send: { dropped: 8, delayed: 1 } },
+  overloaded: { read: { served: 2, refused: 1, "cut off": 1 }, send: { refused: 1, "cut off": 1 } },
+  stalled: { read: { stalled: 1 }, send: { stalled: 1 } },
   down: { read: { dropped: 1 }, send: { dropped: 1 } },
 };
 let condition = CONDITIONS.sound;
@@ -25,6 +29,8 @@ let condition = CONDITIONS.sound;
 const answers = new Map();
 /** The transactions in the walk's blocks, by hash. */
 export const included = new Map();
+/** The signed transactions that have left the browser. */
+export const departed = new Set();
 
 export function setCondition(name) {
   note(`the network is ${name}`);
@@ -46,7 +52,7 @@ export async function control(method) {
   return result;
 }
 
-async function makeBlock() {
+export async function makeBlock() {
   for (const transaction of await control("walk_block")) {
     note(`${short(transaction.hash)} ${transaction.succeeded ? "is executed" : "fails in its block"}`);
     included.set(transaction.hash, transaction);
@@ -67,28 +73,37 @@ async function send(body) {
   return answer;
 }
 
+const responseOf = (status, body) => ({ status, headers: new Map(), json: async () => JSON.parse(body) });
+
 /** Return a page's answer. A request goes on after its page has closed or given up. */
 export function post(window, { body, signal }) {
   const [serve, fates] = body.includes("eth_sendRawTransaction") ? [send, condition.send] : [read, condition.read];
   const fate = weighted(Object.entries(fates));
   const legs = [HOP_MS, ["delayed", "repeated"].includes(fate) ? pick(DELAYS_MS) : HOP_MS];
   const [back, there] = fate === "delayed" ? pick([legs, legs.toReversed()]) : legs;
+  if (serve === send) departed.add(JSON.parse(body).params[0]);
   if (serve === send && fate !== "dropped") note(`a transaction leaves, and is ${fate}`);
   return new Promise((resolve, reject) => {
     const fail = () => window.closed || reject(new TypeError("Failed to fetch"));
     signal?.addEventListener("abort", fail);
+    if (fate === "stalled") return;
     if (fate === "repeated") after(HOP_MS, () => serve(body));
     after(there, async () => {
       if (fate === "dropped") return fail();
-      const answer = await serve(body);
-      const response = { status: 200, headers: new Map(), json: async () => JSON.parse(answer) };
+      const answer = fate === "refused" ? null : await serve(body);
+      const response = fate in HTTP_ERRORS ? responseOf(pick(HTTP_ERRORS[fate]), "<html>") : responseOf(200, answer);
       after(back, fate === "unanswered" ? fail : () => window.closed || resolve(response));
     });
   });
 }
 
+function withPlantedBug(url, source) {
+  const edits = plan.edits.filter(([script]) => url.endsWith(`/${script}`));
+  return edits.reduce((edited, [, old, planted]) => edited.replace(old, planted), source);
+}
+
 /** Fetch a file of the page, which always arrives. */
 export async function download(url) {
   if (texts.has(url)) return;
-  await new Promise(done => after(0, async () => done(texts.set(url, await exchange(url)))));
+  await new Promise(done => after(0, async () => done(texts.set(url, withPlantedBug(url, await exchange(url))))));
 }

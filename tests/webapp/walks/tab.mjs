@@ -3,6 +3,7 @@ import { plan } from "../../../tools/crowd/visitors/plan.mjs";
 import { Visitor } from "../../../tools/crowd/visitors/visitor.mjs";
 import { Storage } from "../../../tools/crowd/visitors/window.mjs";
 import { after } from "./clock.mjs";
+import { History } from "./history.mjs";
 import { download, post } from "./network.mjs";
 
 export const tabs = [];
@@ -47,17 +48,24 @@ export class Tab extends Visitor {
     super({});
     this.name = `tab ${tabs.push(this)}`;
     this.localStorage = storageOf(this, onWrite);
+    this.openLink();
+  }
+
+  openLink() {
+    this.history = new History(this);
     this.navigate(plan.url);
   }
 
   navigate(url) {
-    super.navigate(url);
-    const { location, document } = this.window;
     // A person who is led to another page opens the own link again.
-    location.replace = () => this.navigate(plan.url);
+    if (new URL(url).pathname !== new URL(plan.url).pathname) return this.openLink();
+    super.navigate(url);
+    const { location, document } = Object.assign(this.window, { history: this.history });
+    location.replace = () => this.openLink();
     location.assign = hash => {
-      if (hash !== location.hash) after(0, () => document === this.document && document.fire("hashchange"));
-      location.href = new URL(hash, location);
+      if (hash === location.hash) return;
+      after(0, () => document === this.document && document.fire("hashchange"));
+      this.history.pushState(null, "", hash);
     };
     Object.defineProperty(location, "hash", { get: () => new URL(location).hash, set: location.assign });
   }
@@ -80,6 +88,7 @@ export class Tab extends Visitor {
   }
 
   activate(control) {
+    for (const input of this.document.querySelectorAll("[checked]")) input.checked ??= true;
     const { type, name, href } = control.attributes;
     if (href) return this.window.location.assign(href);
     if (control.localName === "input") {
