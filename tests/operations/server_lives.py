@@ -159,9 +159,9 @@ class Life:
         self.pay(machine, blocks=0)
 
     def drop_repository(self, machine):
-        for folder in (machine.folder, machine.folder / "backup"):
-            (folder / restic.FILE).unlink(missing_ok=True)
+        (machine.folder / restic.FILE).unlink(missing_ok=True)
         machine.has_repository, machine.is_0_19 = False, False
+        self.timer(machine)
 
     def clone(self, machine):
         """Return a copy of the machine's disk: a second machine, or the image for a later rollback."""

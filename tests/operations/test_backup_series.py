@@ -183,6 +183,16 @@ def test_restore_names_a_damaged_snapshot_instead_of_taking_another(repository):
 
 
 @pytest.mark.slow
+def test_restore_takes_a_full_id_and_advises_an_earlier_backup_if_it_is_damaged(repository, plain_restic):
+    repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))
+    [file] = Path("storage/snapshots").iterdir()
+    assert "lacks chain.backup" in run(f"{RESTORE} storage --snapshot {file.name}", 3)
+    assert "cannot be fetched" in run(f"{RESTORE} storage --snapshot {file.name[:8]}{'0' * 56}", 3)
+    flip_a_bit_of(Path("copy/file"), plain_restic)
+    assert "an earlier one with --snapshot" in run(f"{RESTORE} storage", 3)
+
+
+@pytest.mark.slow
 def test_damaged_snapshot_stops_no_upload(repository):
     Path("storage/snapshots", "ab" * 32).write_bytes(bytes(300))
     made = repository.upload(Path("copy"), Snapshot(0, "", "01", height=1, key="02"))

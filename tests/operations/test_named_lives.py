@@ -7,7 +7,9 @@ from programs import program
 from restic_programs import FakeRestic, RealRestic
 from server_lives import DAY, HOUR, NO_LISTING, SHORT_LISTING, Life
 
+from raclette.deploy.server.backup import back_up
 from raclette.live.replaced_backups import NotContinued
+from raclette.primitives.errors import StoreRefused
 
 pytestmark = pytest.mark.slow
 
@@ -210,6 +212,19 @@ def test_clock_that_jumps_neither_loses_nor_hides_the_highest_snapshot(life):
     life.set_clock(life.founder, 0)
     work(life, life.founder)
     assert life.restore().blocks == life.founder.blocks
+
+
+def test_naming_the_repository_again_removes_the_lock_of_a_killed_thinning(life):
+    life.restic.held["killed"] = "forget"
+    with pytest.raises(StoreRefused, match="Repeat the command in 30 minutes"):
+        back_up(life.founder.folder, life.repository)
+    life.wait(HOUR // 2)
+    assert back_up(life.founder.folder, life.repository).uploaded
+
+
+def test_copy_with_a_link_to_a_lost_folder_restores(life):
+    (life.founder.folder / "backup/notes").symlink_to("../lost")
+    assert life.restore_copy(life.founder).blocks == life.founder.blocks
 
 
 def test_snapshot_with_an_impossible_number_stops_no_upload(life):

@@ -41,7 +41,7 @@ def fetch_later(folder: Path, store: Store, date: float) -> list[Snapshot] | Non
 def warn_of_unreadable(ids: Sequence[str]) -> None:
     """Name the snapshots that a listing has left out."""
     if ids:
-        say(f"warning: these snapshots are damaged or cannot be read, and not listed: {', '.join(ids)}", to=errors)
+        say(f"warning: these backups are damaged or cannot be read, and not listed: {', '.join(ids)}", to=errors)
 
 
 def show_later_copy(data_dir: Path, store: Store) -> Extent | None:

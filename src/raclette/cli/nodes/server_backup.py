@@ -15,7 +15,7 @@ from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.deploy.server import restic
-from raclette.deploy.server.backup import FOLDER, back_up, backup_lock
+from raclette.deploy.server.backup import FOLDER, back_up, backup_lock, links_without_content
 from raclette.deploy.server.public_page import node_name, publish, renew_scripts
 from raclette.deploy.server.restic import Repository, full_address
 from raclette.primitives.errors import ConfigError
@@ -77,6 +77,8 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
         renew_scripts(folder, folder)
         publish(folder)
     used = Repository.of(folder)
+    for link in links_without_content(folder):
+        say(f"warning: the backup has only the link {link}, not its target; back that up yourself", to=errors)
     if copies.lacks:
         say(f"warning: {LACKS.format(number=copies.lacks)}", to=errors)
     elif copies.rival:

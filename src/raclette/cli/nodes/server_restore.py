@@ -170,10 +170,18 @@ def _is_restored(folder: Path, origin: str) -> bool:
 def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snapshot]]:
     """Restore a folder in `staging`. Return what it brings back, and the later snapshots of its repository."""
     check_complete(copy)
-    shutil.copytree(copy, staging, dirs_exist_ok=True)
+    shutil.copytree(copy, staging, ignore=_broken_links, dirs_exist_ok=True)
     found = _verify(staging)
     with closing(open_existing(staging / DATA / "db")[0]) as store:
         return found, fetch_later(staging, store, time.time()) or []
+
+
+def _broken_links(folder: str, names: list[str]) -> list[str]:
+    """Warn of the links among these names whose targets this machine lacks, and return them."""
+    broken = [name for name in names if not Path(folder, name).exists()]
+    for name in broken:
+        say(f"warning: the link {Path(folder, name)} has no target, and is not restored", to=errors)
+    return broken
 
 
 def _restore_snapshot(
@@ -185,8 +193,15 @@ def _restore_snapshot(
         snapshots, damaged = source.listing()
         if wanted is None and damaged:
             raise needs_choice(f"damaged backups ({', '.join(damaged)}), which may have more blocks than the others")
+        warn_of_unreadable(damaged)
         chosen = choose_snapshot(snapshots, wanted)
-        source.download(chosen, staging)
+        try:
+            source.download(chosen._replace(id=wanted or chosen.id), staging)  # restic checks the rest of a long id
+        except StoreRefused as error:
+            raise StoreRefused(
+                f"backup {wanted or chosen.id} cannot be fetched: {error}. If it is damaged, show the backups with "
+                "--list, and choose an earlier one with --snapshot"
+            ) from error
     check_complete(staging)
     source.save(staging)
     found = _verify(staging)

@@ -1,5 +1,6 @@
 """A server's backup: one folder with all that its node needs on another machine, and its upload to a repository."""
 
+import os
 import socket
 import subprocess
 import time
@@ -83,7 +84,8 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
     try:
         if new_repository is not None:
             new_repository.save(folder)
-            copies = Copies(copies.local, own=copies.own)  # it may be the former one at a new address
+            # It may be the former one, at the same address or a new one.
+            copies = Copies(copies.local, own=copies.own, locks=copies.locks, locks_since=copies.locks_since)
         for reached in _steps(folder, copies):
             copies = reached
             write_copies(folder / DATA, copies)
@@ -208,6 +210,14 @@ def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:
     if manifest["head"] and not manifest["final"]:  # no finality
         return content
     return content._replace(final=manifest["final"], final_hash=manifest["final_hash"].removeprefix("0x"))
+
+
+def links_without_content(folder: Path) -> list[Path]:
+    """Return the links of a node's folder whose targets its backup lacks."""
+    copy = (folder / FOLDER).resolve()
+    lacking = [path for path in copy.rglob("*") if not (os.path.exists(path) and path.resolve().is_relative_to(copy))]
+    originals = (folder / path.relative_to(copy) for path in lacking)
+    return sorted(path for path in originals if path.is_symlink())
 
 
 def _copy_files(folder: Path) -> None:

@@ -31,6 +31,10 @@ umask 077
 mkdir -p backup/data
 copy() {
     if test -d "$1"; then
+        # The operator may have replaced a link by its folder.
+        if test -L "$2/${1##*/}"; then
+            rm "$2/${1##*/}"
+        fi
         cp -R "./$1" "$2"
     elif test -f "$1"; then
         # A full disk must not cut off the earlier copy.
@@ -47,6 +51,8 @@ done
 for name in node.key past.json resets; do
     copy "data/$name" backup/data
 done
+# A restored server must not upload to a repository that the operator has dropped.
+test -e repository.toml || rm -f backup/repository.toml
 # A reset that the operator has deleted would halt the restored node. A lost data folder is no such deletion.
 for path in backup/data/resets/term-*.json; do
     if test -d data/db && ! test -e "${path#backup/}"; then

@@ -54,9 +54,9 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
     if not snapshots:
         raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
     if wanted is not None:
-        if chosen := [one for one in snapshots if one.id == wanted]:
+        if chosen := [one for one in snapshots if wanted.startswith(one.id)]:
             return chosen[0]
-        raise needs_choice(f"no snapshot {wanted!r}")
+        raise needs_choice(f"no readable backup {wanted!r}")
     counted = not_given_up(snapshots)
     if len({one.chain for one in counted}) != 1:
         raise needs_choice("backups of several chains")
@@ -73,7 +73,7 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
 
 def needs_choice(doubt: str) -> ConfigError:
     """Return the refusal of a restore that does not guess."""
-    return ConfigError(f"the repository has {doubt}; show them with --list, and choose one with --snapshot")
+    return ConfigError(f"the repository has {doubt}; show the backups with --list, and choose one with --snapshot")
 
 
 @contextmanager
