@@ -115,3 +115,38 @@ def test_claim_without_headers_blocks_neither_reads_nor_writes(monkeypatch, with
         assert bob.add_data("vote") == 1
         ann.close()
         eventually(lambda: bob.lag is None, "the end of the claim")
+
+
+def voting_rule(*, is_honest):
+    def one_each(record, past):
+        return not (is_honest and past.has("voter", record.value["voter"]))
+
+    return one_each
+
+
+def peer_with_votes(name, voters):
+    """Return a peer whose rule allows repeated voters, with one block for each vote."""
+    rule = voting_rule(is_honest=False)
+    chain = Blockchain(valid=rule)
+    for choice, voter in enumerate(voters):
+        chain.add_data({"voter": voter, "choice": choice})
+        chain.mine_block()
+    return Peer(name, chain=chain, valid=rule)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("remaining", [None, Lag(1, VOTES, is_fetching=False)])
+def test_invalid_branch_ends_its_own_lag_and_no_other(withheld, remaining):
+    with Peer("bob", valid=voting_rule(is_honest=True)) as bob, peer_with_votes("eve", "aabcd") as eve:
+        if remaining:
+            with peer_with_votes("ann", range(VOTES)) as ann:
+                begin_fetch(withheld, ann, bob)
+            eventually(lambda: bob.lag == Lag(0, VOTES, is_fetching=False), "the end of the fetch")
+        withheld.add(GetBodies)
+        eve.connect(*bob.address)
+        eventually(lambda: bob.lag == Lag(0, 5, is_fetching=True), "checked headers")
+        withheld.clear()
+        eventually(lambda: bob.lag == remaining, "the refusal of the second vote")
+        eve.close()
+        eventually(lambda: not bob.peers, "the end of the link")
+        assert (bob.lag, len(bob.get_data())) == (remaining, 1)

@@ -119,6 +119,10 @@ class SyncHandler:
         """Return the height of the highest checked header whose block is not here yet; 0 if there is none."""
         return self._sync.highest()
 
+    def is_on_invalid_branch(self, block_hash: bytes) -> bool:
+        """Return whether the block was dropped with the last invalid block that sync has downloaded."""
+        return block_hash in self._sync.invalid_branch
+
     def may_be_shown_more(self) -> bool:
         """Return whether a peer claims a better head and has not failed to deliver it."""
         return self._sync.may_be_shown_more()

@@ -68,6 +68,8 @@ class Sync:
         self._proven = 0
         # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
         self.useful_answers = 0
+        # The hashes of the last invalid block and of its queued descendants.
+        self.invalid_branch: Container[bytes] = ()
 
     def start(self, now: int, bare: int) -> Effects:
         """Note that an engine has started. Up to height `bare`, the last one may have left blocks uncertified."""
@@ -297,8 +299,9 @@ class Sync:
         wanted = self._queue.get(block_hash)
         if wanted is None:
             return ()
-        self._queue.remove_branch(block_hash)
+        dropped = self._queue.remove_branch(block_hash)
         if reason is not None:
+            self.invalid_branch = {one.header.hash for one in dropped}
             mark("invalid-block-from-sync")
             self._check.condemn(now, block_hash)
             self._punish(now, wanted.source, reason)
