@@ -163,7 +163,8 @@ def backup_warning(backup: dict[str, Any] | None) -> str:
         return RIVAL if backup.get("rival") else ""
     limit = "three hours" if backup["repository"] else "a day"
     problem = "the last attempt has failed" if backup["failed"] else f"none was completed within {limit}"
-    return f"{problem}. Run `raclette node backup .` in the node's folder; it names the cause if it fails."
+    timer = "" if backup["failed"] else " If it succeeds, start the timer with `raclette node publish .`."
+    return f"{problem}. Run `raclette node backup .` in the node's folder; it names the cause if it fails.{timer}"
 
 
 async def _cautions(client: RpcClient) -> list[str]:
