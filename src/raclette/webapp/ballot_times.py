@@ -4,7 +4,6 @@ import asyncio
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from raclette.ledgers.poll.secret.records import exists
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.table import Context
@@ -29,7 +28,8 @@ class BallotTimes:
     async def read(self, context: Context, name: str, address: bytes) -> list[int]:
         """List the block times of an account's final ballots in a secret election, oldest first."""
         state = (await context.lookup.snapshot(context.view, context.view.finalized)).state
-        if not exists(name.encode(errors="replace"), state):
+        sender = checksum_address(address)
+        if ask_ledger(context, "secret_voter", [name, sender], state) is None:
             return []
         index = self._index_of(name)
         while casts := ask_ledger(context, "secret_casts", [name, index.length], state)["entries"]:
@@ -37,4 +37,4 @@ class BallotTimes:
                 index.times.setdefault(cast["sender"], []).append(cast["time"])
             index.length += len(casts)
             await asyncio.sleep(0)
-        return list(index.times.get(checksum_address(address), ()))
+        return list(index.times.get(sender, ()))
