@@ -23,7 +23,9 @@ from raclette.webapp.imports import IMPORT_MAP, fonts_of, modules_of
 STATIC = Path(__file__).parent / "static"
 DIGEST_HEADER = "raclette-pages"
 _IMPORT_MAP = json.dumps({"imports": IMPORT_MAP}).encode()
-_LOADER = (STATIC / "start.js").read_text("utf-8").encode()
+# Every visit fetches the loader again, so it travels without the comments that have lines of their own.
+_COMMENTS = re.compile(r"^ *(//.*|/\*([^*]|\*(?!/))*\*/)\n", re.MULTILINE)
+_LOADER = _COMMENTS.sub("", (STATIC / "start.js").read_text("utf-8")).encode()
 # Browsers accept only inline import maps, and a refused loader could not repeat itself. The policy names their hashes.
 _SCRIPTS = b'<script type="importmap">%b</script>\n<script>%b</script>' % (_IMPORT_MAP, _LOADER)
 _HASHES = " ".join(f"'sha256-{base64.b64encode(sha256(script)).decode()}'" for script in (_IMPORT_MAP, _LOADER))
