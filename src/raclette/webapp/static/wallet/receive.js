@@ -9,7 +9,11 @@ import { amountField } from "./amount-field.js";
 import { when } from "./home.js";
 import { idOf } from "./losses.js";
 import { requestLink } from "./requests.js";
-import { can, follow, isFaucet, items, knownName, labelOf, session, withChain } from "./session.js";
+import * as ofSession from "./session.js";
+import { can, follow, isFaucet, items, knownName, labelOf, session } from "./session.js";
+
+// An open tab of release 0.20 lacks it.
+const withChain = ofSession.withChain ?? ((_opened, _title, show) => show());
 
 /** @param {bigint} wei */
 const price = wei => coins(wei, showPrice(wei));

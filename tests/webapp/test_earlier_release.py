@@ -1,0 +1,78 @@
+"""Today's pages with the storage and the open tabs of release 0.20. docs/project/testing.md describes the files."""
+
+import json
+import posixpath
+import re
+import tarfile
+from pathlib import Path
+
+import pytest
+from electors import Elector
+from members import network_up
+
+from raclette.webapp.imports import modules_of
+from raclette.webapp.site import STATIC
+
+FOLDER = Path(__file__).parents[1] / "compatibility/browsers"
+STORED = json.loads((FOLDER / "0.20.json").read_text("utf-8"))
+NAMED_IMPORT = re.compile(r'^import \{([^}]*)\} from "(\.[^"]*)"', re.MULTILINE)
+RESTORE = """({ local_storage, indexed_db }) => new Promise(done => {
+    Object.assign(localStorage, local_storage);
+    const opening = indexedDB.open("raclette", 1);
+    opening.onupgradeneeded = () => {
+        const store = opening.result.createObjectStore("cache");
+        for (const [key, value] of Object.entries(indexed_db)) store.put(value, key);
+    };
+    opening.onsuccess = () => done(opening.result.close());
+})"""
+
+
+def test_modules_that_an_old_tab_loads_on_use_import_only_what_it_has():
+    """The node serves today's files under an earlier digest too, so they link to the tab's old modules."""
+    tab = STORED["wallet_tab"]
+    files = {path.relative_to(STATIC).as_posix(): path.read_bytes() for path in STATIC.rglob("*.js")}
+    files |= dict.fromkeys(tab["exports"], b"")
+    needed = [
+        (module, source, name)
+        for module in modules_of(tab["loads_on_use"], files)
+        for names, path in NAMED_IMPORT.findall(files[module].decode())
+        if (source := posixpath.normpath(f"{module}/../{path}")) in tab["exports"]
+        for name in re.findall(r"(\w+)(?: as \w+)?", names)
+    ]
+    assert needed
+    assert [(module, name) for module, source, name in needed if name not in tab["exports"][source].split()] == []
+
+
+@pytest.mark.live
+@pytest.mark.slow
+def test_each_role_continues_from_the_storage_of_an_earlier_release(tmp_path):
+    folder = tmp_path / "network"
+    with tarfile.open(FOLDER / "0.20.tar.xz") as packed:
+        packed.extractall(folder, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))  # Python 3.11.4
+    with network_up(folder) as network, Elector(tmp_path / "browser") as browser:
+        links = {role: network.page + path for role, path in STORED["links"].items()}
+        browser.visit(f"{network.page}/elections", "Raise the fee?")
+        browser.ask(f"({RESTORE})({json.dumps(STORED)})")
+
+        browser.visit(network.page, "Unlock")
+        browser.enter({"Passphrase": STORED["passphrase"]}, "@maria", "18.00", "Invoice 9", "did not reach the chain")
+        browser.use("Send now", "12.00")
+
+        browser.visit(links["recorded"], "Your vote is recorded", "Cast on", STORED["receipt"], STORED["voting_code"])
+        browser.use("Vote again", "Check my choice")
+        browser.tick("Yes")
+        browser.cast("It replaced no. 1")
+        browser.visit(links["waiting"], "Your ballot did not reach the chain")
+        browser.use("Send now", "Your vote is recorded")
+
+        browser.visit(f"{network.page}/elections/fee/organiser")
+        browser.sign_in("carla@club.test")
+        assert browser.link_of("Carla Roth") == links["unused"]
+        browser.press("Escape")
+        browser.use("Close voting now", "cannot be undone")
+        browser.use("Close voting", "Next: decryption")
+
+        browser.visit(links["trustee"])
+        browser.use("Check ballots and decrypt", "The result is published")
+        assert network.call("raclette_query", "secret_election", ["fee"])["result"] == [[2, 0, 0]]
+        assert browser.errors == []
