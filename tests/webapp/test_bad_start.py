@@ -17,6 +17,7 @@ def test_links_and_forms_wait_for_the_chains_first_answer(browser, proxy, invita
         browser.open(f"{proxy.url}/#/{fragment}")
         browser.sees("No connection", "Back up")
         assert "No name yet" not in browser.text()
+        assert "coins" not in browser.text()
 
     join(browser, invitation, name)
     open_unanswered(f"pay/0x{'12' * 20}?amount=6&message=Invoice+417")

@@ -298,6 +298,41 @@ def test_waiting_payment_is_named_in_another_view_after_a_reload(browser, proxy,
     assert "Cancel" in controls(browser)
 
 
+FILL_STORAGE = """for (let size = 2 ** 23, filler = ""; size >= 1; size /= 2) {
+    try {
+        localStorage.filler = filler + "0".repeat(size);
+        filler = localStorage.filler;
+    } catch {}
+} 0"""
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+def test_waiting_payment_is_cancelled_with_full_storage(browser, proxy, invitation, name, has_left):
+    join(browser, invitation, name)
+    browser.preview("sample-0", "6")
+    browser.sees("Balance after")
+    proxy.blocked, proxy.sent = {SEND if has_left else "page_chain"}, []
+    browser.use("Pay 6", "is on its way")
+    eventually(lambda: bool(proxy.sent) == has_left, "the first attempt")
+    browser.reload()
+    browser.sees("is on its way")
+    browser.ask(FILL_STORAGE)
+    browser.use("Cancel", "is being cancelled" if has_left else "Nothing was sent")
+    browser.open("about:blank")
+    proxy.blocked = set()
+    browser.visit(proxy.url, "Transaction cancelled" if has_left else "Activity", "Balance 20.00")
+    eventually(lambda: "/outbox/" not in browser.ask("Object.keys(localStorage).join()"), "the outcome")
+
+
+def test_two_reminders_leave_two_rows_of_activity_on_a_phones_first_screen(browser, invitation, name):
+    join(browser, invitation, name)
+    browser.call("Emulation.setDeviceMetricsOverride", width=390, height=750, deviceScaleFactor=1, mobile=True)
+    browser.sees("Back up your account", "Set a passphrase", "Name registered", "Joined the community")
+    check(browser, "two-reminders")
+    second_row = "document.querySelectorAll('.home > :last-child .row')[1].getBoundingClientRect().bottom + scrollY"
+    assert browser.ask(second_row) <= browser.ask("document.querySelector('nav').getBoundingClientRect().top")
+
+
 def test_waiting_payment_is_named_before_its_account_is_open(browser, proxy, invitation, name):
     join(browser, invitation, name)
     browser.preview("sample-0", "6")

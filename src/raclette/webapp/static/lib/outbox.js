@@ -158,7 +158,11 @@ export const keepWithoutConsent = record => storage.trySave(keyOf(record), { ...
  */
 export function cancel(record) {
   const state = cancellationOf(record) ?? (storage.load(keyOf(record))?.isUnsent ? "cancelled" : "cancelling");
-  storage.save(cancellationKey(record), state);
+  // The signed bytes are never sent again, so they can make room in a full storage.
+  if (!storage.trySave(cancellationKey(record), state)) {
+    update(record, { raw: "" });
+    storage.save(cancellationKey(record), state);
+  }
   if (state === "cancelled") storage.remove(keyOf(record));
   else update(record, { state });
   return state;

@@ -80,7 +80,7 @@ export function homeView() {
     const isValuable = balance > 0n || session.member?.status === "member" || session.member?.recovery?.open;
     const shown = isLoaded ? shortAmount(balance) : "…";
     const unit = currency?.symbol ?? t("coin|coins", { count: pluralCount(balance ?? 0n) });
-    fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", unit)),
+    fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", chain && h("span.unit", unit)),
       h(".spread", h("b", name ? `@${name}` : chain && !knownName(address) && t("No name yet")), h("code", shortAddress(address))));
     fill(actions, action("up", t("Pay"), () => openPay()), action("qr", t("Receive"), openReceive),
       can("messages") && action("chat", t("Message"), () => (location.hash = "#/chats/new")), action("shield", t("Back up"), openBackup));
