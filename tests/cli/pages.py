@@ -37,6 +37,7 @@ NOT_RUN = {
     r"(secret-elections|election-commands): ": "needs several people; a long test of test_secret_elections.py runs it",
     r"own-currency: ": "needs a server; test_currency_recipe.py runs its recipes on loopback",
     r"server-backups: |upgrade: (~|systemctl)": "needs a server; test_server_backups.py and `make server` run it",
+    r"backups: raclette node restore ": "needs backups of two histories; server_lives.py makes and restores them",
     r"invitations-by-mail: ": "needs a mail server; test_election_mail.py runs the command with its own",
     r"five-designs: ": "starts the network for a table; test_five_designs.py runs both",
     r"explorer: docker ": "needs Docker",

@@ -57,7 +57,7 @@ SHOWN = {
         "raclette chain peers": r"ben +0x\S+ +127\.0\.0\.1:\d+",
         "raclette send": r"2\.5 to ben: pending",
         "raclette console": r"3 to ben: pending",
-        "raclette inbox ben": r"block 2: ann to ben, 1\s+for the cheese",
+        "raclette inbox ben": r"block 2: ann to ben, 1 \(not final yet, depth 0\)\s+for the cheese",
         "raclette chain mine": r"block 3, mined by this node",  # the section's third: no peer mines unasked
         "raclette chain block 0": r"RacletteCheese",
     },
