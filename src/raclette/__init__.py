@@ -16,6 +16,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from raclette import moved as _moved
+from raclette import user_imports as _user_imports
 
 if TYPE_CHECKING:
     from raclette.chain.genesis import Genesis
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
     __version__: str
 
 _moved.install()
+_user_imports.install()
 
 # Public name -> the module that has it.
 _HOMES = {

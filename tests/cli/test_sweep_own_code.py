@@ -9,12 +9,11 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
-from raclette import SimConfig, run_scenario, simulate
-from raclette.lab import tables
-from raclette.lab.sweep.own_code import own_code
+from raclette import run_scenario, user_imports
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS, Protocol
-from raclette.store import extensions, sources
+from raclette.sim.measured_code import measured_code
+from raclette.store import extensions
 from raclette.version import software
 
 pytestmark = pytest.mark.slow
@@ -37,9 +36,10 @@ JOURNAL, PLAN = Path("sweep-mine/rows.jsonl"), Path("sweep-mine/sweep.json")
 
 def restart() -> None:
     """Forget the loaded code, as a new process would."""
-    for cached in (extensions._read, extensions._run, sources._first_digest):
+    for cached in (extensions._read, extensions._run):
         cached.cache_clear()
     sys.modules.pop("own_helper", None)
+    user_imports.reached.clear()
 
 
 def edit(name: str) -> None:
@@ -63,7 +63,7 @@ def _study(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def test_own_code_has_the_users_imported_modules_and_no_others() -> None:
-    found = own_code(["agora", "pbft", "uncle-rewards"], ["shop", "bank"])
+    found = measured_code(["agora", "pbft", "uncle-rewards"], ["shop", "bank"])
     assert set(found.digests) == {"agora.py", "own_helper.py", "own_parts/deep.py", "shop/__init__.py", "shop/rules.py"}
 
 
@@ -71,7 +71,8 @@ def test_own_code_knows_that_a_second_protocol_gets_the_old_import() -> None:
     Path("forum.py").write_text(PROTOCOL)
     extensions.find(extensions.PROTOCOL, "agora")
     edit("own_helper.py")
-    assert own_code(["forum"], []).difference() == "own_helper.py has changed"
+    with pytest.raises(ConfigError, match=r"own_helper\.py has changed"):
+        measured_code(["forum"], [])
 
 
 @pytest.mark.parametrize("name", ["agora.py", "own_parts/deep.py"])
@@ -144,41 +145,20 @@ def test_sweep_refuses_a_dask_worker_with_an_old_import_until_it_restarts(shell:
         assert "a worker has other custom code or data (own_helper.py has changed)" in refused.err
         with distributed.Client(cluster) as client:
             client.restart()
-        assert shell(*words).json["agreed"] == 2
-
-
-@pytest.mark.parametrize(
-    ("chosen", "name"), [({"protocol": "agora"}, "own_helper.py"), ({"ledger": "shop"}, "shop/rules.py")]
-)
-def test_simulate_refuses_an_edited_import(chosen: dict[str, str], name: str) -> None:
-    own_code(["agora"], ["shop"])
-    edit(name)
-    with pytest.raises(ConfigError, match=f"{name} has changed"):
-        simulate(SimConfig(**chosen))
+        sys.modules["own_helper"].ASSIGNED = True
+        resumed = shell(*words)
+        assert resumed.json["agreed"] == 2
+        assert "the workers of dask use only the files" in resumed.err
 
 
 def test_own_code_knows_the_imports_that_a_failed_load_left() -> None:
     Path("agora.py").write_text(PROTOCOL + "mistyped\n")
     with pytest.raises(ConfigError, match="mistyped"):
-        own_code(["agora"], [])
+        measured_code(["agora"], [])
     edit("agora.py")
     edit("own_helper.py")
-    assert own_code(["agora"], []).difference() == "own_helper.py has changed"
-
-
-def test_run_scenario_runs_and_draws_the_files_and_not_the_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    checking = """
-def make_engine(setup, make=make_engine):
-    assert not hasattr(own_helper, "ASSIGNED")
-    return make(setup)
-"""
-    Path("agora.py").write_text(PROTOCOL + checking)
-    own_code(["agora"], [])
-    sys.modules["own_helper"].ASSIGNED = True
-    monkeypatch.setattr(tables, "RECORDS_MAX", 0)
-    [row] = run_scenario("mine.toml", jobs=1)
-    assert row["agreed"]
-    assert "<figure>" in row._repr_html_()
+    with pytest.raises(ConfigError, match=r"own_helper\.py has changed"):
+        measured_code(["agora"], [])
 
 
 def agrees() -> bool:
@@ -196,7 +176,7 @@ def test_run_scenario_runs_a_protocol_that_the_program_registered(monkeypatch: p
 
 
 def test_run_scenario_refuses_an_edit_of_raclette(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tables, "software_on_disk", lambda: "0.19.0+edited")
+    monkeypatch.setattr("raclette.sim.measured_code.software_on_disk", lambda: "0.19.0+edited")
     with pytest.raises(ConfigError, match="Raclette's own code has changed"):
         run_scenario("quiet-pbft")
 

@@ -37,6 +37,7 @@ ON_USE = (
     "rpc/",
     "store/shared_folder.py",
     "store/sources.py",
+    "store/module_objects.py",
     "webapp/",
 )
 # The RPC is Ethereum's, so it shares these formats with the ledger `evm`. None of them executes a contract.

@@ -20,6 +20,7 @@ from raclette.ledgers.samples import Demand, kit_of
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.question import Question
+from raclette.sim.measured_code import measured_code
 
 CHAIN = CHAIN_ID_DEFAULT
 ALICE, BOB, CAROL, DAVE = (AccountKey(bytes((number,)) * 32) for number in (1, 2, 3, 4))
@@ -51,6 +52,7 @@ class Exam(NamedTuple):
 
 def exam_of(name: str) -> Exam:
     """Return the exam of the ledger `name`. Raises ConfigError if it is unknown or has no samples."""
+    measured_code(ledgers=[name])
     if declared := lab_of(name, "exam"):
         exam: Exam = declared.EXAM
         return exam
@@ -64,6 +66,7 @@ def exam_of(name: str) -> Exam:
 
 def variants_of(name: str) -> Sequence[tuple[dict[str, Any], Exam]]:
     """Return a ledger's further exams, each with the parameters that distinguish it: `VARIANTS` of its `lab.exam`."""
+    measured_code(ledgers=[name])
     return getattr(lab_of(name, "exam"), "VARIANTS", ())
 
 

@@ -16,6 +16,7 @@ from raclette.exams.engine.suite import questions
 from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.question import Question
 from raclette.protocols import Protocol, find_protocol
+from raclette.sim.measured_code import measured_code
 
 # Difficulties that sha256d meets within a few tries.
 _EASY = {"initial_difficulty": 16, "minimum_difficulty": 8}
@@ -36,6 +37,7 @@ def exam_runs(
     `without` names invariants of the protocol that are not checked. Raises ConfigError. Each iterator of questions
     raises InvariantBroken for the first violated property.
     """
+    measured_code([name])
     protocol = find_protocol(name)
     of_rule = mining.questions(protocol, chosen or {}, seed) if protocol.has_mining_rule else iter(())
     for quick in [chosen] if chosen else protocol.declared.exam:

@@ -9,19 +9,18 @@ from os import PathLike
 from typing import Any, NamedTuple
 
 from raclette.lab import notebook_views
+from raclette.lab.measured_runs import run_confirmed
 from raclette.lab.python_values import read_axes, read_overrides, read_seeds, read_source, whole_number
 from raclette.lab.scenario import Outcome, Scenario, ScenarioFile, open_scenario, read_scenario, with_values
 from raclette.lab.scenario.named_files import named_files
 from raclette.lab.scenario.run import Job, outcome_of, run_job
 from raclette.lab.sweep.axes import Axis
-from raclette.lab.sweep.own_code import OwnCode, own_code
 from raclette.lab.sweep.plan import check_size, combinations
 from raclette.lab.sweep.scenario import check_axes, row_of
 from raclette.lab.workers import Workers
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
-from raclette.protocols import PROTOCOLS
-from raclette.version import software, software_on_disk
+from raclette.sim.measured_code import MeasuredCode, measured_code
 
 # Most runs of a call that keep their records. A run without one is repeated when it is drawn.
 RECORDS_MAX = 5
@@ -30,7 +29,6 @@ PARALLEL_FROM_S = 4.0
 # Seconds between two updates of the progress line.
 PROGRESS_S = 0.2
 SWEEP_SEEDS = 10
-_RESTART = "restart Python or the notebook's kernel"
 
 
 class Run(dict[str, Any]):
@@ -40,12 +38,12 @@ class Run(dict[str, Any]):
     """
 
     def __init__(
-        self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: OwnCode | None = None
+        self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: MeasuredCode | None = None
     ) -> None:
         super().__init__({**values, "seed": job.seed} | row_of(job.scenario, outcome.report, outcome.metrics))
         self.report: dict[str, Any] = outcome.report | {"metrics": outcome.metrics}
         self._title, self._job, self._outcome = title, job, outcome
-        self._code = code or OwnCode()
+        self._code = code or MeasuredCode()
 
     def _repr_html_(self) -> str:
         notes = []
@@ -164,7 +162,7 @@ def _run(
         for path in named_files(with_values(file.raw, {**overrides, **point.values}), point.scenario, file.folder)
     }
     protocols = {point.scenario.protocol.name for point in points}
-    code = own_code(protocols, {point.scenario.ledger for point in points}, files)
+    code = measured_code(protocols, {point.scenario.ledger for point in points}, files)
     cells = [(point, seed) for point in points for seed in point.scenario.seeds]
     folder = file.folder.absolute()
     work = [Job(point.scenario, seed, folder, len(cells) <= RECORDS_MAX) for point, seed in cells]
@@ -175,32 +173,22 @@ def _run(
     return Table(title, axes, runs)
 
 
-def _refuse_changed(code: OwnCode, version: str) -> None:
-    """Raise ConfigError unless this process has these files of the user and this version of Raclette."""
-    if version != software():
-        raise ConfigError(f"Raclette's own code has changed since it was loaded; {_RESTART}")
-    if difference := code.difference():
-        advice = _RESTART if code.extensions else "repeat the call"
-        raise ConfigError(f"{difference} since it was loaded; {advice}")
+def _run_numbered(code: MeasuredCode, item: tuple[int, Job]) -> Outcome:
+    return run_confirmed(code, run_job, item[1])
 
 
-def _run_numbered(code: OwnCode, version: str, item: tuple[int, Job]) -> Outcome:
-    _refuse_changed(code, version)
-    outcome = run_job(item[1])
-    _refuse_changed(code, version)
-    return outcome
-
-
-def _execute(work: Sequence[Job], code: OwnCode, jobs: int) -> Iterator[tuple[int, Outcome]]:
+def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tuple[int, Outcome]]:
     """Yield each job's number and outcome. Raises ConfigError after an edit.
 
-    Custom code runs in new interpreters, since this one may hold modules that differ from their files. With `jobs` 0,
-    other work begins in this process and uses all cores once that pays.
+    Custom code that only Raclette has loaded runs in new interpreters, so that no call leaves values for the next.
+    With `jobs` 0, built-in code begins in this process and uses all cores once that pays.
     """
-    _refuse_changed(code, software_on_disk())
-    run = partial(_run_numbered, code, software())
-    count = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
-    is_portable = not any(_is_registered_here(job.scenario) for job in work)
+    code.confirm_installation()
+    code.confirm()
+    run = partial(_run_numbered, code)
+    wanted = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
+    count = code.processes(min(wanted, len(work)))
+    is_portable = not code.tie_to_process()
     waiting, began = enumerate(work), time.monotonic()
     for done in range(len(work)):
         left = len(work) - done
@@ -211,12 +199,6 @@ def _execute(work: Sequence[Job], code: OwnCode, jobs: int) -> Iterator[tuple[in
                     yield number, outcome_of(job, found)
             return
         yield done, run(next(waiting))
-
-
-def _is_registered_here(scenario: Scenario) -> bool:
-    """Return whether the program has added the protocol to `PROTOCOLS`, so that no other process knows it."""
-    protocol = PROTOCOLS.get(scenario.protocol.name)
-    return protocol is not None and protocol.own is not None
 
 
 def _counted(finished: Iterator[tuple[int, Outcome]], name: str, total: int) -> Iterator[tuple[int, Outcome]]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from raclette.chain.genesis import Genesis
-from raclette.ledgers import PerLedger, ledgers_with, module_of, traits_of
+from raclette.ledgers import BUILT_IN, PerLedger, ledgers_with, module_of, traits_of
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -65,6 +65,11 @@ def _declared(ledger: str) -> SampleKit:
 
 
 SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_declared)
+
+
+def is_kit_registered(ledger: str) -> bool:
+    """Return whether a program has added a ledger's workload to `SAMPLES`, or replaced it there."""
+    return ledger in SAMPLES and (ledger not in BUILT_IN or SAMPLES[ledger] != _declared(ledger))
 
 
 def kit_of(ledger: str) -> SampleKit | None:

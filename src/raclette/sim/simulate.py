@@ -26,7 +26,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Verifier
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols import MINING_RULES, PROTOCOLS, find_protocol
+from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.mining.validity import reward_of
 from raclette.sim.bad_clients import BadClients
 from raclette.sim.block_archive import BlockArchive
@@ -51,6 +51,7 @@ from raclette.sim.host import Host
 from raclette.sim.liars import LiarContext, LiarSpec, make_liar
 from raclette.sim.liars.private_chain import SIGNED
 from raclette.sim.log import Entry, EventLog
+from raclette.sim.measured_code import measured_code
 from raclette.sim.models import internet_2019, make_model
 from raclette.sim.new_accounts import count_pairs, newcomers
 from raclette.sim.record import NO_WARM_UP, Recorder, RunRecord, TransactionTimes, WarmUp, stretch_of
@@ -65,7 +66,6 @@ from raclette.sim.usage.clients import UsageClients
 from raclette.sim.validator_changes import Operators, terms_at
 from raclette.sim.workload import Clients
 from raclette.sim.world import World, WorldSetup, make_seal, make_signatures
-from raclette.store import extensions
 from raclette.store.memory import MemoryStore
 
 # Interval between checks of whether the run has settled; they do not affect the trace.
@@ -520,10 +520,7 @@ def choose_checkers(found: list[RunChecker], names: Sequence[str], *, lemmas: bo
 
 def simulate(config: SimConfig, log: Callable[[Entry], None] | None = None) -> SimReport:
     """Run a simulation and return its report. Raises ConfigError, also if loaded custom code has been edited."""
-    if config.protocol not in (*PROTOCOLS, *MINING_RULES):
-        extensions.refuse_changed(extensions.PROTOCOL, config.protocol)
-    if config.ledger not in LEDGERS:
-        extensions.refuse_changed(extensions.LEDGER, config.ledger)
+    measured_code([config.protocol], [config.ledger])
     return Simulation(config, log).run()
 
 

@@ -13,8 +13,7 @@ import ast
 import os
 import re
 import sys
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
@@ -24,9 +23,11 @@ from traceback import extract_tb
 from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple
 
+from raclette import user_imports
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.store.paths import parse_path
+from raclette.user_imports import FromSource
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -38,6 +39,8 @@ SOURCE_BYTES_MAX = 1 << 20
 LISTED_MAX = 500
 # Prefix of users' modules in `sys.modules`, which avoids clashes such as "token".
 _PREFIX = "raclette_own_"
+# The file or folder of each extension that was found in a folder.
+_places: dict[ModuleType, Path] = {}
 
 
 class Kind(NamedTuple):
@@ -58,7 +61,10 @@ def find(kind: Kind, name: str) -> ModuleType | None:
     for entry in _installed(kind):
         if entry.name == name:
             return _of_package(entry, kind)
-    return next(filter(None, (_read(kind, file.resolve(), name) for file in _files(name))), None)
+    for file in map(Path.resolve, _files(name)):
+        if module := _of_program(kind, file, name) or _read(kind, file, name):
+            return module
+    return None
 
 
 def names(kind: Kind) -> list[str]:
@@ -101,20 +107,7 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
 
 def place_of(module: ModuleType) -> Path | None:
     """Return the file or folder to copy to another machine; None for an installed package."""
-    if not module.__name__.startswith(_PREFIX) or module.__file__ is None:
-        return None
-    file = Path(module.__file__)
-    return file.parent if file.name == "__init__.py" else file
-
-
-def refuse_changed(kind: Kind, name: str) -> None:
-    """Raise ConfigError if a file of this extension has been edited since it was loaded."""
-    from raclette.store.sources import sources_of
-
-    module = find(kind, name)
-    for source in sources_of(module) if module else ():
-        if source.is_edited():
-            raise ConfigError(f"{source.path} has changed since this process loaded the {kind.word}; restart Python")
+    return _places.get(module)
 
 
 def _is_name(name: str) -> bool:
@@ -130,15 +123,15 @@ def _installed(kind: Kind) -> tuple["EntryPoint", ...]:
 
 
 def _of_package(entry: "EntryPoint", kind: Kind) -> ModuleType:
+    before = set(sys.modules)
     try:
-        with _recording_leftovers():
+        with user_imports.loading():
             module: ModuleType = entry.load()
     except Exception as error:
         raise ConfigError(f"{entry.value} (an installed {kind.word}): {type(error).__name__}: {error}") from error
     if not hasattr(module, kind.maker):
         raise ConfigError(f"{entry.value} (an installed {kind.word}) has no {kind.maker}()")
-    _record_sources(module)
-    return module
+    return _note_loaded(module, before)
 
 
 def _folders() -> Iterator[Path]:
@@ -206,6 +199,17 @@ def _is_utf8(source: bytes) -> bool:
     return True
 
 
+def _of_program(kind: Kind, file: Path, name: str) -> ModuleType | None:
+    """Return the module if the program has imported this file itself, so that Raclette runs no second copy."""
+    module = sys.modules.get(name)
+    if module is None or not hasattr(module, kind.maker) or isinstance(module.__loader__, FromSource):
+        return None
+    if Path(getattr(module, "__file__", None) or "").resolve() != file:
+        return None
+    _places[module] = _place(file)
+    return _note_sources(module)
+
+
 @cache
 def _read(kind: Kind, file: Path, name: str) -> ModuleType | None:
     """Load the module if it defines the factory function, else return None. Raises ConfigError."""
@@ -215,45 +219,52 @@ def _read(kind: Kind, file: Path, name: str) -> ModuleType | None:
 @cache
 def _run(file: Path, name: str) -> ModuleType:
     """Execute the module once. Its siblings become importable, after installed packages. Raises ConfigError."""
-    is_package = file.name == "__init__.py"
-    called = _PREFIX + name
+    from raclette.store.sources import imported_by, refuse_shadowed
+
+    called, place = _PREFIX + name, _place(file)
     for old in [known for known in sys.modules if known.partition(".")[0] == called]:
         del sys.modules[old]
-    spec = spec_from_file_location(called, file, submodule_search_locations=[str(file.parent)] if is_package else None)
+    before = set(sys.modules)
+    loader = FromSource(called, str(file))
+    spec = spec_from_file_location(called, file, loader=loader)
     assert spec is not None
-    assert spec.loader is not None
     module = sys.modules[called] = module_from_spec(spec)
-    beside = str(file.parent.parent if is_package else file.parent)
-    if beside not in sys.path:
-        sys.path.append(beside)
+    if str(place.parent) not in sys.path:
+        sys.path.append(str(place.parent))
     try:
-        with _recording_leftovers():
-            spec.loader.exec_module(module)
+        with user_imports.loading():
+            loader.exec_module(module)
     except (Exception, SystemExit) as error:
         del sys.modules[called]
+        if isinstance(error, ImportError | AttributeError):
+            refuse_shadowed(place, imported_by(file))
         raise ConfigError(_said(file, error)) from error
-    _record_sources(module)
+    _places[module] = place
+    return _note_loaded(module, before)
+
+
+@cache
+def _note_sources(module: ModuleType) -> ModuleType:
+    """Hash the module's files now, before an edit, and have their later imports loaded from source."""
+    from raclette.store.sources import sources_of  # not needed by a validator without extensions
+
+    user_imports.reached.update(source.module.partition(".")[0] for source in sources_of(module))
     return module
 
 
-@contextmanager
-def _recording_leftovers() -> Iterator[None]:
-    """Hash the modules that a failed load leaves imported, since the next attempt does not read them again."""
-    from raclette.store.sources import record_modules
+def _note_loaded(module: ModuleType, before: Container[str]) -> ModuleType:
+    """Remember the objects of an extension's new modules again, since one import may have changed an earlier one."""
+    from raclette.store.module_objects import note_imported
+    from raclette.store.sources import sources_of
 
-    before = set(sys.modules)
-    try:
-        yield
-    except BaseException:
-        record_modules(name for name in set(sys.modules) - before if not name.startswith(_PREFIX))
-        raise
+    for source in sources_of(module):
+        if source.module in sys.modules and source.module not in before:
+            note_imported(sys.modules[source.module])
+    return _note_sources(module)
 
 
-def _record_sources(module: ModuleType) -> None:
-    """Hash the module's files now, before an edit can make them differ from the loaded code."""
-    from raclette.store.sources import sources_of  # not needed by a validator without extensions
-
-    sources_of(module)
+def _place(file: Path) -> Path:
+    return file.parent if file.name == "__init__.py" else file
 
 
 def _said(file: Path, error: BaseException) -> str:

@@ -1,4 +1,4 @@
-"""The source files of a custom protocol or ledger, with their hashes at the time when this process loaded it.
+"""The source files of a custom protocol or ledger, with their hashes at the time when this process loaded them.
 
 Imports are read from the text, so that one inside a function counts before it has run, and all processes find the same
 files. A package counts as a whole, without its tests. Raclette, Python's library and installed libraries do not count.
@@ -8,76 +8,115 @@ import ast
 import sys
 from collections.abc import Iterable, Iterator
 from functools import cache
-from hashlib import sha256
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
+from raclette import user_imports
+from raclette.primitives.errors import ConfigError
 from raclette.store.files import visible
-
-_LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
-_DIGITS = 16
+from raclette.user_imports import digest_of
 
 
 class Source(NamedTuple):
-    """A file and its hash when it was loaded. `name`, such as "agora/votes.py", is the same on every machine."""
+    """A file and its hash when it was loaded. `name`, such as "agora/votes.py", is the same on every machine.
+
+    `module` is its key in `sys.modules`, and `imports` are the top-level names of its absolute imports.
+    `is_miscompiled` says that the program imported it from the cached bytecode of another text.
+    """
 
     name: str
     path: Path
     digest: str
+    module: str
+    imports: tuple[str, ...]
+    is_miscompiled: bool
 
     def is_edited(self) -> bool:
         """Return whether the file differs from what was loaded."""
         return digest_of(self.path) != self.digest
 
 
-def digest_of(file: Path) -> str:
-    """Hash a file with Unix line ends; return "" if it cannot be read."""
-    try:
-        return sha256(file.read_bytes().replace(b"\r\n", b"\n")).hexdigest()[:_DIGITS]
-    except OSError:
-        return ""
-
-
 @cache
 def sources_of(module: ModuleType) -> tuple[Source, ...]:
-    """Return the files of a module and of the user's modules that it imports, as they were at the first call."""
+    """Return the files of a module and of the user's modules that it imports."""
     # An entry point may name a class in place of a module.
-    home = getattr(module, "__module__", None) or module.__name__
-    waiting = _places(home.partition(".")[0])
-    found: dict[Path, Source] = {}
+    home = (getattr(module, "__module__", None) or module.__name__).partition(".")[0]
+    waiting, seen = [home], {home}
+    found: list[Source] = []
     while waiting:
-        place = waiting.pop()
-        for file in _files_at(place):
-            if file not in found:
-                found[file] = Source(file.relative_to(place.parent).as_posix(), file, _first_digest(file))
-                imported = (each for name in _imported_by(file) for each in _places(name))
-                waiting += [each for each in imported if each.parent.name not in _LIBRARY_FOLDERS]
-    return tuple(sorted(found.values()))
+        top = waiting.pop()
+        for place in () if user_imports.is_given(top) else _places(top):
+            if top == home or not user_imports.is_library(place):
+                sources = [_source(top, place, file) for file in _files_at(place)]
+                imported = {name for source in sources for name in source.imports}
+                waiting += imported - seen
+                seen |= imported
+                found += sources
+    return tuple(sorted(found))
 
 
-def record_modules(names: Iterable[str]) -> None:
-    """Hash the files of these imported modules now, in case a later `sources_of` reaches them."""
-    for name in names:
-        if file := getattr(sys.modules.get(name), "__file__", None):
-            _first_digest(Path(file))
+def refuse_shadowed(place: Path, imports: Iterable[str]) -> None:
+    """Raise ConfigError if one of these imports names a sibling of the extension at `place`, but resolves elsewhere."""
+    for name in sorted({*imports} - {"raclette", "__main__", place.stem}):
+        siblings = _places_of(PathFinder.find_spec(name, [str(place.parent)]))
+        if not siblings or not _files_at(siblings[0]):
+            continue
+        used = _places(name)
+        if used and used[0].resolve() != siblings[0].resolve():
+            raise ConfigError(
+                f"{place.name}: `import {name}` gives {used[0]}, not its sibling {siblings[0]}; rename the sibling, "
+                "or move it into a package with relative imports"
+            )
 
 
-@cache
-def _first_digest(file: Path) -> str:
-    """Hash a file once: Python does not load a module again when a second extension imports it."""
-    return digest_of(file)
+def imported_by(file: Path) -> Iterator[str]:
+    """Yield the top-level names of a file's absolute imports; none if it is no readable Python source."""
+    try:
+        tree = ast.parse(file.read_bytes(), str(file))
+    except (OSError, SyntaxError, ValueError, RecursionError):
+        return
+    for node in ast.walk(tree):
+        match node:
+            case ast.Import(names=aliases):
+                yield from (alias.name.partition(".")[0] for alias in aliases)
+            case ast.ImportFrom(module=str(name), level=0):
+                yield name.partition(".")[0]
+
+
+def _source(top: str, place: Path, file: Path) -> Source:
+    """Describe a file of the top-level module `top`, which lies at `place`."""
+    name = file.relative_to(place.parent)
+    module = ".".join((top, *name.with_suffix("").parts[1:])).removesuffix(".__init__")
+    digest, loaded = digest_of(file), sys.modules.get(module)
+    if loaded is not None:
+        digest = user_imports.digests.setdefault((module, getattr(loaded, "__file__", "")), digest)
+    imports = tuple(sorted(set(imported_by(file))))
+    return Source(name.as_posix(), file, digest, module, imports, _is_miscompiled(loaded))
+
+
+def _is_miscompiled(module: ModuleType | None) -> bool:
+    """Return whether Python's own loader takes cached bytecode for the module that its file does not compile to."""
+    loader = getattr(getattr(module, "__spec__", None), "loader", None)
+    if type(loader) is not SourceFileLoader:
+        return False
+    try:
+        return loader.get_code(loader.name) != loader.source_to_code(loader.get_data(loader.path), loader.path)
+    except (OSError, SyntaxError, ValueError):  # an edit, which the hash shows
+        return False
 
 
 def _places(name: str) -> list[Path]:
     """Return the file of a top-level module, or the folders of a package, without importing it."""
-    if name in ("raclette", "__main__") or name in sys.stdlib_module_names:
-        return []
     try:
-        spec = find_spec(name)
+        return _places_of(find_spec(name))
     except (ImportError, ValueError):
         return []
+
+
+def _places_of(spec: ModuleSpec | None) -> list[Path]:
     if spec is None:
         return []
     if spec.submodule_search_locations:
@@ -93,17 +132,3 @@ def _files_at(place: Path) -> list[Path]:
         for file in visible(place, "**/*.py")
         if not any(part.startswith("test_") for part in file.relative_to(place).parts)
     ]
-
-
-def _imported_by(file: Path) -> Iterator[str]:
-    """Yield the top-level names of a file's absolute imports; none if it is no readable Python source."""
-    try:
-        tree = ast.parse(file.read_bytes(), str(file))
-    except (OSError, SyntaxError, ValueError, RecursionError):
-        return
-    for node in ast.walk(tree):
-        match node:
-            case ast.Import(names=aliases):
-                yield from (alias.name.partition(".")[0] for alias in aliases)
-            case ast.ImportFrom(module=str(name), level=0):
-                yield name.partition(".")[0]

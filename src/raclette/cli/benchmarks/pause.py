@@ -40,10 +40,12 @@ def pause(
     SIGKILL, under ten transfers a second or on an idle network, and stays down.
     """
     from raclette.protocols import PROTOCOLS, find_protocol
+    from raclette.sim.measured_code import measured_code
 
     names = protocol or [name for name, known in PROTOCOLS.items() if known.has_fixed_committee]
     for name in names:
         find_protocol(name)
+    measured_code(names).send_to("real nodes")
     killed = range(VALIDATORS) if validator is None else [validator]
     cases, found = list(product(names, killed)), []
     for number, (name, victim) in enumerate(cases, 1):

@@ -55,7 +55,9 @@ def audit(
     """
     from raclette.lab.audit.page import HEAD, reasons_of, rows_of, verdict_of, write_page
     from raclette.lab.audit.run import AuditRun, Plan
+    from raclette.sim.measured_code import measured_code
 
+    measured_code([protocol], [ledger])
     run = AuditRun(Plan(protocol, ledger, nodes, spenders, blocks, seed, network, read_values(put or [])))
     folder = report_for(out)
     if folder is not None:

@@ -85,9 +85,9 @@ def read_grid(
     from raclette.lab.scenario.named_files import named_files
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
-    from raclette.lab.sweep.own_code import own_code
     from raclette.lab.sweep.plan import FORMER_TABLES, MODELS, check_size, combinations, revisions_of
     from raclette.lab.sweep.scenario import check_axes, check_columns
+    from raclette.sim.measured_code import measured_code
 
     opened = open_scenario(file)
     put_in, axes = read_values(put), [parse_axis(text) for text in over]
@@ -116,7 +116,8 @@ def read_grid(
             fidelities.add(scenario.fidelity)
     check_axes(axes, scenario_of)
     revisions = revisions_of([*protocols, *fidelities])
-    plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=own_code(protocols, ledgers, files))
+    code = measured_code(protocols, ledgers, files)
+    plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=code)
     return Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former, bool(revisions))
 
 
@@ -210,7 +211,7 @@ def _check_own_code(directory: Path, header: Mapping[str, Any], plan: "Plan") ->
     Returns why the folder takes no further rows, or "". Raises ConfigError if a file differs.
     """
     from raclette.lab.sweep import Journal
-    from raclette.lab.sweep.own_code import changes
+    from raclette.sim.measured_code import changes
 
     with Journal(directory, header) as journal:
         journal.forget_failures()

@@ -68,8 +68,11 @@ def load(
     json: bool = Json,
 ) -> None:
     """Load a network of real processes with the transactions of its ledger: rate, latency, bytes by kind of message."""
+    from raclette.sim.measured_code import measured_code
+
     plan = LoadPlan(protocol, ledger, nodes, count, outstanding, accounts, outputs)
     plan.check()
+    measured_code([protocol], [ledger]).send_to("real nodes")
     if keep is not None:
         result = asyncio.run(measure(plan, keep))
     else:

@@ -404,8 +404,10 @@ def _first_of_note(entries: Sequence["Entry"], config: "SimConfig") -> int:
 def _single(
     config: "SimConfig", kept: RunOutputs, title: str = "", *, command: str = "", json: bool, watch: bool
 ) -> None:
+    from raclette.sim.measured_code import measured_code
     from raclette.sim.simulate import Simulation
 
+    measured_code([config.protocol], [config.ledger])
     title = title or f"{config.protocol}, seed {config.seed}"
     entries: list[Entry] = []
     remember = entries.append if kept.needs_entries else None

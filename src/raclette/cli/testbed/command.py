@@ -100,6 +100,7 @@ def run_testbed(
     command resumes.
     """
     from raclette.lab.scenario import resolve, to_config
+    from raclette.sim.measured_code import measured_code
 
     order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
     order.tell_tables()
@@ -119,6 +120,7 @@ def run_testbed(
     out = place_for_report(order, out)
     first = order.scenario.seeds[0]
     config = to_config(resolve(order.scenario, first), order.file.folder)
+    measured_code([config.protocol], [config.ledger]).send_to("real nodes")
     screen = errors if json else console
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raclette-testbed-")))
@@ -215,6 +217,7 @@ def _run_series(
         _check_fidelity(scenario)
         if inventory is not None:
             place_nodes(inventory.hosts, scenario.nodes)
+    grid.plan.code.send_to("real nodes")
     series = Series(grid, bed.run, keep=keep, profiles=profile)
     options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *bed.options()]
     command = grid.command("lab testbed", order.put, options)

@@ -20,6 +20,7 @@ from raclette.protocols.mining import Bitcoin, Race, RuleError, decisions
 from raclette.protocols.mining.engine import find_rule
 from raclette.sim.attacks import Honest, SavedPolicy, Strategy
 from raclette.sim.attacks.saved_policy import FORMAT, FORMAT_WITH_LUCK, State
+from raclette.sim.measured_code import measured_code
 
 T = TypeVar("T")
 # Depths that are enumerated in turn, to predict the next one's size. Sapirshtein et al. use the last.
@@ -89,6 +90,7 @@ class Search:
         """Load the rule by its name and test its summary."""
         if not 0 <= gamma <= 1:
             raise ConfigError(f"gamma: {gamma}; accepted are 0 to 1")
+        measured_code([rule])
         self.name = rule
         self._parameters = parameters or {}
         self._races = model(find_rule(rule, parameters), gamma)

@@ -21,7 +21,8 @@ from raclette.lab.compare.plan import Comparison, Job, parameters_of
 from raclette.lab.compare.run import run_job
 from raclette.lab.compare.steady import growth, steady_mean
 from raclette.lab.compare.timeouts import timeout_of
-from raclette.lab.workers import Died, each
+from raclette.lab.measured_runs import each_run
+from raclette.lab.workers import Died
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of
@@ -29,6 +30,7 @@ from raclette.sim.config import MINING_INTERVAL_S
 from raclette.sim.engines import EnginesRun, run_engines
 from raclette.sim.engines.run import WORK_START
 from raclette.sim.faults import Crash
+from raclette.sim.measured_code import measured_code
 from raclette.sim.models import Lan
 
 # Size of a gossiped transaction; blocks carry its short id.
@@ -411,8 +413,9 @@ def measure_all(
     for name in comparison.protocols:
         Trial(comparison, name, COUNTRY).validate()
     found: list[Curve | Trouble] = []
-    # What takes long begins first.
-    for (trial, troubled), result in each(_carry, sorted(orders, key=lambda order: -order[0].place.nodes), jobs):
+    code = measured_code(comparison.protocols, [comparison.ledger])
+    longest_first = sorted(orders, key=lambda order: -order[0].place.nodes)
+    for (trial, troubled), result in each_run(code, _carry, longest_first, jobs):
         if isinstance(result, Died):
             result = _failed(trial, troubled, str(result))
         found.append(result)

@@ -12,8 +12,9 @@ from statistics import median
 from typing import Any
 
 from raclette.lab.compare.plan import DEPTH_DEFAULT
+from raclette.lab.measured_runs import each_run
 from raclette.lab.tolerance import too_many
-from raclette.lab.workers import Died, each
+from raclette.lab.workers import Died
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
@@ -24,6 +25,7 @@ from raclette.sim.config import MINING_INTERVAL_S
 from raclette.sim.engines import run_engines
 from raclette.sim.engines.run import WORK_START, EnginesReport, EnginesRun
 from raclette.sim.faults import Crash
+from raclette.sim.measured_code import measured_code
 from raclette.sim.models import Lan
 
 # Milliseconds that every message takes: a rack, a continent, the longest way round the world, a satellite, and two that
@@ -119,7 +121,8 @@ def measure_all(
 ) -> list[Latency]:
     """Return the latencies in the order of `cases`, calling `progress` as each finishes."""
     found: dict[tuple[str, int, int, int], Latency] = {}
-    for case, result in each(measure, sorted(cases, key=_effort, reverse=True), jobs):
+    code = measured_code(case.protocol for case in cases)
+    for case, result in each_run(code, measure, sorted(cases, key=_effort, reverse=True), jobs):
         if isinstance(result, Died):
             result = Latency(*_key(case), why=str(result))
         found[_key(case)] = result

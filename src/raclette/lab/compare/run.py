@@ -7,15 +7,17 @@ from typing import Any
 from raclette.lab.compare.finality import FinalWatch
 from raclette.lab.compare.plan import Comparison, Job, aftermath, case_of, jobs_of
 from raclette.lab.compare.timeouts import timeout_of
+from raclette.lab.measured_runs import each_run
 from raclette.lab.report.statistics import Estimate, mean
 from raclette.lab.scenario.metrics import METRICS
-from raclette.lab.workers import Died, WorkerDied, each
+from raclette.lab.workers import Died, WorkerDied
 from raclette.node.node import Node
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
 from raclette.sim.censored_waits import Waits
 from raclette.sim.config import SimConfig
+from raclette.sim.measured_code import measured_code
 from raclette.sim.record import TransactionTimes, WarmUp
 from raclette.sim.simulate import Simulation, view_of
 
@@ -195,7 +197,8 @@ def run_comparison(
 ) -> list[Row]:
     """Return the rows in the order of `jobs_of`, calling `progress` after each. Raises ConfigError, WorkerDied."""
     wanted, rows = list(jobs_of(comparison)), {}
-    for (_, job), row in each(_carry, [(comparison, job) for job in wanted], jobs):
+    code = measured_code(comparison.protocols, [comparison.ledger])
+    for (_, job), row in each_run(code, _carry, [(comparison, job) for job in wanted], jobs):
         if isinstance(row, Died):
             raise WorkerDied(f"{job.protocol}, {job.case}, seed {job.seed}: {row}")
         rows[job] = row

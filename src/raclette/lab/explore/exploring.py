@@ -26,6 +26,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.checker import omitting
+from raclette.sim.measured_code import measured_code
 
 # The size of the networks whose schedules are explored.
 NODES = 4
@@ -157,7 +158,8 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
     """Run an exploration, calling `progress` periodically. Raises ConfigError."""
     config.validate()
     report = ExploreReport(config)
-    started, jobs = time.monotonic(), config.jobs or usable_cores()
+    jobs = measured_code([config.protocol]).processes(config.jobs or usable_cores())
+    started = time.monotonic()
     limits = Limits(config.seconds, jobs)
 
     def enough() -> bool:

@@ -13,6 +13,7 @@ from raclette.lab.hunt.tactics import tactic_of
 from raclette.lab.hunt.trial import TRIAL_SECONDS_MAX, run_seed
 from raclette.lab.workers import Died, Workers
 from raclette.protocols.kit.lab.lemmas import recording_lemmas
+from raclette.sim.measured_code import measured_code
 
 # Seeds handed to a worker at a time: the pipe costs a tenth of a millisecond, a seed some tens.
 BATCH = 4
@@ -41,7 +42,7 @@ def run_seeds(
 ) -> Iterator[Outcome]:
     """Yield outcomes as they finish, consuming `seeds` lazily, in `jobs` processes (1: this process)."""
     run = partial(run_one, protocol, mutant, tactics=tactics, without=without)
-    if jobs == 1:
+    if measured_code([protocol]).processes(jobs) == 1:
         yield from map(run, seeds)
         return
     with Workers(run, jobs, ahead=BATCH, silence=SILENCE_SECONDS_MAX) as workers:

@@ -6,6 +6,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raclette.lab.measured_runs import each_run
 from raclette.lab.report.committees import committees_of
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
@@ -17,10 +18,11 @@ from raclette.lab.scenario.notes import notes
 from raclette.lab.scenario.resolve import Resolved, refuse_beyond, resolve
 from raclette.lab.scenario.summary import summarise
 from raclette.lab.scenario.translate import to_config
-from raclette.lab.workers import Died, each
+from raclette.lab.workers import Died
 from raclette.primitives.errors import ConfigError
 from raclette.sim.checkers.progress import Progress
 from raclette.sim.log import Entry
+from raclette.sim.measured_code import measured_code
 from raclette.sim.record import RunRecord
 from raclette.sim.simulate import Simulation
 
@@ -66,6 +68,7 @@ def run_seed(
 
     With whole nodes, `log` receives every entry, `before` the new simulation and `after` the finished one.
     """
+    measured_code([scenario.protocol.name], [scenario.ledger])
     resolved = resolve(scenario, seed)
     refuse_beyond(resolved)
     kept: RunRecord | None
@@ -154,7 +157,8 @@ def run_scenario(
 ) -> list[Outcome]:
     """Run all seeds in `jobs` processes, calling `progress` after each; return them in order. Raises ConfigError."""
     outcomes: dict[int, Outcome] = {}
-    for job, result in each(run_job, [Job(scenario, seed, folder, record) for seed in scenario.seeds], jobs):
+    code = measured_code([scenario.protocol.name], [scenario.ledger])
+    for job, result in each_run(code, run_job, [Job(scenario, seed, folder, record) for seed in scenario.seeds], jobs):
         found = outcomes[job.seed] = outcome_of(job, result)
         if progress is not None:
             progress(found)

@@ -13,8 +13,8 @@ from itertools import product
 from typing import Any
 
 from raclette.lab.sweep.axes import Axis, Value
-from raclette.lab.sweep.own_code import OwnCode
 from raclette.primitives.errors import ConfigError
+from raclette.sim.measured_code import MeasuredCode
 
 # Cells of one sweep. Each leaves a row of about a kilobyte, and the plan is kept in memory.
 CELLS_MAX = 1_000_000
@@ -58,7 +58,7 @@ class Plan:
     axes: tuple[Axis, ...]
     seeds: tuple[int, ...]
     cells: tuple[Cell, ...]
-    code: OwnCode = field(default_factory=OwnCode)
+    code: MeasuredCode = field(default_factory=MeasuredCode)
 
     @property
     def name(self) -> str:

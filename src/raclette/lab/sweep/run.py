@@ -20,12 +20,12 @@ from itertools import islice
 from queue import Empty, SimpleQueue
 from typing import Any
 
-from raclette.lab.sweep.own_code import OwnCode
 from raclette.lab.sweep.plan import Cell, Plan
 from raclette.lab.sweep.results import Journal, Row
 from raclette.lab.workers import Died, Workers
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError, RacletteError
+from raclette.sim.measured_code import MeasuredCode
 from raclette.version import UNIDENTIFIED, software
 
 # Seconds to wait for the scheduler.
@@ -108,6 +108,7 @@ def run_sweep(
         for row in _run_here(plan, missing, run, usable_cores() if workers is None else workers):
             keep(row)
         return
+    plan.code.send_to("the workers of dask")
     try:
         with client_of(scheduler) as client:
             _run_on(client, plan, missing, run, keep)
@@ -120,10 +121,11 @@ def run_sweep(
 
 def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[_Answer]:
     work = partial(_run_with_own_code, plan.code, run, plan.scenario)
-    if not workers:
+    count = plan.code.processes(min(workers, len(cells)))
+    if not workers or plan.code.tie_to_process():
         yield from map(work, cells)
         return
-    with Workers(work, min(workers, len(cells))) as processes:
+    with Workers(work, count) as processes:
         for cell, row in processes.run(iter(cells)):
             yield _failed(cell, f"KilledWorker: {row}") if isinstance(row, Died) else row
 
@@ -188,13 +190,15 @@ def _pickled_call(function: Callable[..., object], *arguments: object) -> bytes:
     return bytes(dumps(Call()))
 
 
-def _run_if_same_code(wanted: str, code: OwnCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> _Answer:
+def _run_if_same_code(
+    wanted: str, code: MeasuredCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell
+) -> _Answer:
     if software() != wanted:
         raise ConfigError(f"it has Raclette {software()}")
     return _run_with_own_code(code, run, scenario, cell)
 
 
-def _run_with_own_code(code: OwnCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> _Answer:
+def _run_with_own_code(code: MeasuredCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> _Answer:
     if difference := code.difference():
         return _OtherCode(difference)
     row = run_cell(run, scenario, cell)
@@ -203,7 +207,7 @@ def _run_with_own_code(code: OwnCode, run: RunCell, scenario: Mapping[str, Any],
     return row
 
 
-def _own_code_refusal(code: OwnCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
+def _own_code_refusal(code: MeasuredCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
     if on_cluster and not code.difference():
         return ConfigError(
             f"--scheduler: a worker has other custom code or data ({answer.difference}); expected the same files as "

@@ -39,6 +39,7 @@ from raclette.sim.attacks.pool import Pool
 from raclette.sim.attacks.strategies import PrivateChain, Strategy, horizon_of
 from raclette.sim.attacks.view import View
 from raclette.sim.fast import choose_kernel
+from raclette.sim.measured_code import measured_code
 
 # Shares of hash power are integers of this many parts, so that every draw is the same everywhere.
 PARTS = 1_000_000_000
@@ -169,6 +170,7 @@ class InstantWorld:
 
         Raises ConfigError.
         """
+        measured_code([protocol])
         powers = powers_of(alpha, gamma)
         given = {
             "difficulty_rule": "fixed",

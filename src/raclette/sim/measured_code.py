@@ -1,0 +1,175 @@
+"""The decision of which code a measurement runs, and in which processes. All that measures calls `measured_code`.
+
+Edited files and imports of the wrong file are refused. Custom code that the program has imported or registered stays
+in its process, where the runs see its objects. Any other code may run in workers, which load the same files.
+"""
+
+import inspect
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+from types import ModuleType
+
+from raclette import user_imports
+from raclette.ledgers import BUILT_IN, LEDGERS, module_of
+from raclette.ledgers.samples import is_kit_registered
+from raclette.primitives.errors import ConfigError
+from raclette.protocols import MINING_RULES, PROTOCOLS
+from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find, place_of
+from raclette.store.module_objects import is_used_by_program
+from raclette.store.sources import Source, refuse_shadowed, sources_of
+from raclette.user_imports import digest_of
+from raclette.version import software, software_on_disk
+
+_RESTART = "restart Python or the notebook's kernel"
+# Read when the simulator is imported, since a later fingerprint could be that of an edit.
+_LOADED = software()
+
+
+@dataclass(frozen=True)
+class MeasuredCode:
+    """Custom extensions by kind and name, and the hashes of their source files by name. It travels to the workers.
+
+    `files` has the hashes of the data files by absolute path, and `registered` the names that the program has put into
+    a registry. `software` identifies Raclette itself.
+    """
+
+    extensions: tuple[tuple[Kind, str], ...] = ()
+    digests: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str] = field(default_factory=dict)
+    registered: tuple[str, ...] = ()
+    software: str = _LOADED
+
+    def tie_to_process(self) -> str:
+        """Say why no other process has this code as the program sees it; return "" if the files are all there is."""
+        if self.registered:
+            return f"the program has registered {self.registered[0]!r}"
+        for source in _sources(self.extensions):
+            if source.module in sys.modules and is_used_by_program(sys.modules[source.module]):
+                return f"the program has imported {source.name} or changed its values"
+        return ""
+
+    def processes(self, wanted: int) -> int:
+        """Return how many processes may share the runs: `wanted`, or else 1 with a notice.
+
+        Raises ConfigError for several after an edit of Raclette, which a worker would run and this process would not.
+        """
+        if wanted <= 1:
+            return 1
+        self.confirm_installation()
+        if tie := self.tie_to_process():
+            _tell(f"All runs stay in this process, because {tie}.")
+            return 1
+        return wanted
+
+    def send_to(self, others: str) -> None:
+        """Tell the user if `others`, such as "the workers of dask", will not see the program's objects."""
+        if tie := self.tie_to_process():
+            _tell(f"Although {tie}, {others} use only the files.")
+
+    def difference(self) -> str:
+        """Say how this process's code differs, in memory or on disk; return "" if it is the same.
+
+        The disk counts since an import inside a function reads it later, as does a new process.
+        """
+        try:
+            sources = _sources(self.extensions)
+        except ConfigError as error:
+            return str(error)
+        loaded = {source.name: source.digest for source in sources}
+        edited = {source.name: "" for source in sources if source.is_edited()}
+        files = {path: digest_of(path) for path in self.files}
+        return changes({**self.digests, **self.files}, loaded | edited | files)
+
+    def confirm_installation(self) -> None:
+        """Raise ConfigError if Raclette's own files have changed. Reading them takes too long for every run."""
+        if software_on_disk() != self.software:
+            raise _raclette_changed()
+
+    def confirm(self) -> None:
+        """Raise ConfigError unless this process has the same code and data files."""
+        if self.software != _LOADED:
+            raise _raclette_changed()
+        if difference := self.difference():
+            raise ConfigError(f"{difference} since it was loaded; {_RESTART if self.extensions else 'repeat the call'}")
+
+
+def measured_code(
+    protocols: Iterable[str] = (), ledgers: Iterable[str] = (), files: Iterable[Path] = ()
+) -> MeasuredCode:
+    """Load and hash the custom ones among these protocols and ledgers, and hash the data files.
+
+    Raises ConfigError unless the loaded code is that of the files. An unknown name is left for the caller to report.
+    """
+    protocols, ledgers = sorted(set(protocols)), sorted(set(ledgers))
+    named = (
+        *((PROTOCOL, name) for name in protocols if name not in PROTOCOLS and name not in MINING_RULES),
+        *((LEDGER, name) for name in ledgers if name not in LEDGERS),
+    )
+    extensions = tuple(each for each in named if find(*each) is not None)
+    registered = dict(_registered(protocols, ledgers))
+    sources = _sources(extensions)
+    _refuse_stale([*sources, *(source for home in registered.values() if home for source in sources_of(home))])
+    digests = {source.name: source.digest for source in sources}
+    return MeasuredCode(extensions, digests, {str(path): digest_of(path) for path in sorted(files)}, tuple(registered))
+
+
+def changes(before: Mapping[str, str], after: Mapping[str, str]) -> str:
+    """Name the files whose hashes differ, as in "agora.py has changed"; return "" if there are none."""
+    names = sorted(name for name in {*before, *after} if before.get(name) != after.get(name))
+    return f"{', '.join(names)} {'has' if len(names) == 1 else 'have'} changed" if names else ""
+
+
+def _registered(protocols: Iterable[str], ledgers: Iterable[str]) -> Iterator[tuple[str, ModuleType | None]]:
+    """Yield the names for which the program has added or replaced an entry of a registry, with the entry's module."""
+    for name in protocols:
+        entry = PROTOCOLS.get(name) or MINING_RULES.get(name)
+        if entry is not None and (entry.own is not None or entry.name != name):
+            yield name, inspect.getmodule(entry.own)
+    for name in ledgers:
+        built_in = module_of(name) if name in BUILT_IN else None
+        if LEDGERS.get(name) is not getattr(built_in, "make_ledger", None):
+            yield name, inspect.getmodule(LEDGERS.get(name))
+        elif is_kit_registered(name):
+            yield name, None
+
+
+def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
+    """Return the files of the extensions. Raises ConfigError if one is missing or imports the wrong file."""
+    found: list[Source] = []
+    for kind, name in extensions:
+        module = find(kind, name)
+        if module is None:
+            raise ConfigError(f"the {kind.word} {name!r} is missing")
+        sources = sources_of(module)
+        if place := place_of(module):
+            beside = (source for source in sources if source.path.resolve().is_relative_to(place.parent))
+            refuse_shadowed(place, (name for source in beside for name in source.imports))
+        found += sources
+    return found
+
+
+def _refuse_stale(sources: list[Source]) -> None:
+    """Raise ConfigError if a module in memory has not run its file's text, and tell the user if that is unknown."""
+    for source in sources:
+        if source.is_edited():
+            raise ConfigError(f"{source.path} has changed since it was loaded; {_RESTART}")
+        if source.is_miscompiled:
+            raise ConfigError(
+                f"{source.path} was imported from the cached bytecode of another version; delete its __pycache__, "
+                f"and {_RESTART}"
+            )
+    if early := next((source for source in sources if source.module in user_imports.earlier), None):
+        _tell(f"{early.name} was imported before Raclette, which cannot notice an edit between the two imports.")
+
+
+def _raclette_changed() -> ConfigError:
+    return ConfigError(f"Raclette's own code has changed since it was loaded; {_RESTART}")
+
+
+@cache
+def _tell(sentence: str) -> None:
+    """Print a notice once."""
+    print(sentence, file=sys.stderr, flush=True)
