@@ -181,3 +181,19 @@ def test_list_is_bounded_in_bytes_and_checked_at_a_restart(monkeypatch) -> None:
         forks.store.write(Batch((Table.OUTBOX, key, wrong)))
         with pytest.raises(StoreDamaged, match="outbox"):
             forks.restart()
+
+
+def test_list_reads_a_row_of_0_21() -> None:
+    item = bytes.fromhex("a55cb4730e5acadc6a2db3cf03c209e415e513022630e0a7beb0db58462239cb")
+    value = bytes.fromhex(
+        "f8a40101846553f101ea949a73e62b5bd8f295db2f42d05d9eb4c1bf8c84c894b583e309c5ec5790ba0a686b95e35b68fa81"
+        "392ab87002f86d825241800707825208949a73e62b5bd8f295db2f42d05d9eb4c1bf8c84c8890123f02cf3eefc170580c001"
+        "a069b121341f67696dd5bb08ebf57cc4309361df3ed4ae1407b0e99d0edfb4c621a00329a3cae8b78d09c26729d8bd4e95bc"
+        "e946117cdb4c74657426af8254610423"
+    )
+    forks = Forks("bank")
+    forks.store.write(Batch((Table.OUTBOX, b"removed/1/" + item, value)))
+    forks.restart()
+    found = forks.view.removals()[item]
+    assert (found.number, found.timestamp) == (1, 1_700_000_001)
+    assert [account[:4].hex() for account in found.accounts] == ["9a73e62b", "b583e309"]

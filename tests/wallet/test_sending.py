@@ -457,6 +457,14 @@ def test_record_of_format_1_is_honoured_once(tries_other_chain: bool, shell: She
         assert (shell(*PAY).code, mine(world)) == (WAITS, 1)
 
 
+def test_refused_record_of_0_21_keeps_its_id_from_paying_twice(shell: Shell, people: Wallet) -> None:
+    with node(shell, kind=MiningBackend):
+        sent = shell(*PAY, "--json").json["hash"]  # the refused transaction, as another node has executed it
+        shutil.rmtree(people.folder / "waiting")
+        shutil.copytree(FORMER.with_name("refused_of_0_21"), people.folder / "waiting", copy_function=shutil.copyfile)
+        assert (shell(*PAY, "--id", "rent", "--json").json["hash"], paid(shell)) == (sent, 5)
+
+
 def test_command_that_loses_its_nonce_without_finality_ends_and_names_its_record(
     shell: Shell, people: Wallet, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -15,6 +15,16 @@ from raclette.webapp.site import STATIC
 
 FOLDER = Path(__file__).parents[1] / "compatibility/browsers"
 STORED = json.loads((FOLDER / "0.20.json").read_text("utf-8"))
+# A second ballot that was confirmed and never signed, written out in format 1 of the notes, which 0.21 added.
+NOTE = {
+    "id": "1",
+    "time": 1_798_718_200,
+    "from": "0x902d171C3B6DA1Eb372bc20894CC4F43d913e7Fc",
+    "kind": "ballot",
+    "election": "fee",
+    "details": {"replaces": STORED["receipt"]},
+}
+NOTE_KEY = f"raclette/1/confirmed/1/{NOTE['from']}/ballot/fee/"
 NAMED_IMPORT = re.compile(r'^import \{([^}]*)\} from "(\.[^"]*)"', re.MULTILINE)
 RESTORE = """({ local_storage, indexed_db }) => new Promise(done => {
     Object.assign(localStorage, local_storage);
@@ -59,6 +69,10 @@ def test_each_role_continues_from_the_storage_of_an_earlier_release(tmp_path):
         browser.use("Send now", "12.00")
 
         browser.visit(links["recorded"], "Your vote is recorded", "Cast on", STORED["receipt"], STORED["voting_code"])
+        browser.ask(f"localStorage.setItem({NOTE_KEY!r}, JSON.stringify({json.dumps(NOTE)}))")
+        browser.visit(f"{network.page}/elections", "has not been sent")
+        browser.visit(links["recorded"], "Your earlier ballot counts")
+        browser.use("Dismiss", "Your vote is recorded")
         browser.use("Vote again", "Check my choice")
         browser.tick("Yes")
         browser.cast("It replaced no. 1")

@@ -425,7 +425,7 @@ def _slow(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:
-    # A sole validator needs no peer, so it is not isolated, and no stranger at its tracker can make it unready.
+    # A sole validator needs no peer, so it is not isolated, and an unreachable peer cannot make it unready.
     if facts.unreached is not None and not _needs_peers(facts):
         return _no_link(facts)
     # A lost quorum is reported by its own rule.
