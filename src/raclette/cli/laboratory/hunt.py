@@ -234,6 +234,9 @@ def _show(report: "HuntReport") -> None:
                 f"  shrunk in {finding.tries} runs, in {finding.folder}: replay.json, transcript.txt, diagram.svg",
                 markup=False,
             )
+            if finding.shrink_timed_out:
+                limit = f"{report.config.shrink_seconds:g} s"
+                remark("  shrinking ran out of time", f"after {limit}; raise --shrink for a shorter replay", "yellow")
             for line in finding.shrunk[:SHOWN_LINES_MAX]:
                 console.print(f"    {line}", markup=False)
             for line in finding.story:
@@ -335,6 +338,8 @@ def _show_replay(
                 "excused": list(outcome.excused),
                 "story": list(outcome.story),
                 "unplayed": list(outcome.unplayed),
+                "last_step_played": outcome.played[-1] if outcome.played else None,
+                "undecodable": outcome.undecodable,
                 "schedule": content.schedule.to_json(),
                 **({"page": str(screen.path)} if screen is not None else {}),
             }
@@ -370,13 +375,21 @@ def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:
         remark("blocks:", outcome.happened["blocks"], "dim")
     # Progress is always checked after healing, so that is no gap of this run.
     skipped = [*without, *(reason for reason in outcome.excused if reason != HEALED)]
-    gaps = ["the schedule was not played in full"] if outcome.unplayed else []
+    gaps = [_describe_played(outcome.played)] if outcome.unplayed else []
     if skipped:
         gaps.append(f"these checks were skipped or relaxed: {'; '.join(skipped)}")
     if gaps:
         remark("everything held, but", ", and ".join(gaps), "yellow")
     else:
         console.print("[green]everything held[/green]")
+    if outcome.undecodable:
+        cause = f"it cannot decode {outcome.undecodable:,} of the stored messages, so this run shows no fix; hunt again"
+        remark("the replay no longer fits the protocol:", cause, "yellow")
+
+
+def _describe_played(played: Sequence[bool]) -> str:
+    last = "its last step was played" if played[-1] else "its last step was not played, so the bug may still be there"
+    return f"the schedule was not played in full ({sum(played):,} of {len(played):,} steps; {last})"
 
 
 @examples(

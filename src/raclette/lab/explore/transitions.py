@@ -5,7 +5,6 @@ transactions packed with the Byzantine replica (`pack`). A replica's step depend
 each such pair is executed once.
 """
 
-import traceback
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
@@ -22,7 +21,8 @@ from raclette.lab.explore.single_replica import (
     Wait,
 )
 from raclette.lab.hunt.engines.steps import transaction_of
-from raclette.lab.hunt.outcome import EXCEPTION, Breach
+from raclette.lab.hunt.outcome import Breach
+from raclette.lab.hunt.raised import breach_of
 from raclette.primitives.randomness import mix64
 from raclette.sim.harness.checker import is_omitted
 from raclette.sim.harness.world import Violation
@@ -69,8 +69,7 @@ def _guarded(place: int) -> Iterator[None]:
     except Violation as violation:
         raise Broken(Breach(violation.checker, violation.detail, node=place)) from None
     except Exception as error:
-        trace = traceback.format_exc(limit=-30)
-        raise Broken(Breach(EXCEPTION, f"{type(error).__name__}: {error}", -1, place, trace)) from None
+        raise Broken(breach_of(error, place)) from None
 
 
 class Local(NamedTuple):

@@ -14,7 +14,7 @@ from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, first_seed_of, ledg
 from raclette.lab.hunt.omitted import without_options
 from raclette.lab.hunt.outcome import DIED, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
-from raclette.lab.hunt.shrink import Shrinker
+from raclette.lab.hunt.shrink import Shrinker, drop_unplayed
 from raclette.lab.hunt.tactic import Schedule
 from raclette.lab.hunt.tactics import TACTICS, check_tactics
 from raclette.lab.hunt.trial import draw_schedule, run_schedule
@@ -98,6 +98,7 @@ class Finding:
     tries: int = 0
     # The shrunk run, round by round, if its tactic tells it.
     story: tuple[str, ...] = ()
+    shrink_timed_out: bool = False
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -109,6 +110,7 @@ class Finding:
             "folder": self.folder,
             "shrunk": self.shrunk,
             "shrink_tries": self.tries,
+            "shrink_timed_out": self.shrink_timed_out,
             "story": list(self.story),
         }
 
@@ -230,14 +232,21 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     schedule = draw_schedule(tactic, config.protocol, finding.seed, config.mutant, config.without)
     checker = finding.breach.checker
 
+    def run(candidate: Schedule) -> Outcome:
+        return run_schedule(tactic, candidate, config.mutant, without=config.without)
+
     def fails(candidate: Schedule) -> bool:
-        return checker in run_schedule(tactic, candidate, config.mutant, without=config.without).checkers
+        # An exception in another line is another bug, whose story would not fit the summary.
+        return any((one.checker, one.where) == (checker, finding.breach.where) for one in run(candidate).breaches)
 
     deadline = time.monotonic() + config.shrink_seconds
     shrinker = Shrinker(fails, lambda: time.monotonic() < deadline)
     shrunk = shrinker.shrink(schedule)
     if tactic.spell_out is not None and fails(spelled := tactic.spell_out(shrunk.schedule)):
         shrunk = shrinker.shrink(spelled)
+    if not shrunk.finished:
+        finding.shrink_timed_out = True
+        shrunk.schedule = drop_unplayed(shrunk.schedule, run(shrunk.schedule).played, fails)
     finding.tries, finding.shrunk = shrunk.tries, shrunk.schedule.describe()
     heading = [
         f"{config.protocol}, seed {finding.seed}: {finding.breach}",

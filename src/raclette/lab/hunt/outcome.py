@@ -20,21 +20,25 @@ PROBES = "probes"
 
 @dataclass(frozen=True)
 class Breach:
-    """A violation found by `checker` at `node` (-1: the whole network) at virtual `time` (ns)."""
+    """A violation found by `checker` at `node` (-1: the whole network) at virtual `time` (ns).
+
+    `where` is the innermost line of the `traceback` in the user's own files.
+    """
 
     checker: str
     detail: str
     time: int = -1
     node: int = -1
     traceback: str = ""
+    where: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """Return the fields as JSON, without an empty traceback."""
-        return {key: value for key, value in asdict(self).items() if key != "traceback" or value}
+        """Return the fields as JSON, without an empty `traceback` or `where`."""
+        return {key: value for key, value in asdict(self).items() if key not in ("traceback", "where") or value}
 
     def __str__(self) -> str:
         place = f" at n{self.node:02d}" if self.node >= 0 else ""
-        return f"{self.checker}{place}: {self.detail}"
+        return f"{self.checker}{place}: {self.detail}" + (f" ({self.where})" if self.where else "")
 
 
 @dataclass(frozen=True)
@@ -56,6 +60,10 @@ class Outcome:
     story: tuple[str, ...] = field(default=(), compare=False, repr=False)
     # The schedule's steps that could not happen, each with the reason, where the tactic can tell.
     unplayed: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    # Whether each of the schedule's parts happened; empty if the tactic cannot tell.
+    played: tuple[bool, ...] = field(default=(), compare=False, repr=False)
+    # The number of unplayed steps whose stored message or block does not decode.
+    undecodable: int = field(default=0, compare=False, repr=False)
 
     @property
     def failed(self) -> bool:

@@ -6,6 +6,7 @@ Failure-Inducing Input", IEEE TSE 2002) with single simplifications (fewer nodes
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import compress
 from typing import Any
 
 from raclette.lab.hunt.tactic import Schedule
@@ -85,6 +86,21 @@ class Shrinker:
                     helped = changed = True
                     break
         return changed
+
+
+def drop_unplayed(schedule: Schedule, played: Sequence[bool], fails: Fails) -> Schedule:
+    """Return a failing schedule without the parts that its run has not `played`.
+
+    A part that the failure needs stays: a lie that cannot be said still replaces the liar's copies, for example.
+    """
+    if all(played):
+        return schedule
+    if fails(candidate := schedule.with_parts(list(compress(schedule.parts, played)))):
+        return candidate
+    for place in reversed(range(len(played))):
+        if not played[place] and fails(candidate := schedule.with_parts(_without(schedule.parts, place, place + 1))):
+            schedule = candidate
+    return schedule
 
 
 def _without(parts: Sequence[Any], start: int, end: int) -> list[Any]:

@@ -126,5 +126,5 @@ class Tactic:
     spell_out: Callable[[Any], Schedule] | None = None
 
     def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        """Run a schedule to its end; `sink` receives the log. Exceptions of the code under test are not caught."""
+        """Run a schedule to its end; `sink` receives the log. Exceptions of the code under test may propagate."""
         return self.play(schedule, self.name, sink)

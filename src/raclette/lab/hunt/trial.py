@@ -2,7 +2,6 @@
 
 import signal
 import threading
-import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -10,7 +9,8 @@ from types import FrameType
 
 from raclette.lab.hunt.long_chain import grown
 from raclette.lab.hunt.omitted import drop_omitted
-from raclette.lab.hunt.outcome import EXCEPTION, TIMEOUT, Breach, Outcome
+from raclette.lab.hunt.outcome import TIMEOUT, Breach, Outcome
+from raclette.lab.hunt.raised import breach_of, traceback_of, users_line
 from raclette.lab.hunt.reorganisations.world import ENGINES, fixture_of
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
@@ -24,8 +24,6 @@ from raclette.sim.harness.checker import omitting
 TRIAL_SECONDS_MAX = 180.0
 # Event name for a seed that fails both with and without the mutant.
 UNSOUND = "fails-without-the-mutant"
-# Innermost traceback frames that are kept.
-FRAMES_KEPT = 30
 
 
 class Endless(BaseException):
@@ -102,7 +100,8 @@ def draw_schedule(tactic: Tactic, protocol: str, seed: int, mutant: str, without
         with planted(protocol, mutant), omitting(without), at_most(TRIAL_SECONDS_MAX):
             return tactic.draw(protocol, seed)
     except Endless as end:
-        raise ConfigError(f"seed {seed}: its search is {end}; look for an endless loop here:\n{_trace()}") from None
+        trace = traceback_of(end)
+        raise ConfigError(f"seed {seed}: its search is {end}; look for an endless loop here:\n{trace}") from None
 
 
 def run_schedule(
@@ -118,11 +117,7 @@ def _guarded(seed: int, tactic: Tactic, run: Callable[[], Outcome]) -> Outcome:
         with at_most(TRIAL_SECONDS_MAX):
             return drop_omitted(run())
     except Endless as end:
-        return Outcome(seed, tactic.name, (Breach(TIMEOUT, str(end), traceback=_trace()),))
+        breach = Breach(TIMEOUT, str(end), traceback=traceback_of(end), where=users_line(end))
     except Exception as error:
-        detail = f"{type(error).__name__}: {error}"
-        return Outcome(seed, tactic.name, (Breach(EXCEPTION, detail, traceback=_trace()),))
-
-
-def _trace() -> str:
-    return traceback.format_exc(limit=-FRAMES_KEPT)
+        breach = breach_of(error)
+    return Outcome(seed, tactic.name, (breach,))

@@ -10,6 +10,7 @@ from raclette.lab.hunt.forks.schedule import Delay, ForkSchedule, Restart, Step,
 from raclette.lab.hunt.forks.world import ForkWorld
 from raclette.lab.hunt.outcome import EXCUSED, FINAL_BLOCKS, FORKS_AMONG, Breach, Outcome
 from raclette.lab.hunt.parameters import WithDefaults
+from raclette.lab.hunt.raised import breach_of
 from raclette.lab.hunt.tactic import Sink
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, Violation
@@ -23,7 +24,7 @@ _LONG = 12
 
 
 def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule with the protocol's checkers. Exceptions other than Violation propagate."""
+    """Run the schedule with the protocol's checkers. An exception in the run is a breach, and ends the story."""
     adapter, situations = find_adapter(schedule.protocol), ReachedSituations()
     world = _world_of(schedule, [*adapter.checkers(), situations], sink)
     breaches: tuple[Breach, ...] = ()
@@ -39,14 +40,22 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
             await_progress(world, adapter)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+    except Exception as error:
+        # Nothing is counted, since an engine may be missing or raise again.
+        return _with_steps(Outcome(schedule.seed, tactic, (breach_of(error),)), world)
     counts = {**world.tally, **adapter.tally(world), "liars": len(world.liars), "events": world.events}
     counts[FINAL_BLOCKS] = max(replica.height for replica in world.replicas)
     counts[f"{FORKS_AMONG}{schedule.nodes} replicas" + " with unequal seats" * bool(schedule.weights)] = 1
     counts |= {EXCUSED + reason: 1 for reason in world.excuses}
     happened = {key: count for key, count in sorted(counts.items()) if count}
-    story = () if sink is None else world.story.lines()
     digest, reached = f"{world.digest:016x}", frozenset(situations.seen)
-    return Outcome(schedule.seed, tactic, breaches, happened, digest, reached, story, world.unplayed)
+    return _with_steps(Outcome(schedule.seed, tactic, breaches, happened, digest, reached), world)
+
+
+def _with_steps(outcome: Outcome, world: ForkWorld) -> Outcome:
+    """Add which steps happened, and the story of a logged run."""
+    story = () if world.sink is None else world.story.lines()
+    return replace(outcome, story=story, unplayed=world.unplayed, played=world.played)
 
 
 def spell_out(schedule: ForkSchedule) -> ForkSchedule:

@@ -62,8 +62,8 @@ class ForkWorld(EngineWorld):
         self._notes: dict[int, list[Note]] = {}
         self._headers: dict[bytes, Header] = {}
         self._honest, self._began = self.replicas, self.now
-        self._fault_free = profile_of(find_protocol(schedule.protocol)).fault_free_phases
         self.said: list[Say] = []
+        self._tried: list[Step] = []
         # Steps that have had no effect so far, and why.
         self._unplayed = [(step, _UNPLAYED[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED]
         # The (round, phase, receiver) in which a lie replaces the liar's copies, since a replica keeps the first word.
@@ -75,6 +75,7 @@ class ForkWorld(EngineWorld):
             for place in step.places
         }
         self.story = Story(self.ids)
+        self._fault_free = profile_of(find_protocol(schedule.protocol)).fault_free_phases
         for place in schedule.lies:
             self[place].boot(self.new_chain(), {})
             self._liar = Liar(self[place])
@@ -89,7 +90,14 @@ class ForkWorld(EngineWorld):
         """The steps that could not happen, each with the reason."""
         return tuple(f"{step}: {why}" for step, why in self._unplayed)
 
+    @property
+    def played(self) -> tuple[bool, ...]:
+        """Whether each step of the schedule has happened."""
+        failed = [step for step, _ in self._unplayed]
+        return tuple(step in self._tried and step not in failed for step in self.schedule.steps)
+
     def _played(self, step: Step) -> None:
+        self._tried.append(step)
         self._unplayed = [(other, why) for other, why in self._unplayed if other is not step]
 
     def end(self) -> None:

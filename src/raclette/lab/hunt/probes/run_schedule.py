@@ -7,8 +7,9 @@ from raclette.lab.hunt.forks.story import Story
 from raclette.lab.hunt.outcome import EXCUSED, PROBES, Breach, Outcome
 from raclette.lab.hunt.probes.schedule import FETCH, RECEIVE, SUBMIT, TIMER, ProbeSchedule, Step
 from raclette.lab.hunt.probes.world import Input, Move, SteppedWorld
+from raclette.lab.hunt.raised import breach_of
 from raclette.lab.hunt.tactic import Sink
-from raclette.primitives.errors import PeerFault
+from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import Note, Word
 from raclette.protocols.kit.words import UNSIGNED, carried_by
@@ -23,18 +24,30 @@ class _Impossible(Exception):
 
 
 def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. Exceptions other than Violation propagate."""
+    """Run the schedule. An exception in a step is a breach, and ends the story."""
     world = _ReplayWorld(schedule, sink)
     breaches: tuple[Breach, ...] = ()
     try:
         world.play()
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+    except Exception as error:
+        breaches = (breach_of(error),)
     counts = {PROBES: schedule.probes, "liars": len(world.liars), "events": world.events}
     counts |= {EXCUSED + reason: 1 for reason in (*world.excuses, _NO_LIVENESS, schedule.skipped) if reason}
     happened = {key: count for key, count in sorted(counts.items()) if count}
     digest, story = f"{world.digest:016x}", () if sink is None else world.story.lines()
-    return Outcome(schedule.seed, tactic, breaches, happened, digest, story=story, unplayed=tuple(world.unplayed))
+    return Outcome(
+        schedule.seed,
+        tactic,
+        breaches,
+        happened,
+        digest,
+        story=story,
+        unplayed=tuple(world.unplayed),
+        played=tuple(world.played),
+        undecodable=world.undecodable,
+    )
 
 
 class _ReplayWorld(SteppedWorld):
@@ -44,6 +57,8 @@ class _ReplayWorld(SteppedWorld):
         super().__init__(schedule, find_adapter(schedule.protocol).checkers(), sink)
         self.story = Story(self.ids)
         self.unplayed: list[str] = []
+        self.played = [False] * len(schedule.steps)
+        self.undecodable = 0
         # When each (sender, receiver, frame) was first sent.
         self._sent: dict[tuple[int, int, str], int] = {}
         self._public: set[Claim] = set()
@@ -52,12 +67,14 @@ class _ReplayWorld(SteppedWorld):
         for replica in self.replicas:
             replica.start()
         self.story.rounds_before = self.replicas[0].engine.round - 1
-        for step in self.schedule.steps:
+        for number, step in enumerate(self.schedule.steps):
             try:
                 what = self._input_of(step)
             except (_Impossible, PeerFault) as why:
                 self.unplayed.append(f"{step}: {why}")
+                self.undecodable += isinstance(why, DecodeError)
                 continue
+            self.played[number] = True
             self._narrate(step, what)
             sent = self._sent.get((step.sender, step.place, step.data), 0)
             self.apply(Move(step.time, step.place, what, step.sender), sent)
@@ -107,9 +124,9 @@ class _ReplayWorld(SteppedWorld):
 
     def _message_of(self, step: Step) -> Message:
         """Decode and verify a frame, as a node's gate does, and check that its sender could have sent it."""
+        message: Message = self[step.place].engine.decode(bytes.fromhex(step.data))
         if step.sender not in self.liars and (step.sender, step.place, step.data) not in self._sent:
             raise _Impossible("the sender is honest and has not sent it")
-        message: Message = self[step.place].engine.decode(bytes.fromhex(step.data))
         for claim in message.claims():
             if not self.signatures.holds(claim):
                 raise _Impossible("a signature is invalid")
