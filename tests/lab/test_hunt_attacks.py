@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 import pytest
-from score.bugs import KNOWN, Bug
+from score.bugs import EXAMPLES, KNOWN, Bug
 from typer.testing import CliRunner
 
 from raclette.cli.app import app
@@ -14,6 +14,7 @@ from raclette.lab.hunt.trial import run_seed
 
 pytestmark = pytest.mark.slow
 MANUAL = Path(__file__).parents[2] / "docs/extend/write-an-attack.md"
+REFERENCE = MANUAL.parents[1] / "reference/attack-files.md"
 BUGS = {bug.name: bug for bug in KNOWN}
 ANSWER = """
 from raclette.protocols.kit.examples.tendermint import Lock, Parameters, Precommit, Tendermint
@@ -236,3 +237,78 @@ def test_a_delay_ends_just_after_a_timer():
     write_attack(rounds=1, nodes=6, steps=[step("delay", 1, "proposal", [0, 2, 3, 4, 5], timer="patience")])
     told = hunt("correct --replay attack.json", 0)
     assert told.index(" nullify") < told.index("the delayed proposal of round 1 arrives") < told.index("network heals")
+
+
+def signers(what, example="qbft", **schedule):
+    """Play an attack in full, and return the replicas in the story's lines about `what` before healing, by round."""
+    Bug("correct", example).write(Path())
+    write_attack(decides=64, **schedule)
+    run = json.loads(hunt("correct --replay attack.json --json", 0))
+    assert run["unplayed"] == []
+    story = "\n".join(run["story"]).partition("the network heals")[0]
+    return {int(round): who for round, who in re.findall(rf"round (\d+) (r[r\d, ]+) {what}", story)}
+
+
+def test_leaders_follow_weights_as_the_reference_says():
+    rows = re.findall(r"\| `(\[[\d, ]+\])` \| ([r\d ]+) \|", REFERENCE.read_text("utf-8"))
+    assert len(rows) == 3
+    for weights, leaders in rows:
+        proposers = signers("proposal", rounds=7, weights=json.loads(weights))
+        assert [proposers[round] for round in range(1, 8)] == leaders.split()
+
+
+def test_silence_lasts_for_its_rounds():
+    silence = json.loads(re.search(r'\{"kind": "silence".*', REFERENCE.read_text("utf-8"))[0])
+    votes = signers("(?:prepare|commit|round-change)", rounds=6, liar=3, steps=[silence])
+    assert [round for round in range(1, 7) if "r3" in votes.get(round, "")] == [1, 6]
+
+
+@pytest.mark.parametrize(
+    ("further", "committers"),
+    [
+        ([], "r0, r1, r3"),
+        ([step("silence", 1, "prepare", [0, 1, 2])], None),
+        ([step("silence", 1, "prepare", [0])], "r1, r3"),
+        ([step("silence", 1, "commit", [0, 1, 2])], "r0, r1"),
+        (
+            [
+                step("silence", 1, "", [0, 1, 2]),
+                step("say", 1, "prepare", [0], fields={"block_hash": "block 1", "height": 1}),
+            ],
+            "r0",
+        ),
+    ],
+)
+def test_silence_withholds_only_the_copies_that_it_names(further, committers):
+    without_r2 = [step("delay", 1, phase, [2]) for phase in ("proposal", "prepare")]
+    assert signers("commit", rounds=1, liar=3, steps=without_r2 + further).get(1) == committers
+
+
+@pytest.mark.parametrize("example", EXAMPLES)
+def test_correct_examples_survive_a_silent_liar(example):
+    silence = step("silence", 1, "", [0, 1, 2, 3, 4], rounds=64)
+    assert signers(". is FINAL", example, rounds=18, nodes=6, liar=5, steps=[silence])
+
+
+@pytest.mark.parametrize(
+    ("liar", "keys", "code", "cause"),
+    [
+        (-1, {}, 2, "only a liar can be silenced"),
+        (3, {"phase": "prepar"}, 2, "'prepar' is unknown"),
+        (3, {"rounds": 0}, 2, "steps.0.rounds: 0; accepted are 1 and more"),
+        (3, {"round": -1}, 2, "steps.0.round: -1; accepted are 1 and more"),
+        (3, {"places": [3]}, 2, "the replicas that get no copies"),
+        (3, {"round": 9}, 0, "its last step was not played"),
+        (3, {"phase": "proposal"}, 0, "the liar had no such copy to send"),
+    ],
+)
+def test_a_mistake_in_a_silence_is_named(liar, keys, code, cause):
+    Bug("correct", "qbft").write(Path())
+    write_attack(rounds=2, liar=liar, steps=[step("silence", 1, "prepare", [0]) | keys])
+    assert cause in hunt("correct --replay attack.json", code)
+
+
+def test_the_turns_of_a_heavy_liar_are_no_stall():
+    Bug("correct", "qbft").write(Path())
+    write_attack(rounds=12, liar=1, weights=[1, 12, 13, 13])
+    assert "everything held" in hunt("correct --replay attack.json", 0)

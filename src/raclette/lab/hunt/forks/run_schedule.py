@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.run_schedule import HEALED, LAST, await_progress, replica_id
-from raclette.lab.hunt.forks.schedule import Delay, ForkSchedule, Restart, Step, parameters_of
+from raclette.lab.hunt.forks.schedule import Delay, ForkSchedule, Restart, Silence, Step, parameters_of
 from raclette.lab.hunt.forks.world import ForkWorld
 from raclette.lab.hunt.outcome import EXCUSED, FINAL_BLOCKS, FORKS_AMONG, Breach, Outcome
 from raclette.lab.hunt.parameters import WithDefaults
@@ -64,7 +64,7 @@ def spell_out(schedule: ForkSchedule) -> ForkSchedule:
     # The run is known to fail, by a violation or by any exception of the protocol.
     with suppress(Exception):
         _run_rounds(world, schedule)
-    steps: list[Step] = [*(step for step in schedule.steps if isinstance(step, Delay | Restart)), *world.said]
+    steps: list[Step] = [*(step for step in schedule.steps if isinstance(step, Delay | Restart | Silence)), *world.said]
     return replace(schedule, steps=tuple(sorted(steps, key=lambda step: step.round)))
 
 
@@ -96,7 +96,9 @@ def _check_growth(world: ForkWorld, schedule: ForkSchedule) -> None:
     if not is_perfect or world.decision is not None or committee.weigh(world.liars) > committee.faults:
         return
     rounds = schedule.rounds - world.grown_in
-    if rounds >= _TURNS_TO_GROW * schedule.nodes and find_adapter(schedule.protocol).unsettled(world):
+    # A liar leads as many rounds in a row as it has seats.
+    turn = max(schedule.nodes, committee.weigh(world.liars))
+    if rounds >= _TURNS_TO_GROW * turn and find_adapter(schedule.protocol).unsettled(world):
         detail = f"on a perfect network, no block became final in rounds {world.grown_in + 1} to {schedule.rounds}"
         raise Violation("liveness", detail)
 

@@ -117,12 +117,38 @@ class Say:
         return f"round {self.round}: the liar sends {names(self.places)} a {self.phase} {json.dumps(self.fields)}"
 
 
-Step: TypeAlias = Delay | Restart | Propose | Say
-STEPS: Mapping[str, type[Step]] = {"delay": Delay, "restart": Restart, "propose": Propose, "say": Say}
+@dataclass(frozen=True, slots=True)
+class Silence:
+    """The liar sends the `places` no copies of the words of so many `rounds`, or only none of one `phase`."""
+
+    round: int
+    places: tuple[int, ...]
+    phase: str = ""
+    rounds: int = 1
+
+    def covers(self, round: int, phase: str, place: int) -> bool:
+        """Return whether the step withholds this copy from this replica."""
+        return self.round <= round < self.round + self.rounds and self.phase in ("", phase) and place in self.places
+
+    def __str__(self) -> str:
+        when = f"round {self.round}" if self.rounds == 1 else f"rounds {self.round} to {self.round + self.rounds - 1}"
+        return f"{when}: the liar sends {names(self.places)} no copy of any {self.phase or 'message'}"
+
+
+Step: TypeAlias = Delay | Restart | Propose | Say | Silence
+STEPS: Mapping[str, type[Step]] = {
+    "delay": Delay,
+    "restart": Restart,
+    "propose": Propose,
+    "say": Say,
+    "silence": Silence,
+}
 
 
 def phases_of(step: Step) -> tuple[str, ...]:
     """Return the phases that a step names."""
+    if isinstance(step, Silence) and not step.phase:
+        return ()
     return step.also if isinstance(step, Propose) else (step.phase,)
 
 
@@ -203,6 +229,14 @@ class ForkSchedule(Schedule):
         for phase in phases_of(step):
             if phase not in phases:
                 raise ConfigError(f"{path}.phase: {phase!r} is unknown; {accepted_are(phase, phases)}")
+        if isinstance(step, Silence):
+            if not self.lies:
+                raise ConfigError(f"{path}: only a liar can be silenced; name its place with the key `liar`")
+            for key, value in (("round", step.round), ("rounds", step.rounds)):
+                if value < 1:
+                    raise ConfigError(f"{path}.{key}: {value}; accepted are 1 and more")
+            if not set(step.places) - {self.liar}:
+                raise ConfigError(f"{path}.places: {list(step.places)}; accepted are the replicas that get no copies")
         if isinstance(step, Say):
             if not self.lies:
                 raise ConfigError(f"{path}: only a liar can say this; name its place with the key `liar`")

@@ -12,7 +12,17 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.forks.draw_lies import draw_lies
 from raclette.lab.hunt.forks.knowledge import subject_of
 from raclette.lab.hunt.forks.liar import CannotSay, Liar
-from raclette.lab.hunt.forks.schedule import DECISION, Delay, ForkSchedule, Propose, Restart, Say, Step, phases_of
+from raclette.lab.hunt.forks.schedule import (
+    DECISION,
+    Delay,
+    ForkSchedule,
+    Propose,
+    Restart,
+    Say,
+    Silence,
+    Step,
+    phases_of,
+)
 from raclette.lab.hunt.forks.story import Story
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import find_protocol
@@ -31,6 +41,7 @@ _UNPLAYED = {
     Delay: "no such message was on its way",
     Restart: "the run did not get there",
     Say: "the run did not enter this round",
+    Silence: "the liar had no such copy to send",
 }
 
 
@@ -56,6 +67,7 @@ class ForkWorld(EngineWorld):
         self._liar: Liar | None = None
         self._delays = [step for step in schedule.steps if isinstance(step, Delay)]
         self._restarts = [step for step in schedule.steps if isinstance(step, Restart)]
+        self._silences = [step for step in schedule.steps if isinstance(step, Silence)]
         self._held: list[tuple[Replica, Replica, Message, bytes, int]] = []
         self._sent: set[Hashable] = set()
         self._words: set[Hashable] = set()
@@ -150,7 +162,10 @@ class ForkWorld(EngineWorld):
             return
         echo, round = liar.echo(word), word.round - self.story.rounds_before
         for replica in self._honest:
-            if (round, word.kind, replica.place) not in self._lied:
+            silences = [step for step in self._silences if step.covers(round, word.kind, replica.place)]
+            for step in silences:
+                self._played(step)
+            if not silences and (round, word.kind, replica.place) not in self._lied:
                 self._record(liar.replica, echo)
                 self.at(0 if replica is sender else _ECHO_NS, partial(self.deliver, liar.replica, replica, echo))
 
