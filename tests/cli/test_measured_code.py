@@ -7,7 +7,7 @@ import py_compile
 import shutil
 import subprocess
 import sys
-from importlib import import_module
+from importlib import import_module, reload
 from pathlib import Path
 
 import pytest
@@ -63,8 +63,8 @@ def study(tmp_path, monkeypatch):
         Path(name).write_text(text)
     _tell.cache_clear()
     yield
-    for name in FILES:
-        sys.modules.pop(Path(name).stem, None)
+    for name in (*(Path(file).stem for file in FILES), "rival", "rival.knobs"):
+        sys.modules.pop(name, None)
 
 
 def mine():
@@ -267,3 +267,98 @@ def test_import_that_misses_a_sibling_is_refused_with_both_paths(tmp_path, monke
     name = Path(Path(sibling).parts[0]).stem
     with pytest.raises(ConfigError, match=f"`import {name}` gives /.*{name}.*, not its sibling /.*/second/{name}"):
         measured_code(["rival"])
+
+
+def write(files):
+    for name, text in files.items():
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
+        Path(name).write_text(text)
+
+
+def two_packages(ending):
+    for number in "12":
+        write({f"{number}/rival/__init__.py": FORUM + ending, f"{number}/rival/knobs.py": f"PLAIN = {number}"})
+
+
+def test_package_that_imports_its_namesake_from_another_folder_is_refused(monkeypatch):
+    two_packages("from rival.knobs import PLAIN")
+    monkeypatch.chdir("1")
+    measured_code(["rival"])
+    monkeypatch.chdir("../2")
+    with pytest.raises(ConfigError, match=r"`import rival` gives /.*/1/rival, not its sibling /.*/2/rival"):
+        measured_code(["rival"])
+
+
+def test_late_relative_import_finds_its_own_package_after_a_namesake(tmp_path, monkeypatch):
+    two_packages("def plain():\n    from .knobs import PLAIN\n    return PLAIN")
+    for number in "1212":
+        monkeypatch.chdir(tmp_path / number)
+        assert find_protocol("rival").module.plain() == int(number)
+
+
+def test_linked_protocol_runs_only_with_the_helper_beside_the_link(tmp_path, monkeypatch):
+    for number in "12":
+        write({f"{number}/knobs.py": KNOBS})
+        Path(number, "forum.py").symlink_to(tmp_path / "forum.py")
+    monkeypatch.syspath_prepend(tmp_path / "1")
+    monkeypatch.chdir("1")
+    measured_code(["forum"])
+    monkeypatch.chdir("../2")
+    with pytest.raises(ConfigError, match=r"gives /.*/1/knobs.py, not its sibling /.*/2/knobs.py"):
+        measured_code(["forum"])
+
+
+def test_plain_folder_and_own_name_shadow_no_library(tmp_path, monkeypatch):
+    write({"logging/plot.py": "", "pydantic/plot.py": "", "rival/src/rival/__init__.py": ""})
+    write({"queue.py": FORUM + "import pydantic, queue, rival"})
+    monkeypatch.syspath_prepend(tmp_path / "rival/src")
+    assert "rival/__init__.py" in measured_code(["queue"]).digests
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "__class__ = property(lambda self: 1 / 0)",
+        "__slots__ = (); __getattr__ = lambda self, name: {}[name]",
+        "def __init__(self): vars(self).update({4: 'nodes'})",
+    ],
+)
+def test_extension_loads_with_unusual_objects(body):
+    write({"knobs.py": f"class Settings:\n    {body}\nSETTINGS = Settings()"})
+    assert measured_code(["forum"]).processes(2) == 2
+
+
+def test_runs_see_a_change_inside_an_object_of_a_library():
+    write({"knobs.py": KNOBS + "import collections\nTABLE['a'] = collections.deque([1])"})
+    measured_code(["forum"])
+    held = import_module("knobs").TABLE["a"]
+    held[0] = 2
+    assert seen() == "11211"
+
+
+def test_runs_see_what_the_program_assigns_after_a_reload():
+    forum = import_module("forum")
+    measured_code(["forum"])
+    reload(forum).OWN = 2
+    assert seen() == "21111"
+
+
+def test_registered_ledger_runs_anew_after_a_reload(monkeypatch):
+    write({"till.py": "def make_ledger(): pass\n"})
+    till = import_module("till")
+    monkeypatch.setitem(LEDGERS, "added", till.make_ledger)
+    measured_code(ledgers=["added"])
+    write({"till.py": "def make_ledger(): return\n"})
+    with pytest.raises(ConfigError, match=r"till\.py has changed"):
+        measured_code(ledgers=["added"])
+    LEDGERS["added"] = reload(till).make_ledger
+    assert measured_code(ledgers=["added"]).registered == ("added",)
+
+
+def test_assignment_to_a_second_copy_gets_a_notice(capsys):
+    write({"rival.py": "from forum import Parameters, make_engine"})
+    measured_code(["forum", "rival"])
+    assert capsys.readouterr().err == ""
+    import_module("forum").OWN = 2
+    measured_code(["forum"])
+    assert "'forum' was loaded twice" in capsys.readouterr().err

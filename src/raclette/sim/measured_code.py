@@ -17,9 +17,9 @@ from raclette.ledgers import BUILT_IN, LEDGERS, module_of
 from raclette.ledgers.samples import is_kit_registered
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import MINING_RULES, PROTOCOLS
-from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find, place_of
-from raclette.store.module_objects import is_used_by_program
-from raclette.store.sources import Source, refuse_shadowed, sources_of
+from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find, place_as_named, second_copy_of
+from raclette.store.module_objects import has_changed, is_used_by_program
+from raclette.store.sources import Source, latest_sources_of, refuse_shadowed, sources_of
 from raclette.user_imports import digest_of
 from raclette.version import software, software_on_disk
 
@@ -111,7 +111,8 @@ def measured_code(
     extensions = tuple(each for each in named if find(*each) is not None)
     registered = dict(_registered(protocols, ledgers))
     sources = _sources(extensions)
-    _refuse_stale([*sources, *(source for home in registered.values() if home for source in sources_of(home))])
+    _refuse_stale([*sources, *(source for home in registered.values() if home for source in latest_sources_of(home))])
+    _report_second_copies(extensions)
     digests = {source.name: source.digest for source in sources}
     return MeasuredCode(extensions, digests, {str(path): digest_of(path) for path in sorted(files)}, tuple(registered))
 
@@ -144,8 +145,9 @@ def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
         if module is None:
             raise ConfigError(f"the {kind.word} {name!r} is missing")
         sources = sources_of(module)
-        if place := place_of(module):
-            beside = (source for source in sources if source.path.resolve().is_relative_to(place.parent))
+        if place := place_as_named(module, name):
+            folders = {place.parent.resolve(), place.resolve().parent}
+            beside = (source for source in sources if not folders.isdisjoint(source.path.resolve().parents))
             refuse_shadowed(place, (name for source in beside for name in source.imports))
         found += sources
     return found
@@ -163,6 +165,16 @@ def _refuse_stale(sources: list[Source]) -> None:
             )
     if early := next((source for source in sources if source.module in user_imports.earlier), None):
         _tell(f"{early.name} was imported before Raclette, which cannot notice an edit between the two imports.")
+
+
+def _report_second_copies(extensions: Iterable[tuple[Kind, str]]) -> None:
+    """Tell the user if the program has changed a copy of an extension that the runs do not use."""
+    for kind, name in extensions:
+        if (module := find(kind, name)) and (copy := second_copy_of(module, name)) and has_changed(copy):
+            _tell(
+                f"The {kind.word} {name!r} was loaded twice, and its runs do not see the changes to the other copy. "
+                f"To assign values, `import {name}` before its first use."
+            )
 
 
 def _raclette_changed() -> ConfigError:

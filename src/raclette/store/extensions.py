@@ -41,6 +41,8 @@ LISTED_MAX = 500
 _PREFIX = "raclette_own_"
 # The file or folder of each extension that was found in a folder.
 _places: dict[ModuleType, Path] = {}
+# The entries of `sys.modules` of each extension that a namesake from another folder has displaced.
+_displaced: dict[ModuleType, dict[str, ModuleType]] = {}
 
 
 class Kind(NamedTuple):
@@ -62,7 +64,10 @@ def find(kind: Kind, name: str) -> ModuleType | None:
         if entry.name == name:
             return _of_package(entry, kind)
     for file in map(Path.resolve, _files(name)):
-        if module := _of_program(kind, file, name) or _read(kind, file, name):
+        if module := _of_program(kind, file, name):
+            return module
+        if module := _read(kind, file, name):
+            _make_current(module)
             return module
     return None
 
@@ -108,6 +113,21 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
 def place_of(module: ModuleType) -> Path | None:
     """Return the file or folder to copy to another machine; None for an installed package."""
     return _places.get(module)
+
+
+def place_as_named(module: ModuleType, name: str) -> Path | None:
+    """Return `place_of` the extension `name`, or else the symbolic link by which it is found."""
+    place = place_of(module)
+    return next((_place(file.absolute()) for file in _files(name) if _place(file.resolve()) == place), place)
+
+
+def second_copy_of(module: ModuleType, name: str) -> ModuleType | None:
+    """Return another module from the file of the extension `name`: an import by that name runs the file again."""
+    for other in map(sys.modules.get, (name, _PREFIX + name)):
+        file = getattr(other, "__file__", None)
+        if other is not module and file and _place(Path(file).resolve()) == place_of(module):
+            return other
+    return None
 
 
 def _is_name(name: str) -> bool:
@@ -202,7 +222,10 @@ def _is_utf8(source: bytes) -> bool:
 def _of_program(kind: Kind, file: Path, name: str) -> ModuleType | None:
     """Return the module if the program has imported this file itself, so that Raclette runs no second copy."""
     module = sys.modules.get(name)
-    if module is None or not hasattr(module, kind.maker) or isinstance(module.__loader__, FromSource):
+    if module is None or not hasattr(module, kind.maker):
+        return None
+    # The program's own module gets this loader by a reload.
+    if isinstance(module.__loader__, FromSource) and module not in _places:
         return None
     if Path(getattr(module, "__file__", None) or "").resolve() != file:
         return None
@@ -222,13 +245,12 @@ def _run(file: Path, name: str) -> ModuleType:
     from raclette.store.sources import imported_by, refuse_shadowed
 
     called, place = _PREFIX + name, _place(file)
-    for old in [known for known in sys.modules if known.partition(".")[0] == called]:
-        del sys.modules[old]
-    before = set(sys.modules)
     loader = FromSource(called, str(file))
     spec = spec_from_file_location(called, file, loader=loader)
     assert spec is not None
-    module = sys.modules[called] = module_from_spec(spec)
+    module = module_from_spec(spec)
+    _make_current(module)
+    before = set(sys.modules) - {called}
     if str(place.parent) not in sys.path:
         sys.path.append(str(place.parent))
     try:
@@ -241,6 +263,17 @@ def _run(file: Path, name: str) -> ModuleType:
         raise ConfigError(_said(file, error)) from error
     _places[module] = place
     return _note_loaded(module, before)
+
+
+def _make_current(module: ModuleType) -> None:
+    """Put an extension into `sys.modules` in place of its namesake, so that relative imports find its own files."""
+    called = module.__name__
+    if sys.modules.get(called) is module:
+        return
+    former = {known: sys.modules.pop(known) for known in list(sys.modules) if known.partition(".")[0] == called}
+    if called in former:
+        _displaced[former[called]] = former
+    sys.modules.update(_displaced.pop(module, {called: module}))
 
 
 @cache

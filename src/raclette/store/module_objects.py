@@ -2,6 +2,8 @@
 
 Python does not report an import of a module that is loaded already. Such an import shows only in its effects: a
 variable of the program holds one of the module's objects, or one of them has changed.
+
+Nodes run this too, so it must not wake a lazy object, as `isinstance` and `getattr` would.
 """
 
 import inspect
@@ -9,6 +11,7 @@ import operator
 import sys
 from collections.abc import Iterator
 from types import FunctionType, ModuleType, SimpleNamespace
+from typing import Any
 
 # The objects of each module that Raclette has imported, as the import left them.
 _imported: dict[ModuleType, list[object]] = {}
@@ -19,14 +22,25 @@ def note_imported(module: ModuleType) -> None:
     _imported[module] = _objects(module)
 
 
+def has_changed(module: ModuleType) -> bool:
+    """Return whether the module's objects are not as an import by Raclette has left them."""
+    before, now = _imported.get(module, []), _objects(module)
+    return len(before) != len(now) or any(map(operator.is_not, before, now))
+
+
 def is_used_by_program(module: ModuleType) -> bool:
     """Return whether the program has imported the module first, has changed it, or holds one of its objects."""
-    before, now = _imported.get(module, []), _objects(module)
-    if len(before) != len(now) or any(map(operator.is_not, before, now)):
+    if has_changed(module):
         return True
-    # Python shares equal tuples among unrelated modules.
-    own = {id(value) for value in now if _belongs_to(value, module) and not isinstance(value, tuple)}
+    own = {id(value) for value in _objects(module) if _can_change(value, module)}
     return any(id(value) in own for value in _variables())
+
+
+def _can_change(value: object, module: ModuleType) -> bool:
+    """Return whether a program can change the module through this value, which may be a library's array."""
+    kind = type(value)
+    # Python shares equal tuples among unrelated modules.
+    return kind.__hash__ is None or (_belongs_to(value, module) and not issubclass(kind, tuple))
 
 
 def _objects(module: ModuleType) -> list[object]:
@@ -42,20 +56,23 @@ def _objects(module: ModuleType) -> list[object]:
 
 def _belongs_to(value: object, module: ModuleType) -> bool:
     """Return whether a value is the module, plain data, or one of the module's functions, classes or instances."""
-    if value is module or isinstance(value, dict | list | set | tuple | SimpleNamespace):
+    if value is module or issubclass(type(value), dict | list | set | tuple | SimpleNamespace):
         return True
-    definition = value if isinstance(value, type | FunctionType) else type(value)
+    definition = value if issubclass(type(value), type | FunctionType) else type(value)
     return getattr(definition, "__module__", None) == module.__name__
 
 
-def _parts(value: object) -> list[object]:
-    if isinstance(value, dict):
+def _parts(value: Any) -> list[object]:
+    if issubclass(type(value), dict):
         return [*value, *value.values()]
-    if isinstance(value, list | set | tuple):
+    if issubclass(type(value), list | set | tuple):
         return list(value)
+    try:
+        attributes = list(object.__getattribute__(value, "__dict__").items())
+    except AttributeError:
+        return []
     # Python and libraries fill special names on first use, and a package gains each submodule that is imported.
-    attributes = getattr(value, "__dict__", {}).items()
-    return [part for name, part in attributes if not name.startswith("__") and not inspect.ismodule(part)]
+    return [part for name, part in attributes if not (str(name).startswith("__") or issubclass(type(part), ModuleType))]
 
 
 def _variables() -> Iterator[object]:

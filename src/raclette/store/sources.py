@@ -58,18 +58,39 @@ def sources_of(module: ModuleType) -> tuple[Source, ...]:
     return tuple(sorted(found))
 
 
+def latest_sources_of(module: ModuleType) -> Iterator[Source]:
+    """Yield the imported ones of `sources_of`, with the hashes at their latest import or reload."""
+    for source in sources_of(module):
+        if file := getattr(sys.modules.get(source.module), "__file__", None):
+            yield source._replace(digest=user_imports.digests.get((source.module, file), source.digest))
+
+
 def refuse_shadowed(place: Path, imports: Iterable[str]) -> None:
-    """Raise ConfigError if one of these imports names a sibling of the extension at `place`, but resolves elsewhere."""
-    for name in sorted({*imports} - {"raclette", "__main__", place.stem}):
-        siblings = _places_of(PathFinder.find_spec(name, [str(place.parent)]))
+    """Raise ConfigError if one of these imports names a sibling of the extension at `place`, but resolves elsewhere.
+
+    The siblings of a symbolic link come before those of its target.
+    """
+    folders = [str(place.parent), str(place.resolve().parent)]
+    for name in sorted({*imports} - {"raclette", "__main__"}):
+        siblings = _places_of(PathFinder.find_spec(name, folders))
         if not siblings or not _files_at(siblings[0]):
             continue
         used = _places(name)
-        if used and used[0].resolve() != siblings[0].resolve():
+        if used and _is_shadowed(siblings[0], used[0], place):
             raise ConfigError(
                 f"{place.name}: `import {name}` gives {used[0]}, not its sibling {siblings[0]}; rename the sibling, "
                 "or move it into a package with relative imports"
             )
+
+
+def _is_shadowed(sibling: Path, used: Path, place: Path) -> bool:
+    """Return whether an import that gives `used` was meant to give the `sibling` of the extension at `place`."""
+    if used.resolve().is_relative_to(sibling.resolve()):
+        return False
+    is_installed = user_imports.is_given(sibling.stem) or user_imports.is_library(used)
+    # A ledger `queue.py` may import Python's `queue`, and Python prefers any library to a plain folder.
+    is_plain_folder = sibling.is_dir() and not (sibling / "__init__.py").is_file()
+    return not (is_installed and (is_plain_folder or sibling.stem == place.stem))
 
 
 def imported_by(file: Path) -> Iterator[str]:
