@@ -47,10 +47,13 @@ def hunt(line, code):
     return json.loads(done.stdout) if "--json" in line else " ".join(done.output.split())
 
 
-@pytest.mark.parametrize("tactic", ["forks", "probes", "engines"])
-def test_summary_of_an_exception_has_the_users_line_and_the_story(tactic):
-    Path("own.py").write_text(RAISING.format(condition="self.said(RoundChange) and self.final.number == 1"))
-    line = f"own --tactic {tactic} --seeds 12 --jobs 1 --shrink 0 --out found"
+@pytest.mark.parametrize(
+    ("tactic", "condition"),
+    [("forks", "self.said(RoundChange)"), ("forks", "True"), ("probes", "True"), ("engines", "True")],
+)
+def test_summary_of_an_exception_has_the_users_line_and_the_story(tactic, condition):
+    Path("own.py").write_text(RAISING.format(condition=condition))
+    line = f"own --tactic {tactic} --seeds 3 --jobs 1 --shrink 0 --out found"
     finding = hunt(f"{line} --json", 1)["findings"][0]
     where = f"{Path('own.py').resolve()}:10 in on_final"
     assert finding["breach"]["where"] == where
@@ -60,13 +63,20 @@ def test_summary_of_an_exception_has_the_users_line_and_the_story(tactic):
         assert " ".join(" ".join(finding["story"]).split()) in told
 
 
+def test_exception_gets_a_story_although_its_first_seed_has_none():
+    Bug("own", "qbft", edits=(("self.keep(Prepared(quorum))", "raise KeyError"),)).write(Path())
+    first, *later = hunt("own --first 1 --seeds 3 --jobs 1 --shrink 0 --json", 1)["findings"]
+    assert (first["tactic"], first["folder"], first["story"]) == ("engines", "hunt-own-1", [])
+    assert sum(bool(finding["story"]) for finding in later) == 1
+
+
 def test_summary_says_whether_shrinking_ran_out_of_time():
-    BUGS["unjustified"].write(Path())
-    line = "unjustified --tactic forks --seeds 12 --jobs 1 --out found --shrink"
+    Path("own.py").write_text(RAISING.format(condition="True"))
+    line = "own --tactic forks --seeds 1 --jobs 1 --out found --shrink"
     assert not hunt(f"{line} 3600 --json", 1)["findings"][0]["shrink_timed_out"]
     assert hunt(f"{line} 0 --json", 1)["findings"][0]["shrink_timed_out"]
     assert "shrinking ran out of time after 0 s" in hunt(f"{line} 0", 1)
-    assert hunt("unjustified --replay found/replay.json --json", 1)["unplayed"] == []
+    assert hunt("own --replay found/replay.json --json", 1)["unplayed"] == []
 
 
 def test_finding_drops_impossible_and_unreached_steps_without_time_to_shrink(monkeypatch):

@@ -224,7 +224,7 @@ def _show(report: "HuntReport") -> None:
         _show_untested(coverage)
         _show_votes(coverage)
         show_lemmas(coverage.protocol, report.config.without, coverage.reached)
-    for finding in report.findings[:SHOWN_FINDINGS_MAX]:
+    for finding in (one for number, one in enumerate(report.findings) if number < SHOWN_FINDINGS_MAX or one.shrunk):
         remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
         console.print(f"  replay: {finding.replay}", markup=False, soft_wrap=True)
         if finding.unwritten:
@@ -280,6 +280,7 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
+    from raclette.lab.hunt.outcome import NARRATED
     from raclette.lab.hunt.trial import draw_schedule
 
     if replay.isdecimal():
@@ -297,7 +298,7 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
         raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
     entries: list[Entry] = []
     # Only a logged run has a story.
-    listen = entries.append if config.out is not None or content.tactic.name in ("forks", "probes") else None
+    listen = entries.append if config.out is not None or content.tactic.name in NARRATED else None
     with recording_lemmas() as ran:
         if screen is None:
             outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)

@@ -12,7 +12,7 @@ from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, first_seed_of, ledger_of_seed
 from raclette.lab.hunt.omitted import without_options
-from raclette.lab.hunt.outcome import DIED, TIMEOUT, Breach, Outcome
+from raclette.lab.hunt.outcome import DIED, EXCEPTION, NARRATED, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
 from raclette.lab.hunt.shrink import Shrinker, drop_unplayed
 from raclette.lab.hunt.tactic import Schedule
@@ -216,7 +216,7 @@ def _finding_of(config: HuntConfig, outcome: Outcome) -> Finding:
 
 
 def _look_closely(config: HuntConfig, findings: list[Finding]) -> None:
-    """Shrink and write the first finding of each checker, for at most `FINDINGS_MAX` checkers."""
+    """Shrink and write the first finding of up to `FINDINGS_MAX` checkers, and the first exception with a story."""
     seen: list[str] = []
     for finding in findings:
         checker = finding.breach.checker
@@ -224,6 +224,9 @@ def _look_closely(config: HuntConfig, findings: list[Finding]) -> None:
             seen.append(checker)
             if checker not in (TIMEOUT, DIED):
                 dissect(finding, config.folder(finding.seed, len(seen) - 1), config)
+    narrated = next((one for one in findings if one.breach.checker == EXCEPTION and one.tactic in NARRATED), None)
+    if narrated is not None and not narrated.shrunk:
+        dissect(narrated, config.folder(narrated.seed, len(seen)), config)
 
 
 def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
@@ -244,8 +247,8 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     shrunk = shrinker.shrink(schedule)
     if tactic.spell_out is not None and fails(spelled := tactic.spell_out(shrunk.schedule)):
         shrunk = shrinker.shrink(spelled)
-    if not shrunk.finished:
-        finding.shrink_timed_out = True
+    finding.shrink_timed_out = not shrunk.finished
+    if finding.shrink_timed_out and tactic.name in NARRATED:
         shrunk.schedule = drop_unplayed(shrunk.schedule, run(shrunk.schedule).played, fails)
     finding.tries, finding.shrunk = shrunk.tries, shrunk.schedule.describe()
     heading = [

@@ -16,6 +16,8 @@ FORKS_AMONG = "forks sought among "
 FINAL_BLOCKS = "final-blocks"
 # The name of a tactic, and the key in `Outcome.happened` that counts its probes.
 PROBES = "probes"
+# The tactics whose outcomes have a story and say which steps were played.
+NARRATED = ("forks", PROBES)
 
 
 @dataclass(frozen=True)

@@ -103,12 +103,17 @@ def profile_of(protocol: Protocol) -> Profile:
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
     world = EngineWorld(plain.factory(), plain.parameters({}, ids), ids)
     world.wire, world.trace = False, []
-    world.start()
     slots = slots_of(protocol.name)
     unit_ms = slots.unit_ms if slots else 0
-    for number in range(3):
-        world.submit(b"calm %d" % number)
-        world.run_for(max(CALM_MS // 3, UNITS_OF_LATENCY * unit_ms))
+    try:
+        world.start()
+        for number in range(3):
+            world.submit(b"calm %d" % number)
+            world.run_for(max(CALM_MS // 3, UNITS_OF_LATENCY * unit_ms))
+    except Exception:
+        # Declared messages suffice to draw runs, which meet the same error and report it as a finding.
+        if not isinstance(world[0].engine, Speaker):
+            raise
     effects = [effect for _, _, done in world.trace for effect in done]
     said = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
     signed = [message for message in said if plain.round_of(message) is not None and message.claims()]
