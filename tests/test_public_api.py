@@ -28,7 +28,8 @@ def modules_after(code: str) -> set[str]:
 
 def test_importing_raclette_loads_nothing_but_itself() -> None:
     loaded = modules_after("import raclette")
-    assert {name for name in loaded if name.partition(".")[0] == "raclette"} == {"raclette", "raclette.moved"}
+    hooks = ("raclette.moved", "raclette.user_imports")
+    assert {name for name in loaded if name.partition(".")[0] == "raclette"} == {"raclette", *hooks}
     assert not loaded & HEAVY
 
 

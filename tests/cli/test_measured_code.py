@@ -103,7 +103,7 @@ OTHER_FUNCTIONS = """
 COMMANDS = {
     "sim": ["--protocol forum", "--ledger till", "mine.toml", "mine.toml --seed 1 --log run.log"],
     "sweep": ["mine.toml"],
-    "hunt": ["forum"],
+    "hunt": ["forum", "forum --replay 1"],
     "exam": ["forum", "till"],
     "lab attack": ["toss"],
     "lab compare": ["--protocols forum", "--which --protocols forum"],
@@ -111,7 +111,7 @@ COMMANDS = {
     "lab audit": ["--protocol forum"],
     "lab testbed": ["mine.toml", "mine.toml --repeat 2"],
     "lab load": ["--protocol forum"],
-    "lab explore": ["forum"],
+    "lab explore": ["forum", "forum --replay mine.toml"],
     "lab bench pause": ["--protocol forum"],
 }
 # These measure nothing, or only built-in code.

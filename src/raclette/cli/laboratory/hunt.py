@@ -282,7 +282,9 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
     from raclette.lab.hunt.outcome import NARRATED
     from raclette.lab.hunt.trial import draw_schedule
+    from raclette.sim.measured_code import measured_code
 
+    measured_code([config.protocol])
     if replay.isdecimal():
         tactic = tactic_of(config.protocol, int(replay), config.tactics, config.without)
         schedule = draw_schedule(tactic, config.protocol, int(replay), config.mutant, config.without)
