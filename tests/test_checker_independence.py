@@ -26,18 +26,18 @@ IMPORTED = {
     **dict.fromkeys(("parse_parameters", "parameters_of"), "reads genesis"),
     "Rule": "tells whether a mining rule keeps the default fork choice",
     **dict.fromkeys(("decode_certificate", "decode_inner", "decode_proof", "decode_records"), DECODES),
-    **dict.fromkeys(("label_of", "read_border", "unlabelled"), DECODES),
+    **dict.fromkeys(("descendants_in", "inner_values", "label_of", "read_border", "unlabelled"), DECODES),
     "Speaker": "tells whether an engine declares its messages",
     "TermsEngine": "finds the protocol's own engine inside it",
     "entry_digest": SIGNS,
-    "History": "is the abstract interface that lemmas see",
+    **dict.fromkeys(("FinalBlock", "History"), "is an abstract interface that lemmas see"),
     "told": "lists the fields of a word for the text of a violation",
 }
 # Methods that checkers call on an engine or its parts, with the reasons.
 CALLED = {
     **dict.fromkeys(("get", "items", "keys", "values"), "reads a dictionary"),
     **dict.fromkeys(("block", "canonical", "header"), "reads a stored block"),
-    **dict.fromkeys(("check_certificate", "check_evidence", "decode"), DECODES),
+    **dict.fromkeys(("check_certificate", "check_evidence", "decode", "decode_record"), DECODES),
     **dict.fromkeys(("claims_of", "digest"), SIGNS),
     **dict.fromkeys(
         ("mark", "offers", "proposals", "said", "status", "wanted"),

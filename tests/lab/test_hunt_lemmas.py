@@ -86,7 +86,7 @@ def test_subclass_inherits_and_replaces_lemmas():
     text = text.replace("def probe", "def no_vote_after_timeout")
     Path("own.py").write_text(text + "class Own(FastHotstuff): ...\nmake_engine = Own\n")
     sentences = {one.name: one.sentence for one in lemmas_of("own")}
-    assert (len(sentences), sentences[LATE]) == (5, "The probe holds.")
+    assert (len(sentences), sentences[LATE]) == (6, "The probe holds.")
 
 
 @pytest.mark.parametrize("tactic", NETWORKS)

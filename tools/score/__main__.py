@@ -14,7 +14,7 @@ from typing import NamedTuple
 from raclette import __version__
 from raclette.lab.hunt.outcome import PROBES
 from raclette.lab.hunt.pool import run_seeds
-from score.bugs import EXAMPLES, KNOWN, UNSEEN, Bug
+from score.bugs import EXAMPLES, FINALITY, KNOWN, UNSEEN, Bug
 
 BUG_SECONDS, CORRECT_SECONDS = 60, 120
 CORRECT = tuple(Bug(name, name) for name in EXAMPLES)
@@ -70,7 +70,7 @@ def source_of(bug: Bug) -> str:
 
 
 def table(title: str, bugs: Sequence[Bug], with_lemmas: Results, without: Results) -> Iterator[str]:
-    """Yield the lines for one half of the bugs."""
+    """Yield the lines for one group of the bugs."""
     found, found_without = (sum(bool(results[bug].invariant) for bug in bugs) for results in (with_lemmas, without))
     yield f"\n## {title}\n\nOf {len(bugs)} bugs, the hunt finds {found} with lemmas and {found_without} without.\n"
     yield "| example | bug | source | with lemmas | seeds | CPU s | without lemmas | seeds | CPU s |"
@@ -86,6 +86,7 @@ def write_results(page: Path, with_lemmas: Results, without: Results) -> None:
         f"ordinary hunt from seed 0 for at most {BUG_SECONDS} CPU seconds, and the same with `--without lemmas`.",
         *table("Bugs on which the tactic was tuned", KNOWN, with_lemmas, without),
         *table("Other bugs in the same examples", UNSEEN, with_lemmas, without),
+        *table("Wrong rules of finality", FINALITY, with_lemmas, without),
         "\n## Correct examples\n\n| example | with lemmas | seeds | CPU s | probes a second |\n|---|---|---|---|---|",
         *(f"| `{one.name}` | {with_lemmas[one].cells} | {with_lemmas[one].probe_rate:.0f} |" for one in CORRECT),
     ]
@@ -100,8 +101,8 @@ def hunt_all(bugs: Sequence[Bug], without: Sequence[str] = ()) -> Results:
 
 def main(page: Path) -> int:
     """Return 1 if a correct example fails."""
-    with_lemmas = hunt_all((*CORRECT, *KNOWN, *UNSEEN))
-    write_results(page, with_lemmas, hunt_all((*KNOWN, *UNSEEN), without=["lemmas"]))
+    with_lemmas = hunt_all((*CORRECT, *KNOWN, *UNSEEN, *FINALITY))
+    write_results(page, with_lemmas, hunt_all((*KNOWN, *UNSEEN, *FINALITY), without=["lemmas"]))
     return int(any(with_lemmas[example].invariant for example in CORRECT))
 
 

@@ -224,3 +224,63 @@ UNSEEN = (
         edits=(("return are_equal and ", "return "),),
     ),
 )
+
+_DECIDES_ACROSS_ROUNDS = """self.finalize(word.block_hash, Decision(tuple(kit.words.words_in(quorum))))
+
+    def on_precommit(self, last):
+        rounds = range(self.round_of(self.final) + 1, self.round + 1)
+        heard = [vote for round in rounds for vote in self.heard(Precommit, round).values()]
+        block = last.block_hash, last.height
+        votes = {vote.sender: vote for vote in heard if (vote.block_hash, vote.height) == block}
+        if self.seats_of(votes.values()) >= self.committee.quorum:
+            self.finalize(last.block_hash, Decision(tuple(votes.values())))"""
+_PROVES_ACROSS_ROUNDS = """blocks = {(vote.block_hash, vote.height) for vote in proof.votes}
+        if len(blocks) != 1 or self.seats_of(proof.votes) < self.committee.quorum:
+            raise kit.InvalidCertificate("certificate-votes", "no quorum for one block")
+        return proof.votes[0].block_hash"""
+_DECIDES_WITH_RIVALS = """        proof = Notarisation(tuple(votes))
+        try:
+            self.finalize(self.proves(proof), proof)
+        except kit.InvalidCertificate:
+            pass
+
+"""
+_PROVES_WITH_RIVALS = """votes, quorum = proof.votes, self.committee.quorum
+        if len({vote.round for vote in votes}) == 1 and self.seats_of(votes) >= quorum:
+            for vote in votes:
+                backers = [one for one in votes if one.block_hash == vote.block_hash]
+                if self.seats_of(backers) >= quorum - self.committee.faults:
+                    return vote.block_hash
+        raise kit.InvalidCertificate("certificate-votes", "too few votes")"""
+# Wrong commit rules that seldom lead to a fork. No tactic was tuned on these.
+FINALITY = (
+    Bug(
+        "one_round_gap",
+        "fast_hotstuff",
+        "Two blocks finalise although one round lies between them.",
+        edits=(("return vote.parent_round + 1 == vote.round", "return vote.parent_round + 2 >= vote.round"),),
+    ),
+    Bug(
+        "mixed_rounds",
+        "tendermint",
+        "Precommits of different rounds add up to a decision.",
+        edits=(
+            ("def round_in(", "@message\nclass Decision(Note):\n    votes: tuple[Precommit, ...]\n\n\ndef round_in("),
+            ("proof = Quorum[Precommit]", "proof = Decision"),
+            ("self.finalize(word.block_hash, quorum)", _DECIDES_ACROSS_ROUNDS),
+            ("self.on_quorum(proof)", "pass"),
+            ("return proof.word.block_hash", _PROVES_ACROSS_ROUNDS),
+        ),
+    ),
+    Bug(
+        "rivals_counted",
+        "minimmit",
+        "Of the n - f votes that finalise a block, f may be for a rival.",
+        edits=(
+            ("proof = Quorum[Vote]", "proof = Notarisation"),
+            ("self.finalize(quorum.word.block_hash, quorum)", "pass"),
+            ("    def on_nullify(", _DECIDES_WITH_RIVALS + "    def on_nullify("),
+            ("return proof.word.block_hash", _PROVES_WITH_RIVALS),
+        ),
+    ),
+)

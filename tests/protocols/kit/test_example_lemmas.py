@@ -72,12 +72,12 @@ def test_lemma_reports_a_planted_bug(file, name):
     assert any("Broken by" in str(breach) for run in runs for breach in run.breaches)
 
 
-@pytest.mark.parametrize(("dropped", "inherited"), [("Lock", 3), ("Precommit", 0)])
+@pytest.mark.parametrize(("dropped", "inherited"), [("Lock", 4), ("Precommit", 0)])
 def test_subclass_inherits_lemmas_only_with_all_words(dropped, inherited):
     Path("own.py").write_text(SUBCLASS.format(dropped=dropped))
     assert len(lemmas_of("own")) == inherited
 
 
 def test_guide_shows_lemmas_of_the_template():
-    (shown,) = re.findall(r"```python\n(@lemma.*?)```", GUIDE.read_text("utf-8"), re.DOTALL)
-    assert shown in (KIT / "example.py").read_text("utf-8")
+    shown = re.findall(r"```python\n(@lemma.*?)```", GUIDE.read_text("utf-8"), re.DOTALL)
+    assert [code in (KIT / "example.py").read_text("utf-8") for code in shown] == [True, True]

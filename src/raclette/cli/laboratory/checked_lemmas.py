@@ -22,7 +22,7 @@ def show_lemmas(protocol: str, without: Collection[str], ran: Collection[str]) -
     if checked := [name for name in names if name in ran]:
         remark("lemmas checked:", ", ".join(checked), "green")
     if skipped := [name for name in names if name not in ran]:
-        remark("lemmas that never ran:", f"{', '.join(skipped)}; no run checked a word of their kinds", "yellow")
+        remark("lemmas that never ran:", f"{', '.join(skipped)}; no run checked their words or blocks", "yellow")
     if not names and found.own is not None and found.is_of_kit:
         remark(
             "no lemma checked:",

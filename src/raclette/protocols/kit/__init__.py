@@ -4,7 +4,7 @@
 """
 
 from raclette.primitives.errors import InvalidCertificate
-from raclette.protocols.kit.history import History
+from raclette.protocols.kit.history import FinalBlock, History
 from raclette.protocols.kit.lemmas import lemma
 from raclette.protocols.kit.replica import Parameters, Replica
 from raclette.protocols.kit.words import BlockWord, Hash, Note, Quorum, Word, message
@@ -12,6 +12,7 @@ from raclette.protocols.parameters import parse_parameters
 
 __all__ = [
     "BlockWord",
+    "FinalBlock",
     "Hash",
     "History",
     "InvalidCertificate",

@@ -19,6 +19,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
 from raclette.protocols.kit import (
     BlockWord,
+    FinalBlock,
     Hash,
     History,
     Note,
@@ -213,6 +214,12 @@ def skipped_rounds_are_given_up(vote: Vote, history: History) -> bool:
     parent = parent_of(vote, history)
     skipped = () if parent is None else range(history.round_of(parent) + 1, vote.round)
     return all(history.could_form_quorum(history.words(GiveUp, round=round)) for round in skipped)
+
+
+@lemma(FinalBlock)
+def final_block_is_confirmed(final: FinalBlock, history: History) -> bool:
+    """A replica finalises a block only with a quorum of confirmations from the block's round."""
+    return final.has_quorum(final.received(Confirm, round=final.round, block_hash=final.block_hash))
 
 
 make_engine = Example

@@ -7,7 +7,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import DESCENDANTS_MAX
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate
-from raclette.primitives.rlp import as_bytes, as_list
+from raclette.primitives.rlp import Item, as_bytes, as_list
 from raclette.primitives.signing import Claim
 from raclette.protocols.certified import last_descendant
 from raclette.protocols.kit.field_encodings import HEADER_BYTES_MAX, Form
@@ -22,6 +22,15 @@ class DecodedCertificate(NamedTuple):
 
     proof: Any
     descendants: tuple[Header, ...]
+
+
+def descendants_in(certificate: bytes) -> tuple[Header, ...]:
+    """Return a certificate's descendants, without reading or checking its proof. Raises DecodeError."""
+    return _headers_in(rlp.decode_list(certificate, 2)[0])
+
+
+def _headers_in(chain: Item) -> tuple[Header, ...]:
+    return tuple(Header.decode(as_bytes(part)) for part in as_list(chain)[: DESCENDANTS_MAX + 1])
 
 
 class Finality:
@@ -44,7 +53,7 @@ class Finality:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self.size_max}")
         try:
             chain, item = rlp.decode_list(certificate, 2)
-            descendants = tuple(Header.decode(as_bytes(part)) for part in as_list(chain)[: DESCENDANTS_MAX + 1])
+            descendants = _headers_in(chain)
             proof = self._form.read(item)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error

@@ -1,4 +1,4 @@
-"""The questions that a lemma can ask about a run. `lab/history.py` answers them."""
+"""The questions that a lemma can ask about a run. `lab/history.py` and `lab/final_blocks.py` answer them."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
@@ -12,7 +12,7 @@ WordT = TypeVar("WordT", bound=Word)
 
 
 class History(ABC):
-    """All that honest replicas have signed before the word under check, delivered or not, and across restarts.
+    """All that honest replicas have signed before the word or block under check, delivered or not, and across restarts.
 
     It has no word of a liar, since a liar may sign anything. `committee` has `seats`, `faults` and `quorum`.
     `start` is the header of the starting block.
@@ -47,3 +47,28 @@ class History(ABC):
     @abstractmethod
     def round_of(self, header: Header) -> int:
         """Return the round in which a block was proposed; 0 for the starting block."""
+
+
+class FinalBlock(ABC):
+    """A block that an honest replica finalises by its own proof or a peer's; not an ancestor that is final with it.
+
+    `round` is that of the block's proposal, and `replica` the node id of the replica, which may be an observer.
+    """
+
+    header: Header
+    block_hash: bytes
+    round: int
+    replica: bytes
+
+    @abstractmethod
+    def received(
+        self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
+    ) -> list[WordT]:
+        """Return the words that the replica has received or signed, by round. Selects them as `History.words` does.
+
+        They include the words of liars, those inside messages and certificates, and those from before a restart.
+        """
+
+    @abstractmethod
+    def has_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
+        """Return whether equal words among these have a quorum of seats, or `seats`. No liar's seats are added."""

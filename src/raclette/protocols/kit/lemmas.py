@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from raclette.primitives.errors import Misuse
-from raclette.protocols.kit.history import History
+from raclette.protocols.kit.history import FinalBlock, History
 from raclette.protocols.kit.words import Word
 
 Check: TypeAlias = Callable[[Any, History], bool]
@@ -14,10 +14,15 @@ Check: TypeAlias = Callable[[Any, History], bool]
 
 @dataclass(frozen=True)
 class Lemma:
-    """A statement about each honest word of these `kinds`; `holds` is the author's function."""
+    """A statement about each honest word of these `kinds`, or each final block; `holds` is the author's function."""
 
-    kinds: tuple[type[Word], ...]
+    kinds: tuple[type[Word | FinalBlock], ...]
     holds: Check
+
+    @property
+    def is_of_finality(self) -> bool:
+        """Whether it judges final blocks instead of words."""
+        return self.kinds == (FinalBlock,)
 
     @property
     def name(self) -> str:
@@ -31,15 +36,19 @@ class Lemma:
         return " ".join(text.partition("\n\n")[0].split())
 
 
-def lemma(*kinds: type[Word]) -> Callable[[Check], Lemma]:
+def lemma(*kinds: type[Word | FinalBlock]) -> Callable[[Check], Lemma]:
     """Declare a function `(word, history) -> bool` that holds whenever an honest replica signs a word of these kinds.
 
-    `Word` stands for all kinds. The function stands at the top level of the protocol's file, and its docstring states
-    the lemma. Raises Misuse.
+    `Word` stands for all kinds. With `FinalBlock` instead, the function gets each block that an honest replica
+    finalises. It stands at the top level of the protocol's file, and its docstring states the lemma. Raises Misuse.
     """
-    if not kinds or not all(isinstance(kind, type) and issubclass(kind, Word) for kind in kinds):
+    are_words = bool(kinds) and all(isinstance(kind, type) and issubclass(kind, Word) for kind in kinds)
+    if not are_words and kinds != (FinalBlock,):
         given = ", ".join(getattr(kind, "__name__", repr(kind)) for kind in kinds) or "nothing"
-        raise Misuse(f"@lemma got {given}; expected the classes of the signed words to check, as in @lemma(Vote)")
+        raise Misuse(
+            f"@lemma got {given}; expected the classes of the signed words to check, as in @lemma(Vote), "
+            "or FinalBlock alone"
+        )
 
     def declare(holds: Check) -> Lemma:
         if not holds.__qualname__.isidentifier() or len(inspect.signature(holds).parameters) != 2:

@@ -146,11 +146,16 @@ def words_in(thing: Any) -> Iterator[Word]:
 def carried_by(thing: Any) -> Iterator[Word]:
     """Yield the words in a message's fields, at any depth; for a quorum, its unsigned word."""
     if isinstance(thing, Note | Word):
-        thing = tuple(getattr(thing, name) for name in _deep(cast(Hashable, type(thing))))
+        thing = inner_values(thing)
     for item in thing if isinstance(thing, tuple) else ():
         if isinstance(item, Quorum | Word):
             yield item.word if isinstance(item, Quorum) else item
         yield from carried_by(item)
+
+
+def inner_values(message: Note | Word) -> tuple[Any, ...]:
+    """Return the values of the fields that may contain a signature."""
+    return tuple(getattr(message, name) for name in _deep(cast(Hashable, type(message))))
 
 
 @cache

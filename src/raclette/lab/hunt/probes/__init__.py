@@ -1,4 +1,4 @@
-"""The tactic `probes`: copies of running replicas get a few forged or late events, and lemmas judge what they sign.
+"""The tactic `probes`: copies of running replicas get a few forged or late events, and lemmas judge what they do.
 
 Drawing a schedule is the search (`draw`, `walk`, `prober`, `forger`). Its result is a plain list of events, which
 `run_schedule` plays from genesis without trusting the search. Only that run can report a violation.

@@ -19,6 +19,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
 from raclette.protocols.kit import (
     BlockWord,
+    FinalBlock,
     Hash,
     History,
     Note,
@@ -225,6 +226,12 @@ def vote_extends_final_block(vote: Vote, history: History) -> bool:
             if history.could_form_quorum(history.words(Vote, round=round, block_hash=child.block_hash)):
                 return history.extends(vote.block_hash, child.parent_hash)
     return True
+
+
+@lemma(FinalBlock)
+def final_block_has_direct_child(final: FinalBlock, history: History) -> bool:
+    """A replica finalises a block only with the certificate of a child from the very next round."""
+    return final.has_quorum(final.received(Vote, round=final.round + 1, parent_hash=final.block_hash))
 
 
 make_engine = FastHotstuff

@@ -22,6 +22,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
 from raclette.protocols.kit import (
     BlockWord,
+    FinalBlock,
     Hash,
     History,
     Note,
@@ -269,6 +270,13 @@ def skipped_rounds_are_nullified(vote: Vote, history: History) -> bool:
     parent = parent_of(vote, history)
     skipped = () if parent is None else range(history.round_of(parent) + 1, vote.round)
     return all(could_certify(history.words(Nullify, round=round), history) for round in skipped)
+
+
+@lemma(FinalBlock)
+def final_block_has_large_quorum(final: FinalBlock, history: History) -> bool:
+    """A replica finalises a block only with the votes of n - f seats from the block's round."""
+    votes = final.received(Vote, round=final.round, block_hash=final.block_hash)
+    return final.has_quorum(votes, history.committee.seats - history.committee.faults)
 
 
 make_engine = Minimmit

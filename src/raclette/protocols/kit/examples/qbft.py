@@ -19,6 +19,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
 from raclette.protocols.kit import (
     BlockWord,
+    FinalBlock,
     Hash,
     History,
     Note,
@@ -280,6 +281,12 @@ def prepare_is_justified(vote: Prepare, history: History) -> bool:
 
     reports = history.words(RoundChange, round=vote.round, where=allows)
     return history.could_form_quorum(reports)
+
+
+@lemma(FinalBlock)
+def final_block_is_committed(final: FinalBlock, history: History) -> bool:
+    """A replica finalises a block only with a quorum of commits from one round."""
+    return final.has_quorum(final.received(Commit, block_hash=final.block_hash))
 
 
 make_engine = Qbft

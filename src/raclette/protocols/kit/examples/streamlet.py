@@ -18,6 +18,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
 from raclette.protocols.kit import (
     BlockWord,
+    FinalBlock,
     Hash,
     History,
     Note,
@@ -176,6 +177,15 @@ def streak_is_consecutive(vote: Vote, history: History) -> bool:
     """A streak grows by one, and only from a parent that could be notarised in the epoch just before."""
     votes = history.words(Vote, round=vote.round - 1, block_hash=vote.parent_hash, streak=vote.streak - 1)
     return vote.streak == 1 or history.could_form_quorum(votes)
+
+
+@lemma(FinalBlock)
+def final_block_is_middle_of_three(final: FinalBlock, history: History) -> bool:
+    """A replica finalises a block only between a parent of the epoch before and a notarised child of the next."""
+    parent = history.header_of(final.header.parent_hash)
+    if parent is None or history.round_of(parent) != final.round - 1:
+        return False
+    return final.has_quorum(final.received(Vote, round=final.round + 1, parent_hash=final.block_hash))
 
 
 make_engine = Streamlet

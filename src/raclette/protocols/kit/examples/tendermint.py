@@ -17,6 +17,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
 from raclette.protocols.kit import (
     BlockWord,
+    FinalBlock,
     Hash,
     History,
     Note,
@@ -238,6 +239,12 @@ def lock_holds(prevote: Prevote, history: History) -> bool:
         return True
     rivals = history.words(Prevote, where=lambda vote: is_later_rival(vote, precommits[-1]))
     return any(could_have_polka(vote, history) for vote in rivals)
+
+
+@lemma(FinalBlock)
+def final_block_is_precommitted(final: FinalBlock, history: History) -> bool:
+    """A replica finalises a block only with a quorum of precommits from one round."""
+    return final.has_quorum(final.received(Precommit, block_hash=final.block_hash))
 
 
 make_engine = Tendermint

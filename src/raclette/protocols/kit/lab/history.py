@@ -1,6 +1,6 @@
 """The record of a run's honest words and blocks, which answers the questions of lemmas and can explain its answers."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
 from typing import Any, Self
 
@@ -8,7 +8,7 @@ from raclette.chain.header import Header
 from raclette.primitives.errors import Misuse
 from raclette.primitives.signing import Claim
 from raclette.primitives.spelling import accepted_are
-from raclette.protocols.kit.history import History, WordT
+from raclette.protocols.kit.history import FinalBlock, History, WordT
 from raclette.protocols.kit.replica import Replica
 from raclette.protocols.kit.words import Note, Quorum, Word, told
 
@@ -83,18 +83,30 @@ class RecordedHistory(History):
         chosen = self.declared(kinds)
         key = fields.get("round", fields.get("sender"))
         found = [word for kind in chosen for word in self._index.get((kind, key), ()) if word.sender not in self.faulty]
+        if len(chosen) > 1:
+            found.sort(key=lambda word: self._order[word.claim])
+        return self.select("words", found, kinds, where, fields)
+
+    def select(
+        self,
+        question: str,
+        found: list[WordT],
+        kinds: Sequence[type],
+        where: Callable[[WordT], bool] | None,
+        fields: Mapping[str, object],
+    ) -> list[WordT]:
+        """Answer a question with those of the found words that have these values and satisfy `where`."""
+        chosen = self.declared(kinds)
         for name, value in fields.items():
             _check_field(chosen, name, value)
             found = [word for word in found if getattr(word, name) == value]
         if where is not None:
             found = list(filter(where, found))
-        if len(chosen) > 1:
-            found.sort(key=lambda word: self._order[word.claim])
         if self.answers is not None:
             asked = [kind.__name__ for kind in kinds]
             asked += [f"{name}={self.describe(value)}" for name, value in fields.items()]
             asked += ["where=..."] if where else []
-            self.answers.append(f"words({', '.join(asked)}): {self._list(found)}")
+            self.answers.append(f"{question}({', '.join(asked)}): {self._list(found)}")
         return found
 
     def could_form_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
@@ -135,11 +147,15 @@ class RecordedHistory(History):
                 fields = ", ".join(f"{name}={self.describe(getattr(value, name))}" for name in told(type(value)))
                 author = f"{self.describe(value.sender)}'s " if isinstance(value, Word) and value.sender else ""
                 return f"{author}{type(value).__name__}({fields})"
+            case FinalBlock():
+                return f"{self.describe(value.replica)}'s final block {self.describe(value.header)}"
             case Quorum():
                 return f"quorum of {self.describe(value.word)}"
             case Header():
                 block, parent = self.describe(value.hash), self.describe(value.parent_hash)
                 return f"{block} of round {self.round_of(value)} on {parent}"
+            case bytes() if value in self.faulty:
+                return self.names.get(value, f"liar {value.hex()[:8]}")
             case bytes():
                 return self.names.get(value, value.hex()[:8])
             case tuple():

@@ -3,22 +3,27 @@
 import ast
 import inspect
 import sys
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import cache
 from pathlib import Path
 from traceback import extract_tb
 from types import ModuleType
 
-from raclette.engine.effects import Effect, Persist
-from raclette.engine.events import BlockReceived, Event, Received
-from raclette.primitives.errors import Misuse
+from raclette.chain.header import Header
+from raclette.engine.effects import Effect, Finalize, Persist
+from raclette.engine.events import BlockReceived, Event, Gathered, Received
+from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.protocols import find_protocol
 from raclette.protocols.certified import Decided
+from raclette.protocols.kit.finality import descendants_in
+from raclette.protocols.kit.history import FinalBlock
+from raclette.protocols.kit.lab.final_blocks import ReceivedWords, RecordedFinalBlock
 from raclette.protocols.kit.lab.history import RecordedHistory
 from raclette.protocols.kit.lemmas import Lemma
-from raclette.protocols.kit.messaging import SAID
+from raclette.protocols.kit.messaging import KEPT, SAID
 from raclette.protocols.kit.words import BlockWord, Word
 from raclette.sim.harness.checker import Checker, Violation, is_omitted
 from raclette.sim.harness.replica import Replica
@@ -32,7 +37,7 @@ _ran: ContextVar[set[str] | None] = ContextVar("lemmas that ran", default=None)
 
 @contextmanager
 def recording_lemmas() -> Iterator[set[str]]:
-    """Collect the names of the lemmas that run, inside the context, on a word that an honest replica has signed."""
+    """Collect the names of the lemmas that run, inside the context, on an honest replica's word or final block."""
     names: set[str] = set()
     token = _ran.set(names)
     try:
@@ -45,14 +50,22 @@ def lemmas_of(protocol: str) -> list[Lemma]:
     """Return the lemmas in the protocol's module, in those of its replica's classes, and in modules that these import.
 
     A lemma replaces an inherited one of the same name. A class that drops a word of its base class has another proof,
-    and inherits nothing from it. Raises ConfigError for an unknown protocol.
+    and inherits nothing from it. One with another type of `proof` has another commit rule, and inherits no lemma of
+    finality. Raises ConfigError for an unknown protocol.
     """
     module = find_protocol(protocol).module
     makers = inspect.getmro(module.make_engine) if inspect.isclass(module.make_engine) else (module.make_engine,)
     kept = [maker for maker in reversed(makers) if _words_of(maker) <= _words_of(module.make_engine)]
     of_makers = set(map(inspect.getmodule, makers))
+    proof = getattr(module.make_engine, "proof", None)
+    same_rule = _lemmas_in(module, [maker for maker in kept if getattr(maker, "proof", proof) == proof], of_makers)
+    return [one for one in _lemmas_in(module, kept, of_makers) if not one.is_of_finality or one in same_rule]
+
+
+def _lemmas_in(module: ModuleType, makers: Sequence[object], of_makers: set[ModuleType | None]) -> list[Lemma]:
+    """Return the lemmas of the module, of the makers' modules, and of their imports other than `of_makers`."""
     homes: list[ModuleType] = []
-    for home in filter(None, (*map(inspect.getmodule, kept), module)):
+    for home in filter(None, (*map(inspect.getmodule, makers), module)):
         # Another protocol's lemmas count only by inheritance.
         imported = [one for one in _imported_by(home) if one not in of_makers and "make_engine" not in vars(one)]
         homes += [one for one in imported if one not in homes]
@@ -97,7 +110,7 @@ def lemma_checkers(protocol: str) -> list[Checker]:
 
 
 class Lemmas(Checker):
-    """Invariant: the lemmas hold for each new word of an honest replica. One instance must see all such replicas.
+    """Invariant: the lemmas hold for each new word and final block of the honest replicas. One instance must see all.
 
     Words are read from the records that `say` writes, since a word for the replica itself is never sent. A replica that
     restarts without one of these records is not bound by the word, and counts as a liar from then on. A proof assumes a
@@ -109,12 +122,16 @@ class Lemmas(Checker):
         self._history: RecordedHistory | None = None
         # By node id: the record of its last word of each kind.
         self._records: dict[bytes, dict[bytes, bytes]] = {}
+        # By node id: the words that it holds. Only lemmas of finality need them.
+        self._received: defaultdict[bytes, ReceivedWords] = defaultdict(ReceivedWords)
+        self._judges_finality = any(one.is_of_finality for one in lemmas)
 
     def copy(self) -> "Lemmas":
         """Return a checker that continues independently."""
         other = Lemmas(self._lemmas)
         other._history = None if self._history is None else self._history.copy()
         other._records = {node_id: records.copy() for node_id, records in self._records.items()}
+        other._received.update((node_id, words.copy()) for node_id, words in self._received.items())
         return other
 
     def broken_by(self, word: Word, history: RecordedHistory) -> list[str]:
@@ -126,6 +143,11 @@ class Lemmas(Checker):
         history.names.setdefault(node_id, replica.name)
         if not self._records.get(node_id, {}).items() <= records.items():
             history.faulty.add(node_id)
+        if self._judges_finality and node_id not in self._received:
+            # A node may begin with the database of another key.
+            for key, value in records.items():
+                if key.startswith(KEPT):
+                    self._received[node_id].add(replica.engine.codec.decode_record(value))
 
     def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         self.after(replica, event, effects)
@@ -135,7 +157,7 @@ class Lemmas(Checker):
             violation.report()
 
     def violations(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> list[Violation]:
-        """Record the blocks and words of an event, and return a violation for each lemma that a word breaks."""
+        """Record the blocks and words of an event, and return a violation for each lemma that they break."""
         if not replica.honest or is_omitted(LEMMAS):
             return []
         history = self.history_of(replica)
@@ -143,7 +165,12 @@ class Lemmas(Checker):
             history.add_header(event.block.header)
         elif isinstance(event, Received) and isinstance(event.message, BlockWord | Decided):
             history.add_header(event.message.header)
+        node_id = replica.engine.node_id
+        received = self._received[node_id] if self._judges_finality else None
+        if received is not None:
+            received.add(_content_of(replica, event))
         found: list[Violation] = []
+        decided: Header | None = None
         for effect in effects:
             if isinstance(effect, Persist) and effect.key.startswith(SAID) and effect.value is not None:
                 word = replica.engine.codec.decode(effect.value)
@@ -153,6 +180,15 @@ class Lemmas(Checker):
                 if word not in history:
                     found += self._check(replica, word, history)
                     history.add(word)
+                if received is not None:
+                    received.add(word)
+            elif isinstance(effect, Finalize) and received is not None:
+                headers = _headers_of(replica, effect)
+                if headers and headers[-1] != decided:
+                    decided = headers[-1]
+                    for header in headers:
+                        history.add_header(header)
+                    found += self._check(replica, RecordedFinalBlock(decided, node_id, received, history), history)
         return found
 
     def history_of(self, replica: Replica) -> RecordedHistory:
@@ -162,47 +198,83 @@ class Lemmas(Checker):
             self._history.faulty.update(node_id for number, node_id in enumerate(world.ids) if number in world.liars)
         return self._history
 
-    def _check(self, replica: Replica, word: Word, history: RecordedHistory) -> Iterator[Violation]:
+    def _check(self, replica: Replica, subject: Word | FinalBlock, history: RecordedHistory) -> Iterator[Violation]:
         tolerated = history.committee.faults if replica.engine.parameters.bears_liars else 0
         if history.weigh(history.faulty) > tolerated:
             replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
-        elif word.sender not in history.faulty:
+        elif replica.engine.node_id not in history.faulty:
             for lemma in self._lemmas:
-                if not is_omitted(lemma.name) and (detail := _failure(lemma, word, history, _ran.get())):
+                if not is_omitted(lemma.name) and (detail := _failure(lemma, subject, history, _ran.get())):
                     yield Violation(lemma.name, detail, replica.number)
 
 
-def _failure(lemma: Lemma, word: Word, history: RecordedHistory, ran: set[str] | None = None) -> str:
-    """Describe how the word breaks the lemma, or the mistake in the lemma's code; empty if it holds.
+def _content_of(replica: Replica, event: Event) -> object:
+    """Return the messages, or the proof of finality, that an event delivers; None if it has neither."""
+    match event:
+        case Gathered():
+            return event.votes
+        case Received(message=Decided() as decided):
+            return _proof_in(replica, decided.header, decided.certificate)
+        case Received():
+            return event.message
+        case BlockReceived():
+            return _proof_in(replica, event.block.header, event.certificate)
+    return None
 
-    Adds the lemma's name to `ran` if it applies to the word.
+
+def _proof_in(replica: Replica, header: Header, certificate: bytes) -> object:
+    with suppress(InvalidCertificate):
+        return replica.engine.codec.finality.decode(header, certificate).proof
+    return None
+
+
+def _headers_of(replica: Replica, effect: Finalize) -> tuple[Header, ...]:
+    """Return the headers from a final block up to the one that its proof decides.
+
+    There are none for an ancestor that is too deep to have a certificate, since the decided block always gets one.
+    """
+    with suppress(DecodeError):
+        return tuple(filter(None, (replica.chain.header(effect.block_hash), *descendants_in(effect.certificate))))
+    return ()
+
+
+def _applies(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory) -> bool:
+    if isinstance(subject, Word):
+        return not lemma.is_of_finality and type(subject) in history.declared(lemma.kinds)
+    return lemma.is_of_finality
+
+
+def _failure(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory, ran: set[str] | None = None) -> str:
+    """Describe how the word or block breaks the lemma, or the mistake in the lemma's code; empty if it holds.
+
+    Adds the lemma's name to `ran` if it applies to the subject.
     """
     try:
-        if type(word) not in history.declared(lemma.kinds):
+        if not _applies(lemma, subject, history):
             return ""
         if ran is not None:
             ran.add(lemma.name)
-        holds: object = lemma.holds(word, history)
+        holds: object = lemma.holds(subject, history)
         if not isinstance(holds, bool):
             given = "None" if holds is None else f"a {type(holds).__name__}"
             raise Misuse(f"it returned {given}; expected True if the lemma holds, and False if not")
-        return "" if holds else _explain(lemma, word, history)
+        return "" if holds else _explain(lemma, subject, history)
     except Exception as error:
         what = str(error) if isinstance(error, Misuse) else f"{type(error).__name__}: {error}"
-        return f"mistake in the lemma at {_line_of(lemma, error)}: {what} (checking {history.describe(word)})"
+        return f"mistake in the lemma at {_line_of(lemma, error)}: {what} (checking {history.describe(subject)})"
 
 
-def _explain(lemma: Lemma, word: Word, history: RecordedHistory) -> str:
-    """Run a broken lemma again, and return its sentence, the word, and what the history has answered."""
+def _explain(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory) -> str:
+    """Run a broken lemma again, and return its sentence, its subject, and what the history has answered."""
     answers: list[str] = []
     history.answers = answers
     try:
-        lemma.holds(word, history)
+        lemma.holds(subject, history)
     finally:
         history.answers = None
     if len(answers) > 2 * _ANSWERS_SHOWN + 1:
         answers[_ANSWERS_SHOWN:-_ANSWERS_SHOWN] = [f"({len(answers) - 2 * _ANSWERS_SHOWN} more answers)"]
-    return "; ".join([f'"{lemma.sentence}" Broken by {history.describe(word)}', *answers])
+    return "; ".join([f'"{lemma.sentence}" Broken by {history.describe(subject)}', *answers])
 
 
 def _line_of(lemma: Lemma, error: Exception) -> str:

@@ -1,0 +1,76 @@
+"""The record of the words that each replica holds, which answers the questions of lemmas about a final block."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import Any
+
+from raclette.chain.header import Header
+from raclette.primitives.signing import Claim
+from raclette.protocols.kit.history import FinalBlock, WordT
+from raclette.protocols.kit.lab.history import RecordedHistory
+from raclette.protocols.kit.words import Note, Quorum, Word, inner_values
+
+
+class ReceivedWords:
+    """All words that one replica has received or signed."""
+
+    def __init__(self) -> None:
+        # Copies share the inner tables, so these are replaced and never changed.
+        self._by_round: dict[int, dict[Claim, Word]] = {}
+
+    def copy(self) -> "ReceivedWords":
+        """Return a record that continues independently."""
+        other = ReceivedWords()
+        other._by_round = self._by_round.copy()
+        return other
+
+    def add(self, value: object) -> None:
+        """Record the words in a message, a proof or a tuple of these, at any depth."""
+        if isinstance(value, Word):
+            self._add_signed(value, (value.claim,))
+        elif isinstance(value, Quorum):
+            self._add_signed(value.word, value.votes)
+        elif isinstance(value, Note):
+            self.add(inner_values(value))
+        elif isinstance(value, tuple):
+            for item in value:
+                self.add(item)
+
+    def _add_signed(self, word: Word, claims: Iterable[Claim]) -> None:
+        known = self._by_round.get(word.round, {})
+        new = {one: word if one == word.claim else replace(word, claim=one) for one in claims if one not in known}
+        if new:
+            self._by_round[word.round] = known | new
+            self.add(inner_values(word))
+
+    def of_round(self, round: object) -> list[Any]:
+        """Return the words of a round if it is a number, and otherwise all, by round."""
+        rounds = [round] if isinstance(round, int) else sorted(self._by_round)
+        return [word for one in rounds for word in self._by_round.get(one, {}).values()]
+
+
+class RecordedFinalBlock(FinalBlock):
+    """A final block, which adds its answers to those of the history."""
+
+    def __init__(self, header: Header, replica: bytes, words: ReceivedWords, history: RecordedHistory) -> None:
+        self.header, self.block_hash, self.round = header, header.hash, history.round_of(header)
+        self.replica = replica
+        self._words, self._history = words, history
+
+    def received(
+        self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
+    ) -> list[WordT]:
+        chosen = self._history.declared(kinds)
+        found = [word for word in self._words.of_round(fields.get("round")) if type(word) in chosen]
+        return self._history.select("received", found, kinds, where, fields)
+
+    def has_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
+        history = self._history
+        senders: dict[bytes, set[bytes]] = {}
+        for word in words:
+            senders.setdefault(word.claim.digest, set()).add(word.sender)
+        most = max(map(history.weigh, senders.values()), default=0)
+        needed = history.committee.quorum if seats is None else seats
+        if history.answers is not None:
+            history.answers.append(f"has_quorum: equal words of {most} seats, {needed} needed")
+        return most >= needed
