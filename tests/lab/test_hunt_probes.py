@@ -41,18 +41,18 @@ def first_failure():
 
 
 def after_proposal():
-    """Return a network in which r1 has proposed, and its letter to r0."""
+    """Return a network in which r1 has proposed, and its envelope to r0."""
     write()
     network = Network(ProbeSchedule("own", 0, 4), lemmas_of("own"))
     network.give(1, b"payment")
-    return network, next(letter for letter in network.outbox if letter.message.kind == "proposal")
+    return network, next(envelope for envelope in network.outbox if envelope.message.kind == "proposal")
 
 
 def forwarded_by_liar():
     """Return a schedule of two steps: r1 gets a payment, and the liar r3 passes its proposal to r0."""
-    network, letter = after_proposal()
+    network, envelope = after_proposal()
     network.corrupt([3])
-    network.give(0, letter.message, 3)
+    network.give(0, envelope.message, 3)
     return network.recorded()
 
 
@@ -72,11 +72,11 @@ def test_built_in_protocol_refuses_probes():
 
 
 def test_branch_leaves_its_origin_unchanged():
-    network, letter = after_proposal()
+    network, envelope = after_proposal()
     before, first, second = network.recorded(), network.branch(), network.branch()
     first.corrupt([3])
-    first.give(*letter)
-    second.give(*letter)
+    first.give(*envelope)
+    second.give(*envelope)
     assert first.outbox == second.outbox != []
     assert network.recorded() == before
     assert first.outbox[0].message not in network.lemmas.history_of(network[0])

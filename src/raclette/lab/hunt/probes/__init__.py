@@ -2,4 +2,8 @@
 
 Drawing a schedule is the search (`draw`, `walk`, `prober`, `forger`). Its result is a plain list of events, which
 `run_schedule` plays from genesis without trusting the search. Only that run can report a violation.
+
+A *walk* is a random run with delayed messages. A *probe* branches off it, and gives a copy of one replica, the
+*victim*, a few events. A *target* is a block for which the victim's vote would break a lemma. `odds` has the
+probabilities and weights of all these.
 """

@@ -1,4 +1,4 @@
-"""The search of one seed: walks with probes, until a replay confirms a suspicion or the work is done."""
+"""The search of one seed: walks with probes, until a replay confirms a suspected violation or the work is done."""
 
 from dataclasses import replace
 
@@ -6,20 +6,21 @@ from raclette.lab.hunt.forks.draw import has_forks
 from raclette.lab.hunt.forks.schedule import NODES, NODES_MAX, committee_of
 from raclette.lab.hunt.omitted import drop_omitted
 from raclette.lab.hunt.outcome import PROBES
-from raclette.lab.hunt.probes.dice import Dice
-from raclette.lab.hunt.probes.network import CannotCopy, Network, Suspicion
+from raclette.lab.hunt.probes.network import CannotCopy, Network, SuspectedViolation
+from raclette.lab.hunt.probes.odds import ODDS
 from raclette.lab.hunt.probes.prober import Search
 from raclette.lab.hunt.probes.run_schedule import play_probes
+from raclette.lab.hunt.probes.sampler import Sampler
 from raclette.lab.hunt.probes.schedule import ProbeSchedule
-from raclette.lab.hunt.probes.walk import Walk, Weather, draw_weather
+from raclette.lab.hunt.probes.walk import FaultProfile, Walk, draw_faults
 from raclette.lab.hunt.shares import SHARES
 from raclette.primitives.errors import ConfigError
 from raclette.protocols.kit.lab.lemmas import lemmas_of
 from raclette.sim.harness.adapter import find_adapter
 
 _STREAM = 143
-# Replicas beyond the fewest that bear a liar. Formulas for a quorum differ most at two more; three may bear two liars.
-_FURTHER_NODES, _FURTHER_WEIGHTS = (0, 1, 2, 3), (18, 1, 4, 1)
+# The first walk has no faults, and shows the phases of a round.
+_FIRST_WALK = FaultProfile(rounds=3, fault_free_rounds=3)
 # The start of a walk counts as so many events.
 _WALK_EVENTS = 100
 
@@ -31,24 +32,23 @@ def has_probes(protocol: str) -> bool:
 
 def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
     """Return the first failing run that the seed's search meets, or else its last walk."""
-    search, lemmas, skipped = Search(Dice(seed, _STREAM)), lemmas_of(protocol), ""
-    sizes = range(NODES, NODES_MAX - max(_FURTHER_NODES) + 1)
+    search, lemmas, skipped = Search(Sampler(seed, _STREAM)), lemmas_of(protocol), ""
+    sizes = range(NODES, NODES_MAX - max(ODDS.extra_replicas) + 1)
     smallest = ProbeSchedule(protocol, seed, next(filter(find_adapter(protocol).liars_max, sizes), NODES))
     schedule, can_copy = smallest, True
     while search.work < SHARES[PROBES].events:
-        # The first walk has no faults, and shows the phases of a round.
         is_first = not search.work
         search.work += _WALK_EVENTS
         try:
-            network = Network(smallest if is_first else _varied(smallest, search.dice), lemmas)
-            walk = Walk(search, network, Weather(rounds=3, calm=3) if is_first else draw_weather(search.dice))
+            network = Network(smallest if is_first else _draw_committee(smallest, search.random), lemmas)
+            walk = Walk(search, network, _FIRST_WALK if is_first else draw_faults(search.random))
             walk.run(probes=can_copy and not is_first)
-            search.habits.votes = search.habits.votes or walk.knowledge.votes()
+            search.model.votes = search.model.votes or walk.knowledge.votes()
             search.work += network.events
             if search.work >= SHARES[PROBES].events:
                 schedule = network.recorded()
-        except Suspicion as suspicion:
-            schedule = suspicion.schedule
+        except SuspectedViolation as suspected:
+            schedule = suspected.schedule
             if _fails(schedule):
                 break
         except CannotCopy:
@@ -65,11 +65,11 @@ def _fails(schedule: ProbeSchedule) -> bool:
         return True
 
 
-def _varied(smallest: ProbeSchedule, dice: Dice) -> ProbeSchedule:
-    nodes = smallest.nodes + dice.weighted(_FURTHER_NODES, _FURTHER_WEIGHTS)
+def _draw_committee(smallest: ProbeSchedule, random: Sampler) -> ProbeSchedule:
+    nodes = smallest.nodes + random.pick(ODDS.extra_replicas)
     # Beside one heavy replica, the others are many without a quorum of seats, and each is light enough to lie.
-    seats = [dice.between(2, nodes)] + [1] * (nodes - 1)
-    weights = tuple(dice.shuffled(seats)) if dice.percent(25) else ()
+    seats = [random.between(2, nodes)] + [1] * (nodes - 1)
+    weights = tuple(random.shuffled(seats)) if random.percent(ODDS.unequal_seats_percent) else ()
     try:
         committee_of(smallest.protocol, nodes, weights)
     except ConfigError:  # the protocol refuses this size, or weights

@@ -3,12 +3,13 @@
 from typing import Any
 
 from raclette.lab.hunt.probes.forger import Forger
+from raclette.lab.hunt.probes.odds import ODDS
 from raclette.lab.hunt.probes.shapes import (
     NO_BLOCK,
     Shape,
-    breadth,
     fields_of,
     magnitude,
+    possible_flaws,
     scalars_of,
     shape_of,
     shapes_of,
@@ -21,21 +22,23 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
 
     Fields that follow from that value may adapt.
     """
-    dice, kind, author = forger.dice, type(message), b""
+    random, kind, author = forger.random, type(message), b""
     if isinstance(message, Word):
         round, author = message.round, message.sender
         if author not in forger.keys:
-            author = dice.choice(forger.keys)
+            author = random.choice(forger.keys)
             message = forger.echo(message, message.sender, author)
     fields = fields_of(message)
     shapes = {name: shape for name, shape in shapes_of(kind).items() if name != spared}
-    if isinstance(message, Word) and (not shapes or dice.percent(4)):
-        fields["round"] = max(0, round + dice.choice((-2, -1, 1)))
+    if isinstance(message, Word) and (not shapes or random.percent(ODDS.wrong_round_percent)):
+        fields["round"] = max(0, round + random.choice(ODDS.wrong_round_offsets))
     elif shapes:
         names = list(shapes)
-        name = dice.weighted(names, map(breadth, shapes.values()))
+        name = random.weighted(names, map(possible_flaws, shapes.values()))
         fields[name] = _changed(forger, shapes[name], fields[name], round)
-        if dice.percent(25 if shapes[name].is_scalar else 50):
+        if random.percent(
+            ODDS.refit_after_scalar_percent if shapes[name].is_scalar else ODDS.refit_after_proof_percent
+        ):
             for later in names[names.index(name) + 1 :]:
                 if later in scalars_of(kind):
                     del fields[later]
@@ -43,40 +46,40 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
 
 
 def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
-    if isinstance(old, Word | Note) and forger.dice.percent(85):
+    if isinstance(old, Word | Note) and forger.random.percent(ODDS.inside_message_percent):
         return with_flaw(forger, old, round)
-    if isinstance(old, tuple) and old and forger.dice.percent(90):
+    if isinstance(old, tuple) and old and forger.random.percent(ODDS.inside_tuple_percent):
         items = _changed_items(forger, shape_of(shape.item), list(old), round)
         return tuple(items[: shape.size or forger.network.committee.size])
-    if shape.is_scalar and isinstance(old, int | bytes) and old not in (0, NO_BLOCK) and forger.dice.percent(30):
-        return 0 if isinstance(old, int) else NO_BLOCK  # protocols treat "nothing" as a special case
+    is_nonzero = shape.is_scalar and isinstance(old, int | bytes) and old not in (0, NO_BLOCK)
+    if is_nonzero and forger.random.percent(ODDS.zero_percent):
+        return 0 if isinstance(old, int) else NO_BLOCK
     new = forger.value(shape, round)
     return forger.value(shape, round) if new == old else new
 
 
 def _changed_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
     """Falsify or add one item, or keep too few and perhaps pad them with repeated or unrelated ones."""
-    dice, first, now = forger.dice, items[0], forger.victim.round
-    if isinstance(first, Word) and first.round < now and dice.percent(20):
-        # An old certificate behind a new word: a receiver may read the meaning of all from the first.
+    random, first, now = forger.random, items[0], forger.victim.round
+    if isinstance(first, Word) and first.round < now and random.percent(ODDS.new_first_word_percent):
         head = forger.message(type(first), now)
         return [head, *(item for item in items if isinstance(item, Word) and item.sender != head.sender)]
-    if dice.chance(breadth(shape), breadth(shape) + 4):
+    if random.chance(possible_flaws(shape), possible_flaws(shape) + ODDS.shorten_weight):
         own = [place for place, item in enumerate(items) if forger.is_own(item)]
-        place = dice.choice(own if own and dice.percent(85) else range(len(items)))
+        place = random.choice(own if own and random.percent(ODDS.own_item_percent) else range(len(items)))
         changed = _changed(forger, shape, items.pop(place), round)
-        items.insert(dice.choice((0, place, len(items))), changed)
+        items.insert(random.choice((0, place, len(items))), changed)
         return items
-    items = sorted(items, key=magnitude) if dice.percent(60) else dice.shuffled(items)
+    items = sorted(items, key=magnitude) if random.percent(ODDS.keep_lowest_percent) else random.shuffled(items)
     most = max(1, len(items) - 1)
-    kept = items[: dice.choice((1, most, dice.between(1, most)))]
+    kept = items[: random.choice((1, most, random.between(1, most)))]
     missing = max(0, max(len(items), forger.network.committee.quorum) - len(kept))
-    padding = dice.weighted(("none", "repeated", "unrelated"), (3, 3, 4))
+    padding = random.pick(ODDS.paddings)
     if padding == "repeated":
-        return kept + [dice.choice(kept) for _ in range(missing)]
+        return kept + [random.choice(kept) for _ in range(missing)]
     if padding == "unrelated" and issubclass(shape.base, Word):
-        known = dice.shuffled(word for words in forger.knowledge.words[shape.base].values() for word in words)
-        if dice.percent(50):
+        known = random.shuffled(word for words in forger.knowledge.words[shape.base].values() for word in words)
+        if random.percent(ODDS.lowest_padding_percent):
             known.sort(key=magnitude, reverse=True)  # the last word of each author is taken
         authors = {word.sender for word in kept if isinstance(word, Word)}
         others = {word.sender: word for word in known if word.sender not in authors}

@@ -8,9 +8,10 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.engine.contract import Draft
-from raclette.lab.hunt.probes.dice import Dice
 from raclette.lab.hunt.probes.knowledge import Knowledge
 from raclette.lab.hunt.probes.network import Network
+from raclette.lab.hunt.probes.odds import ODDS
+from raclette.lab.hunt.probes.sampler import Sampler
 from raclette.lab.hunt.probes.shapes import (
     Fields,
     Kind,
@@ -35,8 +36,8 @@ class CannotForge(Exception):
 class Forger:
     """The liars of a network at one moment, facing one victim. Draws favour the block `subject`, if it is set."""
 
-    def __init__(self, network: Network, victim: int, knowledge: Knowledge, dice: Dice) -> None:
-        self.network, self.knowledge, self.dice = network, knowledge, dice
+    def __init__(self, network: Network, victim: int, knowledge: Knowledge, random: Sampler) -> None:
+        self.network, self.knowledge, self.random = network, knowledge, random
         self.victim = network.engine(victim)
         self.keys = [network.ids[place] for place in sorted(network.liars)]
         self.subject = b""
@@ -61,13 +62,14 @@ class Forger:
         fields = dict(given)
         for name in (name for name in scalars_of(kind) if name not in given):
             choices, weights = self._candidates_for(kind, name, fields)
-            values = choices[weights.index(max(weights))] if likeliest else self.dice.weighted(choices, weights)
-            value = self.dice.choice(values)
+            values = choices[weights.index(max(weights))] if likeliest else self.random.weighted(choices, weights)
+            value = self.random.choice(values)
             if value is not None and shapes_of(kind)[name].base is Header:
                 known = [block for block in self.knowledge.proposed if block.parent_hash == value]
-                is_new = issubclass(kind, BlockWord) or not known
-                block = self.block(fields.get("round", self.victim.round), value) if is_new else self.dice.late(known)
-                value = block.header
+                if issubclass(kind, BlockWord) or not known:
+                    value = self.block(fields.get("round", self.victim.round), value).header
+                else:
+                    value = self.random.recent(known).header
             fields[name] = value
         return fields
 
@@ -76,7 +78,7 @@ class Forger:
         key = kind, name, *fields.items()
         if (found := self._candidates.get(key)) is None:
             origins = self.knowledge.origins(kind, name, fields, self.victim)
-            weights = self.knowledge.habits.weights(kind, name, fields, origins)
+            weights = self.knowledge.model.weights(kind, name, fields, origins)
             found = self._candidates[key] = list(origins.values()), weights
         return found
 
@@ -84,7 +86,7 @@ class Forger:
         """Make a message for `signed`. Its author is the first liar among `author`, its round's leader, and any."""
         if not issubclass(kind, Word):
             return kind(**fields)
-        authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.dice.choice(self.keys))
+        authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.random.choice(self.keys))
         claim = Claim(next(one for one in authors if one in self.keys), b"", b"")
         if issubclass(kind, BlockWord):
             return kind(**fields, claim=claim, block=self.network.blocks.block(fields["header"].hash))
@@ -109,7 +111,7 @@ class Forger:
 
     def block(self, round: int, parent_hash: bytes) -> Block:
         """Return one of two valid blocks of the round's leader; on the final block if the parent is unknown."""
-        network, variant = self.network, self.dice.below(2)
+        network, variant = self.network, self.random.below(2)
         key = round, parent_hash, variant
         if key not in self._built:
             blocks = network.blocks
@@ -123,7 +125,7 @@ class Forger:
 
     def value(self, shape: Shape, round: int) -> Any:
         """Draw a field of a message of this round, without regard to its other fields. Raises CannotForge."""
-        if shape.is_optional and self.dice.percent(25):
+        if shape.is_optional and self.random.percent(ODDS.absent_percent):
             return None
         try:
             return self._scalar(shape, round) if shape.is_scalar else self._proof(shape, round)
@@ -133,36 +135,47 @@ class Forger:
             raise
 
     def _scalar(self, shape: Shape, round: int) -> int | bytes | Header:
-        dice, proposed = self.dice, self.knowledge.proposed
+        random, proposed = self.random, self.knowledge.proposed
         if shape.base is int:
-            near = round + dice.between(-3, 1)
-            return max(0, dice.weighted((near, round - 1, dice.below(len(proposed) + 1), round + 999), (3, 3, 2, 1)))
-        block = dice.late(proposed)
+            numbers = {
+                "near": round + random.choice(ODDS.near_offsets),
+                "previous": round - 1,
+                "height": random.below(len(proposed) + 1),
+                "far": round + ODDS.far_offset,
+            }
+            return max(0, numbers[random.pick(ODDS.numbers)])
+        block = random.recent(proposed)
         if shape.base is Header:
-            return block.header if dice.percent(20) else self.block(round, block.hash).header
-        if self.subject and dice.percent(70):
+            return block.header if random.percent(ODDS.known_header_percent) else self.block(round, block.hash).header
+        if self.subject and random.percent(ODDS.subject_hash_percent):
             return self.subject
-        return block.hash if dice.percent(80) else self.block(max(1, round - dice.below(2)), block.hash).hash
+        if random.percent(ODDS.known_hash_percent):
+            return block.hash
+        return self.block(max(1, round - random.below(2)), block.hash).hash
 
     def _proof(self, shape: Shape, round: int) -> object:
-        dice, base = self.dice, shape.base
+        random, base = self.random, shape.base
         if base is Quorum:
             quorums = self.quorums(shape.item)
             if not quorums:
                 raise CannotForge
             fitting = [one for one in quorums if block_of(one.word) == self.subject]
-            if shape.is_optional and self.subject and not fitting and dice.percent(35):
+            if shape.is_optional and self.subject and not fitting and random.percent(ODDS.absent_quorum_percent):
                 return None
-            return dice.late(fitting if fitting and dice.percent(70) else quorums)
+            return random.recent(fitting if fitting and random.percent(ODDS.subject_quorum_percent) else quorums)
         if base is tuple:
-            return () if dice.percent(8) else self._items(shape.item, round)[: shape.size or None]
+            if random.percent(ODDS.empty_tuple_percent):
+                return ()
+            return self._items(shape.item, round)[: shape.size or None]
         if issubclass(base, Word | Note):
-            round = self.round_with(base, round, 50)
+            round = self.round_with(base, round, ODDS.latest_nested_percent)
             known = self.examples(base, round)
-            return dice.late(known) if known and dice.percent(40) else self.message(base, round)
+            if known and random.percent(ODDS.known_nested_percent):
+                return random.recent(known)
+            return self.message(base, round)
         if issubclass(base, IntEnum):
-            return dice.choice(list(base))
-        return dice.percent(50) if base is bool else bytes(shape.size)
+            return random.choice(list(base))
+        return random.percent(ODDS.true_percent) if base is bool else bytes(shape.size)
 
     def examples(self, kind: Kind, round: int) -> Sequence[Word | Note]:
         """Return the sent words of a kind and round, or all sent notes of a kind."""
@@ -171,7 +184,7 @@ class Forger:
     def round_with(self, kind: Kind, round: int, latest_percent: int) -> int:
         """Draw a round up to this one in which such words exist, if there is any."""
         rounds = sorted(one for one in self.knowledge.words[kind] if one <= round) or [round, max(0, round - 1)]
-        return rounds[-1] if self.dice.percent(latest_percent) else self.dice.late(rounds)
+        return rounds[-1] if self.random.percent(latest_percent) else self.random.recent(rounds)
 
     # Certificates
 
@@ -192,27 +205,29 @@ class Forger:
 
     def certificate(self, kind: Kind, round: int) -> list[Word]:
         """Return words of different authors, mostly of a bare quorum, with those of the liars first."""
-        dice, committee = self.dice, self.network.committee
-        round = self.round_with(kind, round, 70)
-        honest = dice.shuffled(one for one in self.knowledge.words[kind].get(round, ()) if one.sender not in self.keys)
-        if not committee.equal and dice.percent(60):
+        random, committee = self.random, self.network.committee
+        round = self.round_with(kind, round, ODDS.latest_certificate_percent)
+        sent = self.knowledge.words[kind].get(round, ())
+        honest = random.shuffled(one for one in sent if one.sender not in self.keys)
+        if not committee.equal and random.percent(ODDS.fewest_seats_percent):
             honest.sort(key=lambda word: self.victim.seats_of([word]))
-        if dice.percent(50 if self.subject else 20):
+        if random.percent(ODDS.lowest_words_with_subject_percent if self.subject else ODDS.lowest_words_percent):
             honest.sort(key=magnitude)
-        elif honest and dice.percent(50):  # equal words
+        elif honest and random.percent(ODDS.equal_words_percent):
             digest = honest[0].claim.digest
             honest.sort(key=lambda word: word.claim.digest != digest)
-        if honest and dice.percent(30):
+        if honest and random.percent(ODDS.echo_percent):
             words = [self.echo(honest[0], honest[0].sender, key) for key in self.keys]
         else:
             words = [self.message(kind, round, key) for key in self.keys]
-        seats = dice.weighted((committee.quorum, committee.seats, 2 * committee.faults + 1), (6, 1, 2))
+        sizes = {"quorum": committee.quorum, "all": committee.seats, "2f+1": 2 * committee.faults + 1}
+        seats = sizes[random.pick(ODDS.certificate_seats)]
         while honest and self.victim.seats_of(words) < seats:
             words.append(honest.pop(0))
         return words
 
     def _items(self, item: Any, round: int) -> tuple[object, ...]:
-        dice, shape = self.dice, shape_of(item)
+        random, shape = self.random, shape_of(item)
         inner = shapes_of(shape.base) if issubclass(shape.base, Note) else {}
         signed = next((name for name in inner if issubclass(inner[name].base, Word)), "")
         items: Sequence[object]
@@ -221,8 +236,10 @@ class Forger:
         elif signed:
             items = [self._around(word, shape.base, signed) for word in self.certificate(inner[signed].base, round)]
         else:
-            items = [self.value(shape, round) for _ in range(dice.between(1, 3))]
-        return tuple(dice.shuffled(items) if dice.percent(50) else items)[: self.network.committee.size]
+            items = [self.value(shape, round) for _ in range(random.choice(ODDS.tuple_lengths))]
+        if random.percent(ODDS.shuffled_tuple_percent):
+            items = random.shuffled(items)
+        return tuple(items)[: self.network.committee.size]
 
     def _around(self, word: Word, kind: Kind, name: str) -> object:
         """Return a note that holds this word in the field `name`, as a report with an unsigned proof does."""

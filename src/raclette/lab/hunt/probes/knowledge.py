@@ -1,4 +1,4 @@
-"""What liars learn by listening: the messages of one walk, and the habits of the protocol."""
+"""What liars learn by listening: the messages of one walk, and a model of the protocol."""
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable
@@ -9,6 +9,7 @@ from typing import Any, TypeAlias
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.lightchain import LightChain
+from raclette.lab.hunt.probes.odds import ODDS
 from raclette.lab.hunt.probes.shapes import (
     NO_BLOCK,
     Fields,
@@ -25,9 +26,11 @@ from raclette.protocols.kit import BlockWord, Note, Quorum, Replica, Word
 
 # Candidates for a scalar field by their origin, such as "the round of the quorum beside it". A header has its parent's.
 Origins: TypeAlias = dict[str, list[Any]]
+# Proposed blocks whose hashes are candidates.
+_RECENT_BLOCKS = 4
 
 
-class Habits:
+class ProtocolModel:
     """How honest replicas fill their messages, and who signs which. `votes` are the phases after a proposal."""
 
     def __init__(self) -> None:
@@ -53,7 +56,10 @@ class Habits:
         """Return a weight for each origin, which falls steeply with the honest values that it did not explain."""
         case = _case_of(kind, name, fields)
         taken, offered = self._taken[case], self._offered[case]
-        return [1 + ((20 * taken[origin] + 10) // (offered[origin] + 1)) ** 6 for origin in origins]
+        # Each origin starts with half a match in one offer.
+        scale = ODDS.origin_scale
+        shares = ((scale * taken[origin] + scale // 2) // (offered[origin] + 1) for origin in origins)
+        return [1 + share**ODDS.origin_exponent for share in shares]
 
 
 def _case_of(kind: Kind, name: str, fields: Fields) -> Hashable:
@@ -64,24 +70,24 @@ def _case_of(kind: Kind, name: str, fields: Fields) -> Hashable:
 class Knowledge:
     """The words, notes and blocks that were sent in a walk, oldest first."""
 
-    def __init__(self, blocks: LightChain, habits: Habits) -> None:
-        self.blocks, self.habits = blocks, habits
+    def __init__(self, blocks: LightChain, model: ProtocolModel) -> None:
+        self.blocks, self.model = blocks, model
         self.proposed = [Block(blocks.genesis)]
         self.words: defaultdict[Kind, dict[int, list[Word]]] = defaultdict(dict)
         self.notes: defaultdict[Kind, list[Note]] = defaultdict(list)
         self._claims: set[Claim] = set()
 
-    def hear(self, value: object, speaker: Replica | None = None) -> None:
-        """Record a message and all that it holds. `speaker` has just sent it, following the protocol."""
+    def record(self, value: object, sender: Replica | None = None) -> None:
+        """Record a message and all that it holds. `sender` has just sent it, following the protocol."""
         if isinstance(value, tuple):
             for item in value:
-                self.hear(item, speaker)
+                self.record(item, sender)
         elif isinstance(value, Quorum):
-            self.hear(tuple(replace(value.word, claim=vote) for vote in value.votes if vote not in self._claims))
+            self.record(tuple(replace(value.word, claim=vote) for vote in value.votes if vote not in self._claims))
         elif isinstance(value, Word | Note) and self._add(value):
-            self.hear(tuple(fields_of(value).values()), speaker)
-            if speaker is not None and (isinstance(value, Note) or value.sender == speaker.node_id):
-                self._study(value, speaker)
+            self.record(tuple(fields_of(value).values()), sender)
+            if sender is not None and (isinstance(value, Note) or value.sender == sender.node_id):
+                self._learn_from(value, sender)
 
     def _add(self, message: Word | Note) -> bool:
         """Store a message, and return whether it is new."""
@@ -100,22 +106,22 @@ class Knowledge:
                 self.proposed.append(message.block)
         return True
 
-    def _study(self, message: Word | Note, speaker: Replica) -> None:
-        kind, fields, habits = type(message), fields_of(message), self.habits
+    def _learn_from(self, message: Word | Note, sender: Replica) -> None:
+        kind, fields, model = type(message), fields_of(message), self.model
         if isinstance(message, BlockWord):
-            habits.is_chained |= message.header.number > speaker.final.number + 1
-        elif isinstance(message, Word) and not speaker.leads(message.round):
-            habits.of_followers.add(kind)
+            model.is_chained |= message.header.number > sender.final.number + 1
+        elif isinstance(message, Word) and not sender.leads(message.round):
+            model.of_followers.add(kind)
         for name in reversed(scalars_of(kind)):
             value = fields.pop(name)
-            origins = self.origins(kind, name, fields, speaker)
-            habits.observe(kind, name, fields, origins, value.parent_hash if isinstance(value, Header) else value)
+            origins = self.origins(kind, name, fields, sender)
+            model.observe(kind, name, fields, origins, value.parent_hash if isinstance(value, Header) else value)
 
     def votes(self) -> list[Kind]:
         """Return the kinds of followers' words that name the block of their round, in the order of their first use."""
         offers = {(word.round, block_of(word)) for word in self._all_words() if isinstance(word, BlockWord)}
         votes = (word for word in self._all_words() if (word.round, block_of(word)) in offers)
-        return [kind for kind in dict.fromkeys(map(type, votes)) if kind in self.habits.of_followers]
+        return [kind for kind in dict.fromkeys(map(type, votes)) if kind in self.model.of_followers]
 
     def _all_words(self) -> list[Word]:
         return [word for rounds in self.words.values() for words in rounds.values() for word in words]
@@ -139,7 +145,7 @@ class Knowledge:
         else:
             found += [(path, header.hash) for path, header in headers if header]
             found += [(f"parent of {path}", header.parent_hash) for path, header in headers if header]
-            for block in self.proposed[-4:]:
+            for block in self.proposed[-_RECENT_BLOCKS:]:
                 found.append(("current" if engine.round_of(block.header) == round else "previous", block.hash))
             found += [("final", engine.final.hash), ("genesis", self.blocks.genesis.hash), ("nothing", NO_BLOCK)]
         origins: Origins = {}

@@ -23,7 +23,7 @@ from raclette.sim.harness.world import Replica
 _MOVE_NS = 100_000
 
 
-class Suspicion(Exception):
+class SuspectedViolation(Exception):
     """The last step of `schedule` broke an invariant or raised an exception in the search."""
 
     def __init__(self, schedule: ProbeSchedule) -> None:
@@ -34,7 +34,7 @@ class CannotCopy(Exception):
     """A replica holds an object that has no copy, such as a lock."""
 
 
-class Letter(NamedTuple):
+class Envelope(NamedTuple):
     """A message on its way."""
 
     receiver: int
@@ -53,13 +53,13 @@ class Network(SteppedWorld):
 
         self.lemmas, self._agreement = Lemmas(lemmas), Agreement()
         super().__init__(schedule, [self.lemmas, self._agreement])
-        self.outbox: list[Letter] = []
+        self.outbox: list[Envelope] = []
         self.blocks = self.new_chain()
         self._moves: list[Move] = []
         try:
             self.start()
         except Exception as error:
-            raise Suspicion(schedule) from error
+            raise SuspectedViolation(schedule) from error
         engine = self.engine(0)
         self.committee = engine.committee
         self._tolerated = self.committee.faults if engine.parameters.bears_liars else 0
@@ -89,9 +89,9 @@ class Network(SteppedWorld):
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
         for place, node_id in enumerate(self.ids):
             if place != sender.place and (not isinstance(effect, Send) or effect.peer == node_id):
-                self.outbox.append(Letter(place, effect.message, sender.place))
+                self.outbox.append(Envelope(place, effect.message, sender.place))
 
-    # Moves. Each raises Suspicion or CannotCopy.
+    # Moves. Each raises SuspectedViolation or CannotCopy.
 
     def give(self, place: int, what: Input, sender: int = 0) -> None:
         """Give a replica an input, and then the blocks that it asks for."""
@@ -131,7 +131,7 @@ class Network(SteppedWorld):
         try:
             self.apply(self._moves[-1])
         except Exception as error:
-            raise Suspicion(self.recorded()) from error
+            raise SuspectedViolation(self.recorded()) from error
 
     # The record
 

@@ -6,6 +6,7 @@ from typing import Annotated, Any, NamedTuple, TypeAlias, TypeVar, get_args, get
 
 from raclette.chain.header import Header
 from raclette.lab.hunt.forks.liar import present_type
+from raclette.lab.hunt.probes.odds import ODDS
 from raclette.protocols.kit import Hash, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import field_types
 from raclette.protocols.kit.words import told
@@ -71,11 +72,11 @@ def block_field(kind: Kind) -> str:
 
 
 @_cached
-def breadth(shape: Shape) -> int:
+def possible_flaws(shape: Shape) -> int:
     """Return roughly in how many ways a value can be false."""
     if shape.base is tuple:
-        return 3 + breadth(shape_of(shape.item))
-    return 1 + sum(map(breadth, shapes_of(shape.base).values())) if issubclass(shape.base, Word | Note) else 1
+        return ODDS.tuple_flaws + possible_flaws(shape_of(shape.item))
+    return 1 + sum(map(possible_flaws, shapes_of(shape.base).values())) if issubclass(shape.base, Word | Note) else 1
 
 
 def block_of(word: Word) -> object:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from raclette.chain.header import Header
 from raclette.lab.hunt.probes.flaws import with_flaw
 from raclette.lab.hunt.probes.forger import CannotForge, Forger
+from raclette.lab.hunt.probes.odds import ODDS
 from raclette.lab.hunt.probes.shapes import Fields, Kind, block_field, block_of, fields_of, shapes_of
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Word
@@ -29,23 +30,25 @@ class Target(NamedTuple):
 
 def targets_of(forger: Forger, round: int) -> Iterator[Target]:
     """Yield new and earlier blocks for which the victim's first vote of the round would break a lemma."""
-    victim, habits, final = forger.victim, forger.knowledge.habits, forger.victim.final
-    if not habits.votes or victim.round > round:
+    victim, model, final = forger.victim, forger.knowledge.model, forger.victim.final
+    if not model.votes or victim.round > round:
         return
-    vote = habits.votes[0]
+    vote = model.votes[0]
     earlier = [one.header for one in forger.knowledge.proposed if victim.round_of(one.header) < round][-_BLOCKS_MAX:]
     earlier = [header for header in earlier if header.number > final.number]
     certified = sum(victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote))
     for header in (*(forger.block(round, parent.hash).header for parent in (final, *earlier)), *earlier):
         is_new, is_next = header not in earlier, header.parent_hash == final.hash
-        leading = [kind for kind in victim.messages if habits.is_of_leader(kind)]
+        leading = [kind for kind in victim.messages if model.is_of_leader(kind)]
         kinds = [kind for kind in leading if issubclass(kind, BlockWord) == is_new]
         if kinds and (broken := _broken_by_vote(forger, vote, round, header)):
             subject = header.parent_hash if is_new else header.hash
             has_quorum = subject in (final.hash, *(block_of(one.word) for one in forger.quorums(vote)))
+            weight = ODDS.usual_height_weight if is_next or model.is_chained else ODDS.unusual_height_weight
+            weight *= ODDS.certified_factor if has_quorum else ODDS.uncertified_factor
+            case = (*broken, is_new, is_next, has_quorum, min(certified, ODDS.case_quorums_max))
             # A block that is wrong in several ways would need several missing guards.
-            weight = (12 if is_next or habits.is_chained else 1) * (3 if has_quorum else 2) // len(broken)
-            yield Target(header, kinds, subject, (*broken, is_new, is_next, has_quorum, min(certified, 3)), weight)
+            yield Target(header, kinds, subject, case, weight // len(broken))
 
 
 def _broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> list[str]:
@@ -66,11 +69,12 @@ def _naming(kind: Kind, header: Header) -> Fields:
 
 def proposal_of(target: Target, forger: Forger, round: int) -> Word:
     """Draft a word that names the target, mostly with a flaw in another field. Raises CannotForge."""
-    dice = forger.dice
-    kind = dice.choice(target.kinds)
+    random = forger.random
+    kind = random.choice(target.kinds)
     examples = forger.examples(kind, round)
-    fields = fields_of(dice.late(examples)) if examples and dice.percent(20) else forger.proofs(kind, round)
+    is_copy = examples and random.percent(ODDS.copied_proposal_percent)
+    fields = fields_of(random.recent(examples)) if is_copy else forger.proofs(kind, round)
     word: Word = forger.draft(kind, forger.fitted(kind, fields | _naming(kind, target.header)))
-    for _ in range(dice.weighted((0, 1, 2), (4, 7, 1))):
+    for _ in range(random.pick(ODDS.proposal_flaws)):
         word = with_flaw(forger, word, round, spared=block_field(kind))
     return word

@@ -1,16 +1,17 @@
 """The kinds of draws that the search needs."""
 
 from bisect import bisect
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
 from typing import TypeVar
 
+from raclette.lab.hunt.probes.odds import ODDS
 from raclette.primitives.randomness import Random
 
 T = TypeVar("T")
 
 
-class Dice(Random):
+class Sampler(Random):
     """Seeded draws, in integers only."""
 
     def percent(self, share: int) -> bool:
@@ -22,9 +23,14 @@ class Dice(Random):
         bounds = list(accumulate(weights))
         return items[bisect(bounds, self.below(bounds[-1]))]
 
-    def late(self, items: Sequence[T]) -> T:
-        """Return an item, mostly one of the last three."""
-        return self.choice(items[-self.choice((1, 2, 3, len(items))) :])
+    def pick(self, weights: Mapping[T, int]) -> T:
+        """Return a key, with a probability in proportion to its value."""
+        return self.weighted(list(weights), weights.values())
+
+    def recent(self, items: Sequence[T]) -> T:
+        """Return an item, mostly one of the last few."""
+        window = self.choice(ODDS.recent_windows) or len(items)
+        return self.choice(items[-window:])
 
     def shuffled(self, items: Iterable[T]) -> list[T]:
         """Return the items in any order."""

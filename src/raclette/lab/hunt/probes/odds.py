@@ -1,0 +1,200 @@
+"""The odds of the search. They decide how soon it finds a bug, but not what counts as one.
+
+Another value, or another order within a table, changes the run of a seed. Stored replays do not depend on them.
+"""
+
+from collections.abc import Mapping
+from typing import Literal, NamedTuple, TypeAlias
+
+# The links on which the messages of a phase are delayed.
+Cut: TypeAlias = Literal["to_all", "to_most", "to_some", "from_one", "links"]
+# What a probe does to its victim. "deliver" hands it honest messages that are in flight.
+Action: TypeAlias = Literal["deliver", "timer", "restart", "lie", "certificate"]
+
+
+class Odds(NamedTuple):
+    """The probabilities and weights of the search, by the module that uses them.
+
+    A `_percent` is a probability. A mapping gives each outcome its weight. A sequence has equally likely outcomes.
+    """
+
+    # --- draw: the committee of a walk ---
+
+    # Replicas beyond the fewest that tolerate a liar. Quorum formulas differ most at two; three may allow two liars.
+    extra_replicas: Mapping[int, int] = {0: 18, 1: 1, 2: 4, 3: 1}
+    unequal_seats_percent: int = 25
+
+    # --- walk: its `FaultProfile`, drawn once ---
+
+    fault_free_rounds: Mapping[int, int] = {0: 3, 1: 2, 2: 1, 3: 1}
+    faulty_rounds: tuple[int, ...] = (3, 4, 5, 6)
+    # A contended walk delays mainly votes, so that its rounds leave quorums behind, but no decision.
+    contended_percent: int = 60
+    contended_proposal_percents: tuple[int, ...] = (0, 10, 40)
+    contended_first_vote_percents: tuple[int, ...] = (60, 85)
+    contended_later_vote_percent: int = 90
+    contended_report_percent: int = 15
+    # Any other walk delays all votes at one rate, and proposals and reports at that rate over the divisor.
+    vote_delay_percents: tuple[int, ...] = (25, 45, 70)
+    other_delay_divisor: int = 2
+    timer_percents: Mapping[int, int] = {0: 2, 3: 1, 12: 1}
+    restart_percents: Mapping[int, int] = {0: 3, 6: 1}
+    release_percents: Mapping[int, int] = {0: 2, 15: 1}
+    kept_lie_percents: Mapping[int, int] = {0: 2, 20: 1, 50: 1}
+
+    # --- walk: the network ---
+
+    proposal_cuts: Mapping[Cut, int] = {"to_all": 1, "to_most": 1, "to_some": 3}
+    first_vote_cuts: Mapping[Cut, int] = {"to_all": 6, "to_most": 4, "to_some": 4, "from_one": 1, "links": 1}
+    later_vote_cuts: Mapping[Cut, int] = {"to_all": 12, "to_most": 2, "to_some": 1, "links": 1}
+    report_cuts: Mapping[Cut, int] = {"to_most": 1, "to_some": 1, "from_one": 3, "links": 1}
+    # A link belongs to the cut "links".
+    cut_link_percent: int = 30
+    # At a round's first stall, the next leader proposes before a quorum has timed out.
+    early_proposal_percent: int = 40
+    # Otherwise a replica's timer fires.
+    stall_timer_percents: tuple[int, ...] = (45, 60, 80, 100)
+
+    # --- walk and targets: the number of probes at the first visit of a case ---
+
+    # Before a leader's word arrives: for each way in which it can be false, and at most.
+    leader_probes_per_flaw: int = 2
+    leader_probes_max: int = 10
+    # Of a random replica, at the start of a phase and within one.
+    new_phase_probes: int = 5
+    same_phase_probes: int = 1
+    # These probes are of that replica's next round.
+    next_round_percent: int = 35
+    # That replica also gets proposals of forbidden blocks, perhaps before an honest leader could propose.
+    also_targets_percent: int = 10
+    # A forbidden block's weight, by whether the protocol proposes at its height at all.
+    usual_height_weight: int = 12
+    unusual_height_weight: int = 1
+    # Its factor, by whether the block that its proofs name is certified or final.
+    certified_factor: int = 3
+    uncertified_factor: int = 2
+    # It gets weight * flaws / divisor probes, since a message with few fields has few ways to be false.
+    target_flaws_max: int = 8
+    target_divisor: int = 9
+    # Cases differ in the rounds and quorums since the last final block, up to these numbers.
+    case_rounds_max: int = 4
+    case_quorums_max: int = 3
+
+    # --- prober: the actions ---
+
+    # Before all its probes, a victim in an earlier round gets a chance to catch up.
+    catch_up_percent: int = 60
+    catch_up_actions: Mapping[Action, int] = {"deliver": 2, "timer": 1}
+    # Then any victim may get one more action.
+    setup_percent: int = 30
+    setup_actions: Mapping[Action, int] = {"restart": 3, "timer": 1, "deliver": 2}
+    opening_lie_percent: int = 65
+    # A probe without that lie begins with a delivery, a restart and a timer, which a promise must outlast.
+    durability_percent: int = 45
+    # A probe continues after its opening. A vote counts only beside others, but a refused proposal mostly stays so.
+    after_accepted_lie_percent: int = 45
+    after_ignored_vote_percent: int = 50
+    after_ignored_other_percent: int = 12
+    after_durability_percent: int = 40
+    # It continues after a further action, by whether the victim has sent anything.
+    after_answer_percent: int = 65
+    after_silence_percent: int = 40
+    actions_with_liars: Mapping[Action, int] = {"deliver": 4, "timer": 2, "restart": 1, "lie": 4, "certificate": 3}
+    actions_without_liars: Mapping[Action, int] = {"deliver": 4, "timer": 2, "restart": 1}
+    # A delivery has only the messages of one phase.
+    one_phase_percent: int = 65
+    # The first word of the action "certificate" has a flaw.
+    flawed_certificate_percent: int = 40
+
+    # --- prober and targets: the lies ---
+
+    # The weight of a leader's kind of word, by who leads. Another kind weighs its number of flaws, up to a limit.
+    lying_leader_kind_weight: int = 7
+    honest_leader_kind_weight: int = 1
+    other_kind_weight_max: int = 6
+    # The round of such another kind, relative to the probe's.
+    round_offsets: Mapping[int, int] = {0: 10, 1: 3, -1: 2, 2: 1}
+    # A lie, or the proposal of a forbidden block, starts from a known message instead of a new one.
+    copied_lie_percent: int = 40
+    copied_proposal_percent: int = 20
+    # The number of flaws.
+    copied_lie_flaws: Mapping[int, int] = {0: 1, 1: 7, 2: 3}
+    new_lie_flaws: Mapping[int, int] = {0: 4, 1: 7, 2: 1}
+    proposal_flaws: Mapping[int, int] = {0: 4, 1: 7, 2: 1}
+
+    # --- forger: the value of a field ---
+
+    # An optional field is None.
+    absent_percent: int = 25
+    # A number is near the round, the previous round, a possible height, or far above the round.
+    numbers: Mapping[str, int] = {"near": 3, "previous": 3, "height": 2, "far": 1}
+    near_offsets: tuple[int, ...] = (-3, -2, -1, 0, 1)
+    far_offset: int = 999
+    # A header or hash is that of a proposed block instead of a new one.
+    known_header_percent: int = 20
+    known_hash_percent: int = 80
+    # A hash or quorum names the forger's `subject`.
+    subject_hash_percent: int = 70
+    subject_quorum_percent: int = 70
+    # An optional quorum is None if the subject has none.
+    absent_quorum_percent: int = 35
+    # A nested message is of the latest round that has its kind.
+    latest_nested_percent: int = 50
+    # It is one that a replica has sent.
+    known_nested_percent: int = 40
+    true_percent: int = 50
+    empty_tuple_percent: int = 8
+    shuffled_tuple_percent: int = 50
+    # Of a tuple that is no certificate.
+    tuple_lengths: tuple[int, ...] = (1, 2, 3)
+
+    # --- forger: the words of a certificate ---
+
+    latest_certificate_percent: int = 70
+    # It prefers honest words whose authors have the fewest seats.
+    fewest_seats_percent: int = 60
+    # It prefers those with the lowest numbers, or else those with equal content.
+    lowest_words_percent: int = 20
+    lowest_words_with_subject_percent: int = 50
+    equal_words_percent: int = 50
+    # The liars sign an honest word's content instead of their own.
+    echo_percent: int = 30
+    certificate_seats: Mapping[str, int] = {"quorum": 6, "all": 1, "2f+1": 2}
+
+    # --- flaws ---
+
+    # The flaw is in a word's round.
+    wrong_round_percent: int = 4
+    wrong_round_offsets: tuple[int, ...] = (-2, -1, 1)
+    # The later scalar fields are fitted to a changed scalar, or to a changed proof.
+    refit_after_scalar_percent: int = 25
+    refit_after_proof_percent: int = 50
+    # A nested message or tuple gets the flaw inside it, instead of being replaced.
+    inside_message_percent: int = 85
+    inside_tuple_percent: int = 90
+    # A number or hash becomes zero, which protocols treat as a special case.
+    zero_percent: int = 30
+    # An old certificate gets a new first word, from which a receiver may read the meaning of all.
+    new_first_word_percent: int = 20
+    # The weight of shortening a tuple. Changing one item weighs that item's number of flaws.
+    shorten_weight: int = 4
+    # The changed item is one that a liar has signed.
+    own_item_percent: int = 85
+    # A shortened tuple keeps the items with the lowest numbers.
+    keep_lowest_percent: int = 60
+    paddings: Mapping[str, int] = {"none": 3, "repeated": 3, "unrelated": 4}
+    # Unrelated padding has each author's word with the lowest numbers.
+    lowest_padding_percent: int = 50
+
+    # --- knowledge, shapes and sampler ---
+
+    # An origin of a field's value weighs 1 + (scale * share) ** exponent, by its share of matches with honest values.
+    origin_scale: int = 20
+    origin_exponent: int = 6
+    # The ways in which a tuple can be false, besides those of an item.
+    tuple_flaws: int = 3
+    # A recent item is one of the last so many; None stands for all.
+    recent_windows: tuple[int | None, ...] = (1, 2, 3, None)
+
+
+ODDS = Odds()
