@@ -111,7 +111,7 @@ def test_hunt_forks_the_one_round_protocol_as_in_the_current_picture(folder: Pat
     # A busy machine must not cut the shrinking short.
     done = raclette(folder, *hunt.words[1:], "--jobs", "1", "--shrink", "600")
     assert done.returncode == 1, done.stderr
-    assert re.search(r"agreement at n\d+: height 1:", (folder / "found/transcript.txt").read_text())
+    assert re.search(r"agreement at r\d+: height 1:", (folder / "found/transcript.txt").read_text())
     assert not read_replay(folder / "found/replay.json", "hasty").schedule.lies
     compare(folder / "found/diagram.svg", "hasty.svg")
 
@@ -124,7 +124,7 @@ def test_hunt_notices_a_confirmation_after_giving_up(folder: Path) -> None:
     (folder / "agora.py").write_text(source)
     done = raclette(folder, "hunt", "agora", "--seeds", "10", "--shrink", "0")
     assert done.returncode == 1
-    assert re.search(r"evidence at n\d+: honest replica", done.stdout)
+    assert re.search(r"evidence at [nr]\d+: honest replica", done.stdout)
 
 
 @pytest.mark.long

@@ -160,6 +160,19 @@ def test_replica_that_cannot_be_copied_is_named_as_a_gap():
 
 
 @pytest.mark.slow
+def test_violation_that_only_copies_show_is_counted_as_unconfirmed():
+    remembers = "self.patience = ", "self.address = id(self)\n        self.patience = "
+    raises = "if again and again.block_hash", "assert self.address == id(self)\n        if again and again.block_hash"
+    write("qbft", remembers, raises)
+    schedule = PROBES.draw("own", 0)
+    outcome = PROBES.run(schedule)
+    assert not outcome.failed
+    assert outcome.happened["unconfirmed-violations"] > 1
+    assert any("did not confirm" in reason for reason in outcome.excused)
+    assert "unconfirmed" not in schedule.to_json()
+
+
+@pytest.mark.slow
 def test_error_while_forging_is_a_gap_and_no_finding():
     field = "    prepared_hash: Hash\n"
     write("qbft", (field, f"{field}    def __post_init__(self):\n        assert self.prepared_round < self.round\n"))

@@ -9,7 +9,7 @@ readable on any page.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from html import escape
 from itertools import cycle
 from statistics import median_low
@@ -18,7 +18,7 @@ from typing import NamedTuple
 from raclette.primitives.errors import Misuse
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
-from raclette.sim.log import Entry
+from raclette.sim.log import Entry, node_name
 from raclette.sim.timescale import TimeScale
 
 # Most arrows in a readable diagram; it is cut there and says so.
@@ -145,11 +145,13 @@ class Diagram:
         title: str = "A run",
         liars: Mapping[int, str] | None = None,
         broken: Broken | None = None,
+        name_of: Callable[[int], str] = node_name,
     ) -> None:
         """Lay out the diagram; `liars` labels nodes. Raises Misuse without entries or with too many nodes."""
         if not entries or not 1 <= nodes <= NODES_MAX:
             raise Misuse(f"a diagram needs events and 1 to {NODES_MAX} nodes")
         self._nodes = nodes
+        self._name_of = name_of
         self._title = title
         self._liars = liars or {}
         self._broken = broken
@@ -163,7 +165,7 @@ class Diagram:
         self._entries = [entry for entry in entries if start <= entry.time <= stop]
         self._scale = self._make_scale(start, max(stop, start + MICROSECOND))
         self._start, self._end = self._scale.start, self._scale.end
-        spans = _spans(entries, self._end)
+        spans = _spans(entries, self._end, name_of)
         self._spans = [span for span in spans if span.start <= self._end and span.end >= self._start]
         sides = dict.fromkeys(span.label for span in self._spans if span.what == "partition")
         self._sides = dict(zip(sides, cycle(_SIDES)))
@@ -273,7 +275,7 @@ class Diagram:
             parts.append(f"<path d='M{_LEFT} {y}H{WIDTH - _RIGHT}' stroke='{colour}' stroke-width='1.3'/>")
             parts.append(
                 f"<text x='{_LEFT - 10}' y='{y + 5}' font-size='14' font-weight='600' text-anchor='end' "
-                f"fill='{colour}'>n{node:02d}</text>"
+                f"fill='{colour}'>{self._name_of(node)}</text>"
             )
             if node in self._liars:
                 parts.append(
@@ -287,7 +289,7 @@ class Diagram:
         if self._broken is None or not self._start <= self._broken.time <= self._end:
             return ""
         x, node = self._x(self._broken.time), self._broken.node
-        where = f" at n{node:02d}" if node >= 0 else ""
+        where = f" at {self._name_of(node)}" if node >= 0 else ""
         ring = f"<circle cx='{x}' cy='{self._y(node)}' r='17' fill='none' stroke-width='3'/>" if node >= 0 else ""
         anchor = "end" if x > WIDTH / 2 else "start"
         return (
@@ -310,7 +312,7 @@ class Diagram:
         colour, parts = self._colours[kind], []
         for arrow in (arrow for arrow in self._arrows if arrow.kind == kind):
             x1, y1, y2 = round(self._x(arrow.sent)), self._y(arrow.sender), self._y(arrow.receiver)
-            name = f"<title>{escape(kind)} n{arrow.sender:02d} to n{arrow.receiver:02d}</title>"
+            name = f"<title>{escape(kind)} {self._name_of(arrow.sender)} to {self._name_of(arrow.receiver)}</title>"
             if arrow.lost:
                 line = f"M{x1} {y1}l12 {round((y2 - y1) * 0.3)}m-3-3l6 6m0-6l-6 6"
                 parts.append(f"<g marker-end='none'>{name}<path d='{line}'/></g>")
@@ -425,7 +427,7 @@ def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
     return {height: sorted(blocks, key=blocks.__getitem__) for height, blocks in ranks.items()}
 
 
-def _spans(entries: Sequence[Entry], end: int) -> list[_Span]:
+def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) -> list[_Span]:
     """Return the spans of crashes, partitions and pauses."""
     closing = {"restart": "crash", "heal": "partition", "resume": "pause"}
     names = {"crash": "down", "partition": "partition", "pause": "paused"}
@@ -436,9 +438,7 @@ def _spans(entries: Sequence[Entry], end: int) -> list[_Span]:
         began = open_since.pop((what, node), None)
         if began is not None:
             side = began.detail.get("with", ())
-            members = (
-                " ".join(f"n{member:02d}" for member in side) if len(side) <= 8 else f"n{min(side):02d} and others"
-            )
+            members = " ".join(map(name_of, side)) if len(side) <= 8 else f"{name_of(min(side))} and others"
             label = f"{'one-way ' if began.detail.get('one_way') else ''}partition: {members}" if side else names[what]
             spans.append(_Span(names[what], node, began.time, until, label))
 

@@ -22,6 +22,11 @@ _NODES = frozenset({"from", "to", "peer"})
 _TIMES = frozenset({"sent"})
 
 
+def node_name(node: int) -> str:
+    """Return the name of a simulated node."""
+    return f"n{node:02d}"
+
+
 class Entry(NamedTuple):
     """`what` happened at `node` at virtual `time` (ns)."""
 
@@ -30,10 +35,10 @@ class Entry(NamedTuple):
     what: str
     detail: dict[str, Any]
 
-    def line(self) -> str:
+    def line(self, name_of: Callable[[int], str] = node_name) -> str:
         """Return the entry as one line, without a newline."""
-        words = " ".join(f"{key}={_show(key, value)}" for key, value in self.detail.items())
-        return f"{seconds(self.time):>14} s  n{self.node:02d}  {self.what:<12} {words}".rstrip()
+        words = " ".join(f"{key}={_show(key, value, name_of)}" for key, value in self.detail.items())
+        return f"{seconds(self.time):>14} s  {name_of(self.node):<3}  {self.what:<12} {words}".rstrip()
 
 
 class Witness(ABC):
@@ -53,9 +58,9 @@ def seconds(time: int) -> str:
     return f"{time // SECOND}.{time % SECOND:09d}"
 
 
-def _show(key: str, value: Any) -> str:
+def _show(key: str, value: Any, name_of: Callable[[int], str]) -> str:
     if key in _NODES and isinstance(value, int):
-        return f"n{value:02d}"
+        return name_of(value)
     if key in _TIMES and isinstance(value, int):
         return seconds(value)
     if isinstance(value, (list, tuple)):

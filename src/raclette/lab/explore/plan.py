@@ -14,6 +14,7 @@ from raclette.lab.hunt.tactic import Schedule, Sink, format_pairs
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.replica import replica_name
 
 TACTIC = "explored"
 # Length of a round in transcripts and diagrams.
@@ -59,6 +60,9 @@ class Plan(Schedule):
     def weight(self) -> int:
         """The number of deviations, with faults counted twice."""
         return sum(2 if one.fault in FAULTS else 1 for one in self.deviations)
+
+    def name_of(self, place: int) -> str:
+        return replica_name(place)
 
     def describe(self) -> list[str]:
         parameters = format_pairs(self.parameters, ", ")
@@ -110,7 +114,7 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
             if rounds > patience_of(host.slots) + max((one.round for one in plan.deviations), default=0):
                 raise Broken(Breach("liveness", f"{rounds} rounds, and not everything is final"))
     except Broken as broken:
-        breaches = (replace(broken.breach, time=host.now - host.start_time),)
+        breaches = (replace(broken.breach, time=host.now - host.start_time).named(plan.name_of),)
     happened = {"rounds": rounds, "deviations": len(plan.deviations)}
     return Outcome(plan.seed, TACTIC, breaches, happened, f"{machine.digest:016x}")
 

@@ -127,7 +127,7 @@ def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], h
     lines += ["", "What happened"]
     if len(entries) > LINES_MAX:
         lines.append(f"  ({len(entries) - LINES_MAX:,} lines before this are left out)")
-    lines += [f"  {entry.line()}" for entry in entries[-LINES_MAX:]]
+    lines += [f"  {entry.line(schedule.name_of)}" for entry in entries[-LINES_MAX:]]
     return "\n".join(lines) + "\n"
 
 
@@ -146,7 +146,14 @@ def diagram(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry]) -> s
     broken = None if first is None else Broken(first.checker, first.time, first.node)
     try:
         return Diagram(
-            entries, schedule.places, start=start, end=end, title=title, liars=schedule.lies, broken=broken
+            entries,
+            schedule.places,
+            start=start,
+            end=end,
+            title=title,
+            liars=schedule.lies,
+            broken=broken,
+            name_of=schedule.name_of,
         ).svg()
     except Misuse:
         return ""

@@ -1,7 +1,7 @@
 """Result of one seed: violated invariants and event counts."""
 
-from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from collections.abc import Callable, Mapping
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 # The checker's name for a run that ended in an exception, and for one that did not end in time.
@@ -24,7 +24,7 @@ NARRATED = ("forks", PROBES)
 class Breach:
     """A violation found by `checker` at `node` (-1: the whole network) at virtual `time` (ns).
 
-    `where` is the innermost line of the `traceback` in the user's own files.
+    `where` is the innermost line of the `traceback` in the user's own files. `node_name` is only for text.
     """
 
     checker: str
@@ -33,13 +33,21 @@ class Breach:
     node: int = -1
     traceback: str = ""
     where: str = ""
+    node_name: str = field(default="", compare=False)
+
+    def named(self, name_of: Callable[[int], str]) -> "Breach":
+        """Return a copy that calls its node as the rest of the finding does."""
+        return replace(self, node_name=name_of(self.node)) if self.node >= 0 else self
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields as JSON, without an empty `traceback` or `where`."""
-        return {key: value for key, value in asdict(self).items() if key not in ("traceback", "where") or value}
+        fields = asdict(self)
+        del fields["node_name"]
+        return {key: value for key, value in fields.items() if key not in ("traceback", "where") or value}
 
     def __str__(self) -> str:
-        place = f" at n{self.node:02d}" if self.node >= 0 else ""
+        name = self.node_name or f"n{self.node:02d}"
+        place = f" at {name}" if self.node >= 0 else ""
         return f"{self.checker}{place}: {self.detail}" + (f" ({self.where})" if self.where else "")
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias, TypeVar
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.outcome import Outcome
 from raclette.primitives.errors import ConfigError
-from raclette.sim.log import Entry
+from raclette.sim.log import Entry, node_name
 
 Sink: TypeAlias = Callable[[Entry], None]
 T = TypeVar("T")
@@ -87,6 +87,10 @@ class Schedule(ABC):
         schedule: Any = self
         return replace(schedule, **{self.parts_field: tuple(items)})  # type: ignore[no-any-return]
 
+    def name_of(self, place: int) -> str:
+        """Return what the summary, the transcript and the diagram call this place."""
+        return node_name(place)
+
     @abstractmethod
     def describe(self) -> list[str]:
         """Describe the run and its faults, in lines of text."""
@@ -127,4 +131,5 @@ class Tactic:
 
     def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
         """Run a schedule to its end; `sink` receives the log. Exceptions of the code under test may propagate."""
-        return self.play(schedule, self.name, sink)
+        outcome = self.play(schedule, self.name, sink)
+        return replace(outcome, breaches=tuple(breach.named(schedule.name_of) for breach in outcome.breaches))

@@ -25,7 +25,7 @@ from raclette.engine.effects import (
     SetTimer,
     StopSealing,
 )
-from raclette.engine.events import Event, Pending, Sealed, Started
+from raclette.engine.events import BlockReceived, Event, Pending, Sealed, Started, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.primitives.errors import InvariantBroken
@@ -119,6 +119,11 @@ def feed(engine: Engine, chain: LightChain, event: Event | bytes) -> tuple[Effec
     return effects
 
 
+def replica_name(place: int, number: int | None = None) -> str:
+    """Return the name of the instance at this place. The second instance of the twin `number` has a prime."""
+    return f"r{place}" if number in (None, place) else f"r{number}'({place})"
+
+
 class Replica:
     """One running instance. Twins are two instances with the same `number`; `place` tells them apart."""
 
@@ -150,8 +155,8 @@ class Replica:
 
     @property
     def name(self) -> str:
-        """Display name; a twin's second instance has a prime."""
-        return f"r{self.number}" if self.place == self.number else f"r{self.number}'({self.place})"
+        """Display name."""
+        return replica_name(self.place, self.number)
 
     @property
     def height(self) -> int:
@@ -217,6 +222,8 @@ class Replica:
             return ()
         world = self.world
         world.count(self, event)
+        if world.sink is not None:
+            self._log(event)
         effects: tuple[Effect, ...] = self.engine.handle(event)
         if world.trace is not None:
             world.trace.append((self.place, event, effects))
@@ -240,6 +247,13 @@ class Replica:
         if adopted and self.chain.pool:
             world.at(0, lambda: self.handle(Pending(self.clock)))
         return effects
+
+    def _log(self, event: Event) -> None:
+        """Log a timer or a fetched block. The world logs messages, since it knows when they were sent."""
+        if isinstance(event, TimerFired):
+            self.world.note(self, "timer", {"name": event.name})
+        elif isinstance(event, BlockReceived):
+            self.world.note(self, "fetched", {"height": event.block.number, "block": event.block.hash.hex()[:12]})
 
     def _die_during(self, event: Event, done: tuple[Effect, ...]) -> None:
         """Crash after these effects of the event."""
@@ -356,6 +370,8 @@ class Replica:
         """Add a client's transaction to the pool."""
         if not self.up:
             return
+        if self.world.sink is not None:
+            self.world.note(self, "submit", {"transaction": transaction.hex()})
         was_empty = not self.chain.pool
         self.chain.submit(transaction)
         if was_empty and self.chain.pool:

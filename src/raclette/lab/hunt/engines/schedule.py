@@ -21,6 +21,7 @@ from raclette.lab.hunt.engines.unasked_messages import Unsolicited
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_removed
 from raclette.primitives.errors import ConfigError
+from raclette.sim.harness.replica import replica_name
 
 # Above this a world of engines is no longer small.
 NODES_MAX = 40
@@ -61,7 +62,7 @@ class EngineSchedule(Schedule):
     @property
     def lies(self) -> Mapping[int, str]:
         """Byzantine replicas and their second instances."""
-        seconds = {self.nodes + number: f"twin of n{first:02d}" for number, first in enumerate(self.twins)}
+        seconds = {self.nodes + number: f"twin of {replica_name(first)}" for number, first in enumerate(self.twins)}
         return dict.fromkeys(self.liars, "liar") | seconds
 
     @property
@@ -119,6 +120,9 @@ class EngineSchedule(Schedule):
         gone = nodes
         if gone not in self.liars and not any(gone in _named(step) for step in self.steps):
             yield replace(self, nodes=nodes, steps=tuple(_without(step, gone) for step in self.steps))
+
+    def name_of(self, place: int) -> str:
+        return replica_name(place, dict(enumerate(self.twins, self.nodes)).get(place))
 
     def describe(self) -> list[str]:
         lines = [

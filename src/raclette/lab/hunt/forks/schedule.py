@@ -17,6 +17,7 @@ from raclette.protocols.kit.words import told
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
+from raclette.sim.harness.replica import replica_name
 
 NODES, NODES_MAX, ROUNDS_MAX = 4, 16, 64
 NO_LIAR = -1
@@ -196,6 +197,9 @@ class ForkSchedule(Schedule):
         yield from self.with_one_simpler(
             lambda step: (replace(step, places=fewer) for fewer in with_one_removed(step.places) if fewer)
         )
+
+    def name_of(self, place: int) -> str:
+        return replica_name(place)
 
     def describe(self) -> list[str]:
         liar = f"; the liar r{self.liar} signs whatever an honest replica signs" if self.lies else ""

@@ -2,46 +2,68 @@
 
 from collections.abc import Sequence
 from string import ascii_uppercase
-from typing import Any
+from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
 from raclette.lab.hunt.forks.knowledge import subject_of
 from raclette.lab.hunt.forks.schedule import names
+from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import hashes_of
-from raclette.protocols.kit.words import told
+from raclette.protocols.kit.words import UNSIGNED, carried_by, told
 
 _LINES_MAX = 100
+# What the story says of a carried word: its author, its round, and its kind and block.
+_Name: TypeAlias = tuple[bytes, int, str]
+
+
+class _Event(NamedTuple):
+    round: int
+    places: tuple[int, ...]
+    what: str
+    # Its fields are described at the end, when all versions of the words in them are known.
+    message: Word | Note | None = None
 
 
 class Story:
-    """Who signed and finalised what. The protocol's rounds are `rounds_before` above those of the schedule."""
+    """Who signed and finalised what. The protocol's rounds are `rounds_before` above those of the schedule.
+
+    If a message carries one of several words that would have the same name, these are numbered as versions.
+    """
 
     def __init__(self, ids: Sequence[bytes]) -> None:
         self._ids, self.rounds_before = ids, 0
         self._blocks: dict[bytes, str] = {}
-        # The replicas of each (round, deed), in the order of first occurrence.
-        self._deeds: dict[tuple[int, str], set[int]] = {}
+        self._events: list[_Event] = []
+        # The signed words of each name, in the order of first occurrence, and the names of carried words.
+        self._versions: dict[_Name, list[Claim]] = {}
+        self._carried: set[_Name] = set()
 
     def tell(self, round: int, what: str, *places: int) -> None:
         """Add an event, or more replicas to it."""
-        self._deeds.setdefault((round, what), set()).update(places)
+        self._events.append(_Event(round, places, what))
 
     def sign(self, place: int, word: Word) -> None:
-        """Add a signed message."""
+        """Add a signed message, after the words that it carries."""
+        self._add_carried(word)
+        versions = self._versions.setdefault(self._name(word), [])
+        if word.claim not in versions:
+            versions.append(word.claim)
         what = self._about(word)
         if isinstance(word, BlockWord):
             what += f" ({word.header.hash.hex()[:8]}) on {self._blocks.get(word.header.parent_hash, 'genesis')}"
-        self.tell(word.round - self.rounds_before, what + self._details(word), place)
+        self._events.append(_Event(word.round - self.rounds_before, (place,), what, word))
 
     def keep(self, round: int, place: int, note: Note) -> None:
         """Add a stored note that names a block, such as a lock. The others hold quorums that the story has told."""
         for name in hashes_of(type(note))[:1]:
-            self.tell(round, f"store {note.kind} {self._letter(getattr(note, name))}{self._details(note)}", place)
+            self._add_carried(note)
+            self._events.append(_Event(round, (place,), f"store {note.kind} {self._letter(getattr(note, name))}", note))
 
     def send(self, round: int, place: int, note: Note) -> None:
         """Add a liar's note."""
-        self.tell(round, note.kind + self._details(note), place)
+        self._add_carried(note)
+        self._events.append(_Event(round, (place,), note.kind, note))
 
     def lose(self, place: int, word: Word) -> None:
         """Add a message that is kept from a replica."""
@@ -53,8 +75,31 @@ class Story:
 
     def lines(self) -> tuple[str, ...]:
         """Return the story's beginning."""
-        deeds = list(self._deeds.items())[:_LINES_MAX]
-        return tuple(f"round {round:<3} {names(tuple(sorted(who))):<15} {what}" for (round, what), who in deeds)
+        merged: dict[tuple[int, str], set[int]] = {}
+        for round, places, what, message in self._events:
+            details = "" if message is None else self._version(message) + self._details(message)
+            merged.setdefault((round, what + details), set()).update(places)
+        first = list(merged.items())[:_LINES_MAX]
+        return tuple(f"round {round:<3} {names(tuple(sorted(who))):<15} {what}" for (round, what), who in first)
+
+    def _add_carried(self, message: Word | Note) -> None:
+        """Add the words inside a message. The false value is often in one that a liar sends nowhere else."""
+        for word in carried_by(message):
+            if word.claim != UNSIGNED:
+                name = self._name(word)
+                self._carried.add(name)
+                if word.claim not in self._versions.get(name, ()):
+                    self.sign(self._ids.index(word.sender), word)
+
+    def _name(self, word: Word) -> _Name:
+        return word.sender, word.round, self._about(word)
+
+    def _version(self, message: Word | Note) -> str:
+        """Return the suffix that tells a word from others of its name; empty if it needs none."""
+        if isinstance(message, Note) or (name := self._name(message)) not in self._carried:
+            return ""
+        versions = self._versions[name]
+        return f" (version {versions.index(message.claim) + 1})" if len(versions) > 1 else ""
 
     def _about(self, word: Word) -> str:
         subject = subject_of(word)
@@ -70,10 +115,9 @@ class Story:
             return f"{name} {value}"
         if isinstance(value, Quorum):
             return f"with the quorum of {self._about(value.word)} of round {value.word.round - self.rounds_before}"
-        if isinstance(value, Word):
-            return (
-                f"r{self._ids.index(value.sender)}'s {self._about(value)} of round {value.round - self.rounds_before}"
-            )
+        if isinstance(value, Word) and value.claim != UNSIGNED:
+            author, round = self._ids.index(value.sender), value.round - self.rounds_before
+            return f"r{author}'s {self._about(value)} of round {round}{self._version(value)}"
         if isinstance(value, Note):
             return self._details(value).removeprefix(", ")
         return ", ".join(filter(None, (self._field(name, item) for item in value))) if isinstance(value, tuple) else ""

@@ -5,7 +5,7 @@ from dataclasses import replace
 from raclette.lab.hunt.forks.draw import has_forks
 from raclette.lab.hunt.forks.schedule import NODES, NODES_MAX, committee_of
 from raclette.lab.hunt.omitted import drop_omitted
-from raclette.lab.hunt.outcome import PROBES
+from raclette.lab.hunt.outcome import PROBES, Outcome
 from raclette.lab.hunt.probes.network import CannotCopy, Network, SuspectedViolation
 from raclette.lab.hunt.probes.odds import ODDS
 from raclette.lab.hunt.probes.prober import Search
@@ -13,6 +13,7 @@ from raclette.lab.hunt.probes.run_schedule import play_probes
 from raclette.lab.hunt.probes.sampler import Sampler
 from raclette.lab.hunt.probes.schedule import ProbeSchedule
 from raclette.lab.hunt.probes.walk import FaultProfile, Walk, draw_faults
+from raclette.lab.hunt.raised import breach_of
 from raclette.lab.hunt.shares import SHARES
 from raclette.primitives.errors import ConfigError
 from raclette.protocols.kit.lab.lemmas import lemmas_of
@@ -35,7 +36,7 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
     search, lemmas, skipped = Search(Sampler(seed, _STREAM)), lemmas_of(protocol), ""
     sizes = range(NODES, NODES_MAX - max(ODDS.extra_replicas) + 1)
     smallest = ProbeSchedule(protocol, seed, next(filter(find_adapter(protocol).liars_max, sizes), NODES))
-    schedule, can_copy = smallest, True
+    schedule, can_copy, unconfirmed = smallest, True, 0
     while search.work < SHARES[PROBES].events:
         is_first = not search.work
         search.work += _WALK_EVENTS
@@ -49,20 +50,22 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
                 schedule = network.recorded()
         except SuspectedViolation as suspected:
             schedule = suspected.schedule
-            if _fails(schedule):
+            outcome = _replay(schedule)
+            if drop_omitted(outcome).failed:
                 break
+            unconfirmed += not outcome.failed
         except CannotCopy:
             can_copy, skipped = False, "probes: a replica holds an object that cannot be copied, so only walks ran"
         except Exception as error:  # no replica's event has raised it, so it is a gap and no finding
             skipped = f"probes: a walk ended early, since the search raised {type(error).__name__}: {error}"
-    return replace(schedule, probes=search.probes, skipped=skipped)
+    return replace(schedule, probes=search.probes, skipped=skipped, unconfirmed=unconfirmed)
 
 
-def _fails(schedule: ProbeSchedule) -> bool:
+def _replay(schedule: ProbeSchedule) -> Outcome:
     try:
-        return drop_omitted(play_probes(schedule, PROBES)).failed
-    except Exception:  # the hunt reports it when it plays the schedule
-        return True
+        return play_probes(schedule, PROBES)
+    except Exception as error:  # the hunt reports it when it plays the schedule
+        return Outcome(schedule.seed, PROBES, (breach_of(error),))
 
 
 def _draw_committee(smallest: ProbeSchedule, random: Sampler) -> ProbeSchedule:

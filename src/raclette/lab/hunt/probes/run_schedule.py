@@ -12,11 +12,11 @@ from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import Note, Word
-from raclette.protocols.kit.words import UNSIGNED, carried_by
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import Replica, Violation
 
 _NO_LIVENESS = "liveness: not asked in a run of probes"
+_UNCONFIRMED = "probes: the search met a violation that its replay from genesis did not confirm"
 
 
 class _Impossible(Exception):
@@ -35,6 +35,8 @@ def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) 
         breaches = (breach_of(error),)
     counts = {PROBES: schedule.probes, "liars": len(world.liars), "events": world.events}
     counts |= {EXCUSED + reason: 1 for reason in (*world.excuses, _NO_LIVENESS, schedule.skipped) if reason}
+    if schedule.unconfirmed:
+        counts |= {"unconfirmed-violations": schedule.unconfirmed, EXCUSED + _UNCONFIRMED: 1}
     happened = {key: count for key, count in sorted(counts.items()) if count}
     digest, story = f"{world.digest:016x}", () if sink is None else world.story.lines()
     return Outcome(
@@ -98,13 +100,10 @@ class _ReplayWorld(SteppedWorld):
         round = self[step.place].engine.round - self.story.rounds_before
         if what is None:
             self.story.tell(round, "restart", step.place)
-        elif step.sender in self.liars and isinstance(what, Word | Note):
-            # The false value is often in a word that a liar sends only inside another message.
-            for word in (*carried_by(what), what):
-                if isinstance(word, Note):
-                    self.story.send(round, step.sender, word)
-                elif word.claim != UNSIGNED:
-                    self.story.sign(self.ids.index(word.sender), word)
+        elif step.sender in self.liars and isinstance(what, Note):
+            self.story.send(round, step.sender, what)
+        elif step.sender in self.liars and isinstance(what, Word):
+            self.story.sign(self.ids.index(what.sender), what)
 
     def _input_of(self, step: Step) -> Input:
         if step.action == RECEIVE:

@@ -1,12 +1,14 @@
 """Schedules of the tactic `probes`: a committee, its liars, and each event of its honest replicas."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from typing import Any
 
 from raclette.lab.hunt.forks.schedule import NODES_MAX, committee_of, names
 from raclette.lab.hunt.tactic import Schedule, with_one_removed
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
+from raclette.sim.harness.replica import replica_name
 
 RECEIVE, FETCH, TIMER, SUBMIT, RESTART = "receive", "fetch", "timer", "submit", "restart"
 _TEXTS = {
@@ -51,6 +53,8 @@ class ProbeSchedule(Schedule):
     probes: int = 0
     skipped: str = ""
     steps: tuple[Step, ...] = ()
+    # Violations that the search suspected and their replay did not show. A replay file does not store this count.
+    unconfirmed: int = field(default=0, compare=False)
     parts_field = "steps"
 
     @property
@@ -64,12 +68,18 @@ class ProbeSchedule(Schedule):
     def simpler(self) -> Iterator["ProbeSchedule"]:
         return (replace(self, liars=fewer) for fewer in with_one_removed(self.liars))
 
+    def name_of(self, place: int) -> str:
+        return replica_name(place)
+
     def describe(self) -> list[str]:
         seats = f" with {', '.join(map(str, self.weights))} seats" if self.weights else ""
         lines = [f"{self.nodes} {self.protocol} engines{seats}; liars: {names(self.liars) or 'none'}"]
         if len(self.steps) > _LISTED_MAX:
             lines.append(f"the last {_LISTED_MAX} of {len(self.steps)} steps:")
         return [*lines, *map(str, self.steps[-_LISTED_MAX:])]
+
+    def to_json(self) -> dict[str, Any]:
+        return {key: value for key, value in super().to_json().items() if key != "unconfirmed"}
 
     def check(self, path: str) -> None:
         if not 2 <= self.nodes <= NODES_MAX:
