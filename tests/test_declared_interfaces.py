@@ -45,6 +45,7 @@ OTHER_CHAINS = {
 ENGINE_LOOKUPS = {
     "src/raclette/engine/contract.py": "`optional_members`",
     "src/raclette/exams/engine/kit.py": "reports the handlers that a kit replica lacks",
+    "src/raclette/protocols/kit/lab/lemmas.py": "compares the `proof` of a class with that of its bases",
 }
 # Files that look up or assign ledger members by name, or test a ledger against a protocol outside the contract.
 LEDGER_LOOKUPS = {
