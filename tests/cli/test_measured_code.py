@@ -96,9 +96,9 @@ FUNCTIONS = {
 # These run nothing, or only the objects that they are given.
 OTHER_FUNCTIONS = """
     accounts_of adopted alloc_of around attacks_of before_fork below check_engine check_ledger choice fault_from_json
-    fault_to_json find_adapter find_adversary keep library members_after open_scenario plan_faults prepare questions
-    quiet_from read_scenario renew renew_block replace_block resolve rival_block rival_hash safe_depth scenario_from
-    scenario_names seconds select table to_config verdict with_medians with_values
+    fault_to_json find_adapter find_adversary keep library members_after node_name open_scenario plan_faults prepare
+    questions quiet_from read_scenario renew renew_block replace_block resolve rival_block rival_hash safe_depth
+    scenario_from scenario_names seconds select table to_config verdict with_medians with_values
 """
 COMMANDS = {
     "sim": ["--protocol forum", "--ledger till", "mine.toml", "mine.toml --seed 1 --log run.log"],

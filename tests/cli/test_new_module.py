@@ -98,14 +98,14 @@ def test_exam_reports_the_exception_and_location_in_a_broken_protocol(shell: She
 
 
 @pytest.mark.slow
-def test_exam_fails_a_nondeterministic_ledger(shell: Shell, here: Path) -> None:
+@pytest.mark.parametrize("wrong", ["int(__import__('time').time())", "list({who, line, 'a', 'b', 'c'})"])
+def test_exam_fails_a_nondeterministic_ledger(shell: Shell, here: Path, wrong: str) -> None:
     """Replicas in one process would agree while a real network would not, so the exam starts two processes."""
     shell("new", "ledger", "visitors")
     text = (here / "visitors.py").read_text()
-    for wrong in ("int(__import__('time').time())", "list({who, line, 'a', 'b', 'c'})"):
-        (here / "visitors.py").write_text(text.replace("= number + 1", f"= number + 1\n        book['odd'] = {wrong}"))
-        told = shell("exam", "visitors", "--json")
-        assert told.json["exams"][0]["wrong"]["what"].startswith("two processes diverge from transaction 0")
+    (here / "visitors.py").write_text(text.replace("= number + 1", f"= number + 1\n        book['odd'] = {wrong}"))
+    told = shell("exam", "visitors", "--json")
+    assert told.json["exams"][0]["wrong"]["what"].startswith("two processes diverge from transaction 0")
 
 
 def test_new_network_copies_custom_modules_into_node_folders(shell: Shell, here: Path) -> None:
