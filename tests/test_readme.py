@@ -92,7 +92,7 @@ def test_readme_has_the_figures_of_the_performance_page() -> None:
     patterns = [
         (r"\| `raclette.testing` \| ([\d.]+)", r"\| eth-tester with py-evm \| ([\d.]+)"),
         (r"\| `raclette dev`, .*\| ([\d.]+) \| [\d.]+ \|", r"\| Anvil .*\| ([\d.]+) \| [\d.]+ \|"),
-        (r"4 live validators.*\(([\d,]+) transfers", r"in flight \| ([\d.]+) times"),
+        (r"in flight \| ([\d,]+)", r"in flight \| [\d,]+ \| ([\d,]+)"),
     ]
     rows = rows_of(README, "[measured](docs/reference/performance.md) on two cores")
     shown = [[cell.split()[0] for cell in row[1:3]] for row in rows]
