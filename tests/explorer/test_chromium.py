@@ -1,6 +1,7 @@
 """Tests that CI cannot pass without a working browser."""
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -50,7 +51,8 @@ def test_ci_needs_chromium_and_forbids_skipping(programs):
     without = run_ci()
     assert without.returncode != 0
     assert "needs chromium" in without.stderr
-    for name in ("chromium", "restic", "caddy", "openssl"):
+    # Each gets a script, since `.ci/programs` would otherwise depend on this machine's /usr/sbin.
+    for name in re.search(r"(?m)^\.ci/programs (.*) &$", (ROOT / ".ci/run").read_text())[1].split():
         add_script(programs / name, "")
     assert run_ci().returncode == 0
     test_runs = [line for line in run_ci().stdout.splitlines() if "test" in line]
