@@ -32,6 +32,8 @@ def gaps_in(page):
 @pytest.mark.slow
 def test_pages_have_no_gaps() -> None:
     texts = {str(page.relative_to(ROOT)): page.read_text(encoding="utf-8") for page in PAGES}
+    # This section is empty between a release and the next change; see Releases in CONTRIBUTING.md.
+    texts["CHANGELOG.md"] = texts["CHANGELOG.md"].replace("## Unreleased\n\n## ", "## ", 1)
     found = [f"{name}: {each}" for name, text in texts.items() for each in gaps_in(text)]
     assert not found, "\n".join(["empty sections or tables with gaps:", *found])
 
