@@ -3,7 +3,7 @@
 import csv
 from typing import NamedTuple
 
-from members import SCREENSHOTS, Member
+from members import SCREENSHOTS, SHOWN, Member
 from waiting import eventually
 
 from raclette.chain.presets import sample_key
@@ -47,8 +47,8 @@ class Elector(Member):
             self.call("Input.insertText", text=text)
 
     def code(self, place=0):
-        """Return a text that the page offers to copy."""
-        return self.ask(f"document.querySelectorAll('.copyable code')[{place}].textContent")
+        """Return a text that the open sheet, or else the page, offers to copy."""
+        return self.ask(f"{SHOWN}.querySelectorAll('.copyable code')[{place}].textContent")
 
     def sign_in(self, *then):
         self.sees("Sign in as organiser")

@@ -16,7 +16,9 @@ from raclette.webapp.site import STATIC
 
 _KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "End": 35, "ArrowUp": 38, "ArrowDown": 40}
 # The visible text of the open sheet, or else of the page.
-_TEXT = "(document.querySelector('dialog[open]') ?? document.body)?.innerText ?? ''"
+# The open sheet, or else the page. A closed sheet stays in the document until the browser fires its event `close`.
+SHOWN = "(document.querySelector('dialog[open]') ?? document.body)"
+_TEXT = f"{SHOWN}?.innerText ?? ''"
 _FOCUSED = """(element => element.tabIndex < 0 ? "" :
     (element.ariaLabel ?? element.labels?.[0]?.innerText ?? element.innerText).replace(/\\s+/g, " ").trim()
 )(document.activeElement)"""

@@ -7,7 +7,7 @@ from waiting import eventually
 
 __all__ = ["browser", "invitation", "name", "proxy", "shop"]
 pytestmark = [pytest.mark.live, pytest.mark.slow]
-MESSAGE = "document.querySelector('dialog [name=message]').value"
+MESSAGE = "document.querySelector('dialog[open] [name=message]').value"
 
 
 def test_links_and_forms_wait_for_the_chains_first_answer(browser, proxy, invitation, name):

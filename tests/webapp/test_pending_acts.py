@@ -475,12 +475,12 @@ def test_opening_returns_to_its_form_if_unsent_and_to_its_election_if_signed(bro
     browser.sign_in("Everything here becomes public")
     browser.type({"Title": name, "Question": "Where?", "Answers": "Lake\nHill", "Names of the trustees": "Dora\nEd"})
     browser.use("Preview the ballot", "as voters will see it")
-    preview = browser.ask("document.querySelector('dialog').innerText")
+    preview = browser.ask("document.querySelector('dialog[open]').innerText")
     interrupt(browser, proxy, "Open election")
     browser.sign_in(f"The opening of “{name}” {UNSENT}", "Everything here becomes public")
     check(browser, "opening-unsent")
     browser.use("Preview the ballot", "as voters will see it")
-    assert browser.ask("document.querySelector('dialog').innerText") == preview
+    assert browser.ask("document.querySelector('dialog[open]').innerText") == preview
     proxy.blocked = {SEND}
     browser.use("Open election", "is on its way")
     browser.reload()

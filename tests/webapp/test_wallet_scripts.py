@@ -195,7 +195,7 @@ def test_payment_is_made_once_despite_clicks_reload_lost_answers_and_tabs(payer,
     proxy.lost = {"eth_sendRawTransaction"}
     proxy.changes = dict.fromkeys(("eth_getTransactionReceipt", "eth_getTransactionByHash"), lambda _: None)
     proxy.changes["eth_getTransactionCount"] = lambda _: "0x0"
-    payer.ask("(button => [button.click(), button.click()])(document.querySelector('dialog .primary'))")
+    payer.ask("(button => [button.click(), button.click()])(document.querySelector('dialog[open] .primary'))")
     eventually(lambda: balance(network, to), "the payment")
     payer.reload()
     payer.preview(to, "1")

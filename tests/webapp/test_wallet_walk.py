@@ -82,7 +82,7 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
         maria.use("Request an amount", "Create request")
         maria.enter({"Amount": "0.25", "Message": MARKUP}, "Your request", "0.25 coins")
         check(maria, "request")
-        link = maria.ask("document.querySelector('dialog code').textContent")
+        link = maria.ask("document.querySelector('dialog[open] code').textContent")
         assert "has paid" not in maria.text()
         jonas.ask(f"location.hash = {json.dumps(link.partition('#')[2])}")
         jonas.use("Preview", "Pay 0,25 coins", "to maria", MARKUP)
