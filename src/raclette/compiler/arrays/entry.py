@@ -55,7 +55,8 @@ def check_layout() -> None:
         numbers = *two.from_address(lengths), *two.from_address(steps)
         array.flags.writeable = False
         flags = ctypes.c_int.from_address(id(array) + _FLAGS).value
-        order = ctypes.c_char.from_address(id(array.dtype.newbyteorder()) + _ORDER).value
+        swapped = array.dtype.newbyteorder()  # the variable keeps the object alive while its memory is read
+        order = ctypes.c_char.from_address(id(swapped) + _ORDER).value
         is_same = numbers == (2, 3, 24, 8) and not flags & _WRITEABLE and order == bytes((_OTHER_ORDER,))
         if is_same and ctypes.c_int.from_address(description + _NUMBER).value == array.dtype.num:
             return
