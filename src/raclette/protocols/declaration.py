@@ -25,7 +25,7 @@ class FaultTolerance(NamedTuple):
 
     `text` states the claim and its source. `check(liars, voters, power, parameters)` says how the Byzantine nodes with
     the numbers `liars` exceed it, or returns "". Nodes below `voters` take part in consensus; `power` is the relative
-    hash power of each node (equal if empty).
+    voting power of each node: its stake if the protocol enrols nodes, else its hash power or seats (equal if empty).
     """
 
     text: str
@@ -45,6 +45,8 @@ class Declaration:
         research: It implements a research design: no published proof covers it, only the argument of its specification.
         seals: Blocks carry proof of work; `make_engine` accepts `seal_check`.
         enrolls: Votes are weighted by the stake of enrolled nodes (`chain.validator_registry`).
+        vote_weights: `vote_weights(parameters, members)` returns the enrolled nodes' weights by node id, or None if
+            they are proportional to stake.
         enroll_delay_max: The most blocks after which an enrolment takes effect.
         final_by_work: There are no votes; a block is as safe as the work on top of it.
         fixed_committee: Genesis names the validators, with one vote each unless it sets `weights`.
@@ -87,6 +89,7 @@ class Declaration:
     research: bool = False
     seals: bool = False
     enrolls: bool = False
+    vote_weights: Callable[[Values, Sequence[Member]], Mapping[bytes, int] | None] = lambda parameters, members: None
     enroll_delay_max: int = 0
     final_by_work: bool = False
     fixed_committee: bool = False
@@ -131,13 +134,17 @@ def less_than_a_third(source: str) -> FaultTolerance:
 
 
 def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultTolerance:
-    """Return the claim that one in `parts` equal stakeholders may be Byzantine; the texts name them and the bound."""
+    """Return the claim that 1 / `parts` of the voting power may be Byzantine; the texts name voters and bound."""
 
     def check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
-        found = sum(1 for node in liars if node < voters)
-        return f"{found} of {voters} {nodes} lie; accepted is at most {bound}" if parts * found > voters else ""
+        amounts = power[:voters] or (1,) * voters
+        theirs = [amounts[node] for node in liars if node < len(amounts)]
+        if parts * sum(theirs) <= sum(amounts):
+            return ""
+        held = f", with {100 * sum(theirs) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
+        return f"{len(theirs)} of {voters} {nodes} lie{held}; accepted is at most {bound}"
 
-    return FaultTolerance(f"{bound}, in equal parts, {condition}", check)
+    return FaultTolerance(f"{bound}, {condition}", check)
 
 
 def proposer_in_extra_data(header: Header, known: Sequence[bytes]) -> bytes:

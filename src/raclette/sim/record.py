@@ -167,6 +167,11 @@ class RunRecord:
     holders: list[HolderRecord] = field(default_factory=list)
     days: list[DayRecord] = field(default_factory=list)
 
+    @property
+    def hash_power(self) -> list[int]:
+        """Each node's relative hash power; zeros without mining."""
+        return self.power if declaration_of(self.protocol).seals else [0] * self.nodes
+
     def to_json(self) -> dict[str, Any]:
         """Return the record as a JSON object."""
         return asdict(self)
@@ -330,7 +335,7 @@ class Recorder:
             if host.honest and host.alive:
                 self._committees.read(self._view_of(host))
         record.holders, record.days = self._committees.holders, list(self._committees.days.values())
-        if record.nodes > 1 and not any(record.power):  # a miner adopts its block at the moment it finds it
+        if record.nodes > 1 and not any(record.hash_power):  # a miner adopts its block at the moment it finds it
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
                 entry.timed = header.hash in self._heard or header.mix_hash in self._proposed
         record.down = [host.index for host in world.hosts if not host.alive]

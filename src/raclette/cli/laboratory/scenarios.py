@@ -378,7 +378,7 @@ def _write(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence
     """Write report, verdict, scenario and the record of each run."""
     from raclette.lab.report.run import Run, write_run_report
 
-    notes = [f"More liars than claimed, on purpose: {found['beyond_why']}."] if found["beyond"] else []
+    notes = [f"More liars than claimed: {found['beyond_why']}."] if found["beyond"] else []
     if not found["agreed"] and found["as_expected"]:
         notes.append("This is what the scenario wants to show.")
     if order.put:

@@ -37,12 +37,13 @@ def is_crowd(record: RunRecord) -> bool:
 
 def actors_of(record: RunRecord) -> list[Actor]:
     """Return one actor per node, with its Byzantine behaviour, if any."""
-    power = sum(record.power) or 1
+    power = record.hash_power
+    total = sum(power) or 1
     actors = []
     for node in range(record.nodes):
         lie = record.liars.get(str(node), "")
         known = LIARS.get(lie.split()[0]) if lie else None
-        share = record.power[node] / power if record.power else 0.0
+        share = power[node] / total if power else 0.0
         region = record.regions[node] if record.regions else ""
         name = RACERS.get(region, f"node {node}")
         actors.append(

@@ -373,7 +373,7 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
 def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
     run = _make_voters(resolved, config)
     found = run.run()
-    record = _votes_record(found, config, resolved.power)
+    record = _votes_record(found, config, resolved.votes.amounts)
     violations = _vote_violations(run, found)
     last = found.decisions[-1] if found.decisions else None
     report = _report(

@@ -43,6 +43,8 @@ def choose(
     if isinstance(choice, Portion):
         total, held, found = sum(weights[node] for node in eligible), 0, []
         for node in order:
+            if not weights[node] and choice < MILLION:  # it would fit into every share
+                continue
             if (held + weights[node]) * MILLION <= choice * total:
                 held += weights[node]
                 found.append(node)

@@ -6,6 +6,7 @@ from typing import Any
 from raclette.lab.scenario.engine import default_rule
 from raclette.lab.scenario.model import Network, Scenario
 from raclette.lab.scenario.nodes import power_notes
+from raclette.lab.scenario.stake import stake_notes
 from raclette.lab.scenario.values import show_duration
 from raclette.protocols import declaration_of, find_protocol
 
@@ -58,7 +59,7 @@ def default_notes(scenario: Scenario) -> list[str]:
 
 def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: int) -> list[str]:
     """Return `default_notes`, and warnings about the `metrics` that `summarise` made of `runs` runs."""
-    found = default_notes(scenario)
+    found = default_notes(scenario) + stake_notes(scenario)
     is_stale = metrics.get("stale-rate", {}).get("mean", 0) > STALE_NOTICEABLE
     if (
         is_stale

@@ -1,21 +1,23 @@
 """Resolution of a scenario's random choices (hash power, stake, liars, faults), for simulator and testbed alike."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.lab.scenario.faults import FaultPlan, plan_faults
-from raclette.lab.scenario.model import Liars, Scenario
-from raclette.lab.scenario.nodes import STREAM_LIARS, STREAM_POWER, STREAM_STAKE, choose, divide, set_shares
+from raclette.lab.scenario.model import Liars, Portion, Scenario
+from raclette.lab.scenario.nodes import STREAM_LIARS, STREAM_POWER, choose, divide, set_shares
 from raclette.lab.scenario.section import ScenarioError
+from raclette.lab.scenario.stake import divide_stake, in_wei
 from raclette.lab.scenario.values import parse_duration, parse_share
 from raclette.lab.tolerance import too_many, too_many_in_terms
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol, unknown_protocol
-from raclette.sim.config import SimConfig, planned_terms
+from raclette.sim.config import SimConfig, Workload, planned_terms
 from raclette.sim.liars import LiarSpec, find_liar
+from raclette.sim.voting_power import VotingPower, voting_power
 
 # A liar's parameter may be written without the unit in its name, and then with a unit of its own.
 _UNITS: Mapping[str, int] = {"_ms": MILLISECOND, "_s": SECOND, "_ns": 1}
@@ -26,7 +28,8 @@ class Resolved:
     """A scenario under one seed.
 
     `power` is each node's relative hash power (equal without mining), `stake` each sample account's relative wealth.
-    `beyond` says how the liars exceed the protocol's bound, or is empty.
+    `beyond` says how the liars exceed the protocol's bound, or is empty. `votes` is the voting power at genesis, to
+    which shares and the bound refer. `empty_shares` has the shares (ppm) that select no node, by their keys.
     """
 
     scenario: Scenario
@@ -36,6 +39,8 @@ class Resolved:
     liars: Mapping[int, LiarSpec]
     faults: tuple[FaultPlan, ...]
     beyond: str
+    votes: VotingPower = field(default_factory=VotingPower)
+    empty_shares: Mapping[str, int] = field(default_factory=dict)
 
 
 def resolve(scenario: Scenario, seed: int) -> Resolved:
@@ -44,46 +49,91 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
         raise ScenarioError("protocol.name", wrong)
     if scenario.fidelity == "instant":
         return _resolve_race(scenario, seed)
-    voters = scenario.nodes - scenario.observers
-    seals = find_protocol(scenario.protocol.name).seals
-    if not seals and "hash_power" in scenario.model_fields_set:
-        raise ScenarioError("hash-power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
-    power = divide(scenario.hash_power, voters, scenario.groups, Random(seed, STREAM_POWER), "hash-power")
-    power += (0,) * scenario.observers
-    members = _choose_liars(scenario, seed, power)
+    power, stake = _divide_hash_power(scenario, seed), divide_stake(scenario, seed)
+    votes = _votes(scenario, seed, power, stake)
+    members = _choose_liars(scenario, seed, votes.amounts)
     wanted = [(members[i], group.power) for i, group in enumerate(scenario.liars) if group.power is not None]
     if wanted:
         power = set_shares(power, wanted, "liars")
+        votes = _votes(scenario, seed, power, stake)
     liars = {
         node: _spec(group, scenario.protocol.name, f"liars[{i}]")
         for i, group in enumerate(scenario.liars)
         for node in members[i]
     }
-    accounts = scenario.workload.accounts
+    faults = tuple(plan_faults(scenario.faults, scenario.nodes, votes.amounts, scenario.groups, seed))
     return Resolved(
         scenario=scenario,
         seed=seed,
         power=power,
-        stake=divide(scenario.stake, accounts, scenario.groups, Random(seed, STREAM_STAKE), "stake"),
+        stake=stake,
         liars={node: liars[node] for node in sorted(liars)},
-        faults=tuple(plan_faults(scenario.faults, scenario.nodes, power, scenario.groups, seed)),
-        beyond=too_many_in_terms(scenario.protocol.name, liars, _seats_by_term(scenario))
-        if scenario.changes
-        else too_many(scenario.protocol.name, sorted(liars), voters, power, scenario.protocol.parameters),
+        faults=faults,
+        beyond=_beyond(scenario, sorted(liars), votes),
+        votes=votes,
+        empty_shares=_empty_shares(scenario, members, faults),
     )
 
 
-def _seats_by_term(scenario: Scenario) -> list[Mapping[int, int]]:
-    """Return each term's seats by node. Raises ScenarioError for an invalid change."""
-    config = SimConfig(
+def _divide_hash_power(scenario: Scenario, seed: int) -> tuple[int, ...]:
+    """Return each node's relative hash power by `[hash-power]`; without mining, 1 for each voter."""
+    if not find_protocol(scenario.protocol.name).seals and "hash_power" in scenario.model_fields_set:
+        raise ScenarioError("hash-power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
+    voters = scenario.nodes - scenario.observers
+    power = divide(scenario.hash_power, voters, scenario.groups, Random(seed, STREAM_POWER), "hash-power")
+    return power + (0,) * scenario.observers
+
+
+def _consensus_config(scenario: Scenario) -> SimConfig:
+    """Return the settings that decide which nodes vote, except those that depend on the seed."""
+    return SimConfig(
         protocol=scenario.protocol.name,
         nodes=scenario.nodes,
         observers=scenario.observers,
         parameters=scenario.protocol.parameters,
+        workload=Workload(mischief=scenario.workload.mischief),
+        real_keys=scenario.machine.real_keys,
         changes=tuple(entry.change for entry in scenario.changes),
     )
+
+
+def _votes(scenario: Scenario, seed: int, power: tuple[int, ...], stake: tuple[int, ...]) -> VotingPower:
+    """Return the voting power under this hash power and stake."""
+    # Rounding to wei can push an exact tenth above "10%". Only voters with accounts outside `stake` need that unit.
+    balances = stake if len(stake) >= scenario.nodes - scenario.observers else in_wei(stake)
+    config = replace(_consensus_config(scenario), seed=seed, hash_shares=power, accounts=len(stake), balances=balances)
     try:
-        return [term.seats for term in planned_terms(config)]
+        return voting_power(config)
+    except ConfigError:  # invalid parameters, which `check_parameters` reports with their keys
+        return VotingPower(amounts=power)
+
+
+def _beyond(scenario: Scenario, liars: Collection[int], votes: VotingPower) -> str:
+    """Describe how the liars exceed the protocol's bound, or return ""."""
+    protocol, voters = scenario.protocol, scenario.nodes - scenario.observers
+    if scenario.changes:
+        return too_many_in_terms(protocol.name, liars, _seats_by_term(scenario))
+    if votes.unit == "seats":
+        if max(votes.amounts) > 1:
+            return too_many_in_terms(protocol.name, liars, [dict(enumerate(votes.amounts))])
+        voters = sum(votes.amounts)
+    return too_many(protocol.name, liars, voters, votes.amounts, protocol.parameters)
+
+
+def _empty_shares(scenario: Scenario, members: list[tuple[int, ...]], faults: tuple[FaultPlan, ...]) -> dict[str, int]:
+    """Return the shares of liars and faults that select no node, by their keys."""
+    planned = {plan.path for plan in faults}
+    empty = {f"liars[{i}]": group.nodes for i, group in enumerate(scenario.liars) if not members[i]}
+    for place, fault in enumerate(scenario.faults):
+        if (path := f"faults[{place}]") not in planned:
+            empty[path] = fault.nodes
+    return {f"{path}.nodes": int(choice) for path, choice in empty.items() if isinstance(choice, Portion)}
+
+
+def _seats_by_term(scenario: Scenario) -> list[Mapping[int, int]]:
+    """Return each term's seats by node. Raises ScenarioError for an invalid change."""
+    try:
+        return [term.seats for term in planned_terms(_consensus_config(scenario))]
     except ConfigError as error:
         path, _, said = str(error).partition(": ")
         raise (
@@ -97,15 +147,28 @@ def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
     pool, *groups = attacker.powers
     power = (pool, *(each for each in groups if each))
     beyond = too_many(scenario.protocol.name, (0,), len(power), power)
-    return Resolved(scenario, seed, power, (), {0: attacker.lie}, (), beyond)
+    return Resolved(scenario, seed, power, (), {0: attacker.lie}, (), beyond, VotingPower("hash power", power))
 
 
 def refuse_beyond(resolved: Resolved) -> None:
-    """Raise ScenarioError if the liars exceed the protocol's bound and `beyond` is not set."""
-    if resolved.beyond and not resolved.scenario.beyond:
+    """Raise ScenarioError if the liars exceed the protocol's bound and `beyond` is not set.
+
+    Liars that exceed it only through unequal stakes or seats run, and are reported: releases up to 0.21 accept them.
+    """
+    if resolved.beyond and not resolved.scenario.beyond and not _is_tolerated_with_equal_votes(resolved):
         seed = f" under seed {resolved.seed}" if len(resolved.scenario.seeds) > 1 else ""
         path = "attacker.share" if resolved.scenario.fidelity == "instant" else "liars"
         raise ScenarioError(path, f"{resolved.beyond}{seed}; more are allowed with --beyond (or beyond = true)")
+
+
+def _is_tolerated_with_equal_votes(resolved: Resolved) -> bool:
+    """Return whether the scenario would be within the bound if all voters had the same stake or seats."""
+    scenario, seed = resolved.scenario, resolved.seed
+    if resolved.votes.unit == "hash power":
+        return False
+    groups = _choose_liars(scenario, seed, _divide_hash_power(scenario, seed))
+    equal = (1,) * (scenario.nodes - scenario.observers) + (0,) * scenario.observers
+    return not _beyond(scenario, [node for group in groups for node in group], VotingPower(amounts=equal))
 
 
 def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list[tuple[int, ...]]:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.lab.scenario.contracts import Plan, make_plan
 from raclette.lab.scenario.model import Network, Scenario, Workload
 from raclette.lab.scenario.resolve import Resolved
 from raclette.lab.scenario.section import ScenarioError, join
+from raclette.lab.scenario.stake import in_wei
 from raclette.lab.scenario.values import DURATION_MAX
 from raclette.ledgers import traits_of, unknown_ledger
 from raclette.ledgers.traits import CONTRACTS
@@ -45,8 +45,8 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         topology=topology_name(scenario, folder),
         degree=scenario.topology.degree,
         parameters=scenario.protocol.parameters,
-        accounts=scenario.workload.accounts,
-        balances=balances(resolved),
+        accounts=max(scenario.workload.accounts, len(resolved.stake)),
+        balances=in_wei(resolved.stake),
         contracts=plan.creations,
         workload=with_calls(workload(scenario.workload), plan),
         faults=tuple(plan.fault for plan in resolved.faults),
@@ -161,15 +161,6 @@ def slowness(written: tuple[int, ...], nodes: int) -> tuple[int, ...]:
     if not any(written):
         return ()
     return written * nodes if len(written) == 1 else written
-
-
-def balances(resolved: Resolved) -> tuple[int, ...]:
-    """Return each sample account's wei, with a constant total; () if all are equal."""
-    stake = resolved.stake
-    if len(set(stake)) == 1:
-        return ()
-    total = SAMPLE_BALANCE * len(stake)
-    return tuple(total * each // sum(stake) for each in stake)
 
 
 def check_run(resolved: Resolved, folder: Path = Path()) -> None:

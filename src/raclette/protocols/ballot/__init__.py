@@ -49,6 +49,7 @@ DECLARATION = Declaration(
     research=True,
     seals=True,
     enrolls=True,
+    vote_weights=lambda given, members: register_of(members).weights if given["voting_version"] == 1 else None,
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
     proposer=_miner,
     election=_votes,
