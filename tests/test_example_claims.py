@@ -41,10 +41,12 @@ CLAIMS = {
     "pbft-equivocate": lambda run: pays_all(run) and run.report["evidence"] > 0,
     "partition-halves": lambda run: pays_all(run) and run.metrics["deepest-reorg"] > 0,
     "nakamoto-selfish": lambda run: group(run, True)["stale"] > group(run, True)["found"] / 5,
-    "nakamoto-private-double-spend": lambda run: group(run)["successes"] > 0,
+    "nakamoto-private-double-spend": lambda run: run.metrics["double-spends-replaced"] > 0,
     "selfish-race": lambda run: "fair-share" in violated(run),
     "double-spend-race": lambda run: violated(run) == {"double-spend"},
-    "ballot-double-spenders": lambda run: pays_all(run) and run.report["refused"],
+    "ballot-double-spenders": lambda run: (
+        pays_all(run) and run.metrics["double-spends"] > run.metrics["double-spends-replaced"] == 0
+    ),
     "senate-silent": lambda run: pays_all(run) and sent(run, "timeout"),
     "tx-rate": lambda run: pays_all(run) and run.report["nodes"] == 40,
     "hybrid-rotation": lambda run: pays_all(run) and run.days > 2,

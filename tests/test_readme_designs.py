@@ -65,7 +65,7 @@ def test_design_a_finds_every_balance_legal(terminal, options):
     screen = last_screen(terminal(command_of("A", claim) + options))
     assert "ballot, bank" in screen
     assert len(re.findall(r"(?m)^n\d+ .*\d +legal", screen)) == 6
-    assert re.search(r"All 6 balances are legal after \d+ blocks and [1-9]\d* attempted double spends", screen)
+    assert re.search(r"All 6 balances are legal after \d+ blocks\.\s+Of [1-9]\d* attempted double spends", screen)
 
 
 @pytest.mark.live
@@ -124,5 +124,5 @@ def test_committees_come_before_the_metrics_and_fit_into_a_hundred_columns(termi
 
 def test_effect_of_the_attack_stays_on_the_screen(terminal):
     (command,) = re.findall(r"\$ (.+)  # .*a miner takes back confirmed payments", README)
-    assert re.search(r"the attacker reverted [1-9]", last_screen(terminal(command)))
+    assert re.search(r"[1-9]\d* replaced an executed payment", last_screen(terminal(command)))
     assert terminal("raclette sim pbft-crash", rows=60).count("Node 0 lost power") == 1

@@ -162,6 +162,6 @@ def test_sim_suggests_the_missing_suffix_and_needs_no_table(shell: Shell, tmp_pa
 def test_run_with_a_double_spend_ends_with_the_attacks_result(shell: Shell) -> None:
     outcome = shell("sim", "nakamoto-private-double-spend")
     assert outcome.code == 0, outcome.err
-    assert "the attacker reverted" in " ".join(outcome.out.splitlines()[-2:])
+    assert "replaced an executed payment" in " ".join(outcome.out.splitlines()[-2:])
     assert "everything held" not in outcome.out
     assert "All checks passed" not in outcome.out

@@ -28,9 +28,11 @@ def test_answer_compares_pool_revenue_with_share_and_formula() -> None:
     assert formula.startswith("In the long run the formula of Eyal and Sirer gives it 54.2 to 61.7 %")
 
 
-def test_answer_gives_double_spend_success_count() -> None:
-    first, *_ = answer([pool("private-chain confirmations=2", successes=1, failures=3)])
-    assert first == "With 42 % of the hash power the attacker reverted 1 of 4 payments after 2 confirmations."
+def test_answer_counts_replaced_payments_and_not_the_races_that_the_attacker_won() -> None:
+    run = pool("private-chain confirmations=2", successes=8, failures=2)
+    run["double_spends"] = {"attempted": 5, "replaced": 3, "both_stayed": 0}
+    assert "Of 5 attempted double spends, 3 replaced an executed payment." in answer([run])
+    assert "Of 10 attempted double spends in 2 runs, 6 replaced an executed payment." in answer([run, run])
 
 
 def test_answer_names_violation_and_responsible_nodes() -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 from raclette.cli.testbed.observe import RunObserver
 from raclette.lab.report.run_analysis import RunAnalysis, follow
-from raclette.lab.report.run_summary import answer
+from raclette.lab.report.run_summary import answer, attack_result
 from raclette.lab.report.side_by_side import figures
 from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.lab.scenario.metrics import METRICS
@@ -62,8 +62,8 @@ def test_answer_takes_the_block_interval_from_the_blocks() -> None:
     assert "A block came every 1 s." in answer([cheating("time-warp")], [follow(run())])
 
 
-def test_answer_does_not_count_an_open_double_spend_as_failed() -> None:
-    assert answer([cheating("private-chain")])[0].endswith("no double spend ended within the run.")
+def test_result_says_if_a_private_miner_never_paid() -> None:
+    assert attack_result([cheating("private-chain")]) == "No double spend was attempted."
 
 
 def test_run_within_its_warm_up_measures_nothing() -> None:

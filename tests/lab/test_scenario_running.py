@@ -32,7 +32,6 @@ SMALLER = {
     "pbft-hundred": {"nodes": 25, "stop.blocks": 3},
     "bootstrap-only": {"nodes": 13, "protocol.seats": 13, "stop.seconds": 10},
     "ballot-partition-heals": {"stop.seconds": 40},
-    "ballot-double-spenders": {"stop.seconds": 35},
     "ballot-third-divided": {"stop.seconds": 50},
     "ghost-fast-blocks": {"nodes": 60, "stop.blocks": 60},
     "nakamoto-selfish": {"stop.blocks": 30},

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import cache, cached_property
+from itertools import chain
 from typing import Any
 
 from raclette.chain.genesis import Genesis, make_genesis_block
@@ -45,11 +46,12 @@ from raclette.sim.checkers.lemmas import LemmasOnNodes
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis, planned_terms
 from raclette.sim.config import make_signers as make_signers
 from raclette.sim.core import unfinished_work
+from raclette.sim.double_spends import count_double_spends
 from raclette.sim.faults import plan_faults, quiet_from
 from raclette.sim.hash_rates import whole_parts
 from raclette.sim.host import Host
 from raclette.sim.liars import LiarContext, LiarSpec, make_liar
-from raclette.sim.liars.private_chain import SIGNED
+from raclette.sim.liars.private_chain import SIGNED, SPENT
 from raclette.sim.log import Entry, EventLog
 from raclette.sim.measured_code import measured_code
 from raclette.sim.models import internet_2019, make_model
@@ -82,6 +84,8 @@ class SimReport:
     `attack`: the liars' mining revenue (see `revenue`). `trades`: the traders' slippage (see `trade_loss`). `digest`
     covers every event. `p50_ms` and `p99_ms` are latency percentiles of all submitted transactions; None if too few
     were executed. `ledger_error`: an exception that a custom ledger raised for a client's transaction.
+    `double_spends` has the counts `attempted`, `replaced` and `both_stayed`; it is empty in a run without malicious
+    clients and private miners.
     """
 
     protocol: str
@@ -117,6 +121,7 @@ class SimReport:
     attack: dict[str, Any] = field(default_factory=dict)
     trades: dict[str, Any] = field(default_factory=dict)
     ledger_error: str = ""
+    double_spends: dict[str, int] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
         """Return a JSON object with a fixed key order."""
@@ -456,6 +461,12 @@ class Simulation:
         has_market = "market" in self.genesis.ledger_parameters
         return measure_trades(self.genesis, view, self.clients.transactions) if has_market else {}
 
+    def _double_spends(self, honest: Sequence[Host]) -> dict[str, int]:
+        pools = [shared[SPENT] for shared in self._shared_states.values() if SPENT in shared]
+        if not (pools or self.config.workload.mischief):
+            return {}
+        return count_double_spends(chain(self.mischief.submitted, *pools), self.archive, honest)
+
     def report(self) -> SimReport:
         """Return the report of the run so far, without the final checks."""
         config, world = self.config, self.world
@@ -500,6 +511,7 @@ class Simulation:
             attack=self._revenue.report(world) if self._revenue is not None else {},
             trades=self._trades(self.archive.view_of(lowest)) if lowest is not None else {},
             ledger_error=next((host.refusal_texts[RAISED] for host in world.hosts if RAISED in host.refusal_texts), ""),
+            double_spends=self._double_spends(honest),
         )
 
 

@@ -445,7 +445,8 @@ def _show(result: dict[str, Any]) -> None:
     for sentence in answer([result]):
         console.print(sentence, markup=False)
     console.print()
-    apart = {"messages", "bytes", "violations", "verdict", "agreed", "sometimes", "ledger_error"}  # said in words
+    # These are said in words.
+    apart = {"messages", "bytes", "violations", "verdict", "agreed", "sometimes", "ledger_error", "double_spends"}
     pairs = {named(key): value for key, value in non_empty(result).items() if key not in apart}
     print_pairs("", pairs)
     kinds = sorted(result["messages"].items(), key=lambda item: -item[1])

@@ -10,6 +10,7 @@ from raclette.lab.audit.balances import AMOUNTS
 from raclette.lab.audit.run import Audited
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.report.document import Document
+from raclette.lab.report.double_spend_texts import say_double_spends
 from raclette.lab.report.names import counted
 from raclette.primitives.units import ETHER
 
@@ -35,11 +36,12 @@ def rows_of(audited: Audited) -> list[tuple[Any, ...]]:
 
 
 def verdict_of(audited: Audited) -> str:
-    """Return the result in one sentence."""
-    rows, tried = audited.books.rows, sum(row.double_spends for row in audited.books.rows)
+    """Return two lines: whether the balances are legal, and what became of the double spends."""
+    rows = audited.books.rows
     wrong = sum(not row.legal for row in rows)
     said = f"{wrong} of {len(rows)} balances are not legal" if wrong else f"All {len(rows)} balances are legal"
-    return f"{said} after {counted(audited.report.height, 'block')} and {counted(tried, 'attempted double spend')}."
+    spends = next(say_double_spends([audited.report.to_json()]), "No double spend was attempted.")
+    return f"{said} after {counted(audited.report.height, 'block')}.\n{spends}"
 
 
 def reasons_of(audited: Audited) -> list[str]:
@@ -69,7 +71,7 @@ def _figure(audited: Audited) -> Figure:
     honest = audited.plan.nodes - audited.plan.spenders
 
     def line(node: int, balances: Sequence[int]) -> Line:
-        name = f"n{node:02d}" if node < honest else f"n{node:02d}, spends twice"
+        name = f"n{node:02d}" if node < honest else f"n{node:02d}, double spender"
         return Line(name, range(len(balances)), [balance / ETHER for balance in balances], steps=True)
 
     return Figure(

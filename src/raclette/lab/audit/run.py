@@ -1,6 +1,6 @@
 """The simulated network of a balance audit: nodes that pay each other, some of them twice with the same money."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,6 +16,8 @@ from raclette.primitives.errors import ConfigError, Misuse, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER, HOUR, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
+from raclette.sim.double_spends import count_double_spends
+from raclette.sim.host import Host
 from raclette.sim.kernel import Kind
 from raclette.sim.revenue import beneficiary_of
 from raclette.sim.simulate import SimReport, Simulation, view_of
@@ -97,6 +99,7 @@ class Audited:
             "legal": self.legal,
             "nodes": [row.to_json() for row in books.rows],
             "total": books.total(),
+            "double_spends": report.double_spends,
             "unsigned": list(books.strange),
             "violations": report.violations,
         }
@@ -119,6 +122,9 @@ class AuditRun(Simulation):
 
     def _sent(self, raw: bytes) -> bool:
         return raw in self.signed or super()._sent(raw)
+
+    def _double_spends(self, honest: Sequence[Host]) -> dict[str, int]:
+        return count_double_spends(map(self.decode, self.signed), self.archive, honest)
 
     def audit(self, progress: Callable[[int], None] = lambda height: None) -> Audited:
         """Run the simulation and compute the final books; `progress` is called with the height reached."""

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raclette.lab.figures.amounts import digits, say, say_time
+from raclette.lab.report.double_spend_texts import say_double_spends, total_double_spends
 from raclette.lab.report.fault_texts import say_troubles, them
 from raclette.lab.report.names import capital, counted, listed
 from raclette.lab.report.run_analysis import RunAnalysis
@@ -55,7 +56,7 @@ DEEDS = {
 _LONG = re.compile(r"(?<=\.\d\d)\d+")
 # Lies whose effect is measured in blocks.
 POOLS = ("selfish", "stubborn", "policy")
-_FOR_BLOCKS = (*POOLS, "withhold", "time-warp", "nothing-at-stake")
+_FOR_BLOCKS = (*POOLS, "private-chain", "withhold", "time-warp", "nothing-at-stake")
 
 
 def answer(
@@ -89,7 +90,10 @@ def attack_result(reports: Sequence[Report]) -> str:
     ended = [report for report in reports if "height" in report]
     if ended and ended[0].get("fidelity") == "instant":
         return next(_race(ended))
-    if any(lie.split()[0] == "front-run" for report in ended for lie in report["liars"].values()):
+    roles = {lie.split()[0] for report in ended for lie in report["liars"].values()}
+    if "private-chain" in roles or any(total_double_spends(ended, key) for key in ("replaced", "both_stayed")):
+        return next(say_double_spends(ended), "No double spend was attempted.")
+    if "front-run" in roles:
         return " ".join(_deeds(ended))
     return next(_lies(ended, (), None), "")
 
@@ -152,19 +156,10 @@ def _lies(reports: Sequence[Report], courses: Sequence[RunAnalysis], scenario: "
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
         mine = [group for _, name, group in groups if name == lie]
         share, kind = mine[0]["hash_share"], lie.split()[0]
-        won = sum(group.get("successes", 0) for group in mine)
-        tried = won + sum(group.get("failures", 0) for group in mine)
-        if kind == "private-chain" and not tried:
-            yield f"The attacker had {say(share, '0 to 1')} of the hash power; no double spend ended within the run."
-        elif kind == "private-chain":
-            deep = _parameter(lie, "confirmations") or "1"
-            took = f"{won:,} of {tried:,} payments"
-            after = f"after {counted(int(deep), 'confirmation')}"
-            yield f"With {say(share, '0 to 1')} of the hash power the attacker reverted {took} {after}."
-        elif kind in _FOR_BLOCKS:
+        if kind in _FOR_BLOCKS:
             heights = sum(report["height"] for report, name, _ in groups if name == lie)
             made = _part(sum(group["main"] for group in mine), heights)
-            who = "The pool" if kind in POOLS else "The attackers"
+            who = "The pool" if kind in (*POOLS, "private-chain") else "The attackers"
             yield f"{who} had {say(share, '0 to 1')} of the hash power and made {made} of the main chain."
             yield from _rewards(mine, reports)
             if kind == "selfish" and 2 * share < 1 and not has_mining_rule(reports[0]["protocol"]):
@@ -212,19 +207,9 @@ def _given_up(report: Report, course: RunAnalysis) -> Iterator[str]:
 
 
 def _clients(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
-    """Describe malicious clients and contract calls."""
-    if scenario is None:
-        return
-    agreed = all(report["agreed"] for report in reports)
-    if scenario.workload.mischief:
-        refused = [sum(n for why, n in r["refused"].items() if why != "already-known") for r in reports]
-        ending = (
-            "none worked: no money was spent twice"
-            if agreed and not scenario.checkers
-            else f"{mean(refused).value:.0f} were refused"
-        )
-        yield f"Clients tried {scenario.workload.mischief} attacks, and {ending}."
-    if agreed:
+    """Describe double spends and contract calls."""
+    yield from say_double_spends(reports)
+    if scenario is not None and all(report["agreed"] for report in reports):
         yield from _calls(scenario.workload.calls)
 
 

@@ -108,6 +108,10 @@ def _attempts(report: Report, record: RunRecord) -> int | None:
     return attacker["successes"] + attacker["failures"] if "successes" in attacker else None
 
 
+def _double_spends(key: str) -> Measure:
+    return lambda report, _: report.get("double_spends", {}).get(key)
+
+
 def _latency(percent: int) -> Measure:
     return lambda _, record: measures.latencies(record).percentile_ms(percent)
 
@@ -221,6 +225,24 @@ _ALL = (
         "blocks of the chain that Byzantine nodes made",
         "warm-up; blocks without a known producer",
         _liars_blocks,
+    ),
+    Metric(
+        "double-spends", "double spends attempted", "attempts",
+        "nonces or inputs that a malicious client or a private miner used in two or more transactions, valid or not",
+        "replays of one transaction; overdrafts with different nonces",
+        _double_spends("attempted"),
+    ),
+    Metric(
+        "double-spends-replaced", "double spends that replaced a payment", "attempts",
+        "`double-spends` of which honest nodes executed two transactions, and keep at most one at the end",
+        _WHOLE_RUN,
+        _double_spends("replaced"),
+    ),
+    Metric(
+        "double-spends-both-stayed", "double spends in which both stayed", "attempts",
+        "`double-spends` of which two transactions are on honest chains at the end, as after a lasting fork",
+        "nodes that are down at the end",
+        _double_spends("both_stayed"),
     ),
     Metric(
         "terms", "validator changes", "changes",

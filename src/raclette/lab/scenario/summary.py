@@ -18,7 +18,18 @@ _SHARES = {
     "revenue": 1,
 }
 # Counts that are 0 in most runs if their event is rare.
-_COUNTS = frozenset({"stale-blocks", "successes", "deepest-reorg", "evidence", "unfinished"})
+_COUNTS = frozenset(
+    {
+        "stale-blocks",
+        "successes",
+        "deepest-reorg",
+        "evidence",
+        "unfinished",
+        "double-spends",
+        "double-spends-replaced",
+        "double-spends-both-stayed",
+    }
+)
 # Ranges of other metrics; those not listed are never negative, unless a run shows it.
 _RANGES = {
     "share": (0.0, 1.0),

@@ -49,6 +49,8 @@ class BadClients:
         self._world = world
         self._decode = decode
         self._lawful: set[bytes] = set()
+        # The lawful transactions that were handed to a node so far.
+        self.submitted: list[Transaction] = []
         # Virtual time of the last attempt; 0 for none.
         self.end = 0
         # Attempts by what became of them: "submitted", "refused" (no transaction of this chain).
@@ -80,5 +82,7 @@ class BadClients:
             self._world.note(node, "refused", {"reason": refusal.reason})
             return
         self.told["submitted"] += 1
+        if self.lawful(raw):
+            self.submitted.append(transaction)
         self._world.note(node, "submit", {"transaction": transaction.hash.hex()[:12], "attempt": 1})
         self._world.submit(node, transaction)

@@ -1,9 +1,10 @@
 """Double-spend attack with a secret branch (Nakamoto 2008, section 11; one block is premined as in Rosenfeld 2014).
 
 Each attempt signs two transactions with one nonce: the *payment*, and the *return* to the pool's own account. The
-return waits unannounced in the members' mempools until a secret block contains it; then the payment is broadcast. The
-branch is published when the payment has `confirmations` blocks and the branch is longer, and abandoned when it is
-`give_up` blocks behind. `shared` holds the signed transactions (`SIGNED`, for audits) and the current `PURCHASE`.
+return waits in the members' mempools until a secret block contains it; then the payment is broadcast. The branch is
+published when it is longer and honest miners have made `confirmations` blocks, and abandoned when it is `give_up`
+blocks behind. `shared` holds the signed transactions (`SIGNED`, for audits), those of the attempts whose payment is out
+(`SPENT`), the returns (`SECRET`) and the current `PURCHASE`.
 """
 
 from collections.abc import Mapping
@@ -13,8 +14,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.presets import SAMPLE_BALANCE, sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.node.host import HostedNode, HostEffect, Lane, NodeEvent, Transmit
-from raclette.node.wire import encode_transactions
-from raclette.primitives.errors import Refused
+from raclette.node.wire import encode_transactions, parse
+from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 from raclette.sim.attacks.strategies import PrivateChain
@@ -29,6 +30,8 @@ PURSES_FROM = 1 << 20
 # The sample account that is paid.
 MERCHANT = 0
 SIGNED = "signed"
+SPENT = "spent"
+SECRET = "secret"
 PURCHASE = "purchase"
 
 
@@ -49,9 +52,26 @@ class DoubleSpender(Pooled):
         self._shared = context.shared
         self._key = sample_key(PURSES_FROM + min(context.accomplices, default=context.index))
         self._shared.setdefault(SIGNED, set())
+        self._shared.setdefault(SPENT, [])
+        self._shared.setdefault(SECRET, set())
+        try:
+            self._sign(0, self._key.address)
+        except Refused:
+            wrong = f"{NAME!r} pays by transfers, which the ledger {self.node.config.genesis.ledger} refuses"
+            raise ConfigError(f"liars.{context.index}: {wrong}; choose a ledger with accounts, such as bank") from None
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         return (*super().handle(event), *self._spend())
+
+    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        """Remove the returns from the mempool's gossip, so that they leave the pool only in its blocks."""
+        kept: list[HostEffect] = []
+        for effect in effects:
+            if not (isinstance(effect, Transmit) and effect.kind == "transactions"):
+                kept.append(effect)
+            elif raws := [raw for raw in parse(effect.frame).transactions.raw if raw not in self._shared[SECRET]]:
+                kept.append(effect._replace(frame=encode_transactions(raws)))
+        return tuple(kept)
 
     def _spend(self) -> list[HostEffect]:
         """Keep the return at hand; once it is in a secret block, pay."""
@@ -63,6 +83,7 @@ class DoubleSpender(Pooled):
         if purchase.paid or not any(purchase.back.raw in block.transactions for block in self.pool.hidden):
             return []
         self._shared[PURCHASE] = purchase._replace(paid=True)
+        self._shared[SPENT] += [purchase.payment, purchase.back]
         return [
             Transmit(node.links.all(), Lane.TRANSACTIONS, encode_transactions([purchase.payment.raw]), "transactions")
         ]
@@ -80,6 +101,7 @@ class DoubleSpender(Pooled):
         payment, back = (self._sign(number, to) for to in (sample_key(MERCHANT).address, self._key.address))
         self._shared[PURCHASE] = Purchase(number, payment, back)
         self._shared[SIGNED] |= {payment.raw, back.raw}
+        self._shared[SECRET].add(back.raw)
         return Purchase(number, payment, back)
 
     def _sign(self, nonce: int, to: bytes) -> Transaction:
@@ -87,7 +109,7 @@ class DoubleSpender(Pooled):
         return self.node.decode(sign_transfer(self._key, chain_id=chain_id, nonce=nonce, to=to, value=PRICE))
 
     def _keep(self, back: Transaction) -> None:
-        """Add the return to the mempool without announcing it."""
+        """Add the return to the mempool."""
         node = self.node
         if back.hash not in node.mempool:
             try:

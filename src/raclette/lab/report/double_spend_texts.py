@@ -1,0 +1,24 @@
+"""The sentence about double spends, for summaries and the balance audit."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from raclette.lab.report.names import counted
+from raclette.ledgers import traits_of
+
+
+def total_double_spends(reports: Sequence[Mapping[str, Any]], key: str) -> int:
+    """Sum one count of `SimReport.double_spends` over the reports."""
+    return sum(report.get("double_spends", {}).get(key, 0) for report in reports)
+
+
+def say_double_spends(reports: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """State what became of the attempted double spends, if there were any."""
+    attempted, replaced, both = (total_double_spends(reports, key) for key in ("attempted", "replaced", "both_stayed"))
+    if not attempted:
+        return
+    noun = "payment" if traits_of(reports[0]["ledger"]).noun == "payments" else "transaction"
+    runs = f" in {len(reports)} runs" if len(reports) > 1 else ""
+    stayed = f", and in {both:,} both {noun}s stayed on honest chains" if both else ""
+    number = f"{replaced:,}" if replaced else "none"
+    yield f"Of {counted(attempted, 'attempted double spend')}{runs}, {number} replaced an executed {noun}{stayed}."
