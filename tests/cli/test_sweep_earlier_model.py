@@ -13,7 +13,7 @@ import pytest
 from cli.shell import Shell
 from raclette.cli.laboratory.grid import read_grid
 from raclette.lab.sweep import read_rows
-from raclette.lab.sweep.plan import earlier_plan, has_current_model
+from raclette.lab.sweep.plan import MODELS, earlier_plan, has_current_model, make_plan, revisions_of
 
 
 @pytest.fixture(autouse=True)
@@ -92,3 +92,11 @@ def test_sweep_knows_the_names_that_the_first_release_gave_its_cells() -> None:
     """The name is that of commit 1cd91d9e. Under another one, its folders would count as other sweeps."""
     plan = read_grid("quiet-pbft", ["nodes=4,7"], [], [1, 2], beyond=False).plan
     assert earlier_plan(plan, [], "ed670b346e15247b") is not None
+
+
+@pytest.mark.parametrize(("protocol", "suffix"), [("senate", ", full 1, senate 2"), ("ballot", ", full 1")])
+def test_sweep_with_stake_divided_among_accounts_counts_as_earlier(protocol: str, suffix: str) -> None:
+    old = make_plan({}, [], [1], "raclette 0.1.0, model 2" + suffix)
+    new = make_plan({}, [], [1], MODELS[-1] + revisions_of([protocol, "full"]))
+    assert new.name != old.name
+    assert earlier_plan(new, [], old.name) == old

@@ -7,7 +7,7 @@ import pytest
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.validator_registry import Member, read_roll
-from raclette.lab.scenario import Resolved, ScenarioError, resolve, scenario_from, to_config
+from raclette.lab.scenario import Resolved, ScenarioError, open_scenario, resolve, scenario_from, to_config
 from raclette.lab.scenario.notes import notes
 from raclette.ledgers import ledger_of
 from raclette.protocols import PROTOCOLS, find_protocol
@@ -95,9 +95,14 @@ def test_voting_power_and_selected_shares_match_the_genesis(name: str) -> None:
 def test_stated_share_is_a_share_of_the_voters_stake(name: str, accounts: int) -> None:
     tables = {"groups": {"bad": [0]}, "stake": {"kind": "shares", "shares": {"bad": "10%"}}, "liars": silent("10%")}
     resolved = resolved_of(name, nodes=9, observers=1, workload={"count": 1, "accounts": accounts}, **tables)
-    assert held_in_genesis(resolved) == pytest.approx([0.1, *[0.9 / 7] * 7, 0])
+    others = min(accounts, 8) - 1
+    assert held_in_genesis(resolved) == pytest.approx([0.1, *[0.9 / others] * others, *[0] * (8 - others)])
     assert (list(resolved.liars), resolved.beyond) == ([0], "")
-    assert any("is raised" in note for note in notes(resolved.scenario, {}, 1)) == (accounts < 8)
+    assert any("only the first 3 of 8" in note for note in notes(resolved.scenario, {}, 1)) == (accounts < 8)
+
+
+def test_voters_beyond_the_default_accounts_have_stake() -> None:
+    assert held_in_genesis(resolved_of("senate", nodes=101)) == pytest.approx([1 / 101] * 101)
 
 
 def test_zipf_ranks_the_voters() -> None:
@@ -122,3 +127,18 @@ def test_tolerance_weighs_the_liars(name: str, said: str) -> None:
     assert said in resolved_of(name, nodes=11, liars=silent([0]), **tables).beyond
     with pytest.raises(ScenarioError, match="--beyond"):
         resolved_of(name, nodes=11, liars=silent([0, 1, 2, 3]), **tables)
+
+
+def test_shipped_ballot_scenarios_keep_their_shares_under_every_seed() -> None:
+    for name in ("ballot-partition-heals", "ballot-third-divided", "ballot-two-thirds"):
+        scenario = scenario_from(open_scenario(name).raw)
+        for seed in range(30):
+            resolved = resolve(scenario, seed)
+            assert (len(resolved.liars), resolved.beyond) == (len(scenario.liars), "")
+            for plan in resolved.faults:
+                assert all(1 / 3 < resolved.votes.share(half) < 2 / 3 for half in plan.fields["groups"])
+
+
+def test_excessive_mischief_is_refused_before_its_accounts_are_made() -> None:
+    with pytest.raises(ScenarioError, match=r"workload\.mischief"):
+        resolved_of("senate", workload={"mischief": 10**9})

@@ -59,8 +59,11 @@ Every key of a scenario file. [Write a scenario](../study/scenarios.md) is the g
 ## Syntax
 
 - **Units** are required: `"250ms"`, `"1.5s"`, `"10min"`, `"20Mbit/s"`. Shares are `"30%"` or `0.3`.
-- **Nodes** are selected by a list of numbers (from 0), a count, a share of the hash power or votes, or a name from
-  `[groups]`. Counts and shares are drawn from the seed.
+- **Nodes** are selected by a list of numbers (from 0), a count, a share of the voting power, or a name from
+  `[groups]`. Counts and shares are drawn from the seed. A share selects nodes that together hold at most that much,
+  possibly none; only `"100%"` includes nodes without voting power.
+- **Voting power** is taken at genesis: stake under `senate` and `ballot` (weight in bands with `voting_version = 1`),
+  hash power under `nakamoto` and `hybrid`, and otherwise seats.
 - **Variables**: with `[variables] share = 0.3`, `"$share"` means 0.3. An unused variable, or one named like a key, is
   an error.
 - **Shorthand**: `network = "wan"` means `[network] model = "wan"`; likewise for other tables with a selecting key.
@@ -198,7 +201,9 @@ def _claims() -> str:
     claims = {name: protocol.declared.claim for name, protocol in PROTOCOLS.items()}
     rows = "".join(f"| `{name}` | {claim.text} |\n" for name, claim in claims.items() if claim)
     return (
-        "More liars than a protocol tolerates need `--beyond` or `beyond = true`, which the report notes."
+        "More liars than a protocol tolerates need `--beyond` or `beyond = true`, which the report notes. "
+        "Liars count by their voting power. If only unequal stakes or seats put them beyond the bound, the run needs "
+        "no flag and gets the same note."
         "\n\n| protocol | tolerates |\n|---|---|\n" + rows
     )
 
@@ -228,5 +233,5 @@ def _faults() -> str:
     return (
         "\n".join(lines) + '\n\nKeys with "?" are optional. `groups` has at least two entries: lists of node numbers, '
         'counts, shares such as `"50%"`, or `"rest"`. '
-        "Counts and shares take the lowest nodes that no list names.\n"
+        "A share here counts nodes, not voting power. Counts and shares take the lowest nodes that no list names.\n"
     )

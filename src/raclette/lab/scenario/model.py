@@ -236,7 +236,13 @@ class Topology(Section):
 
 
 class Distribution(Section):
-    """Distribution of hash power among nodes, or of stake among accounts. Draws depend on the seed."""
+    """Distribution of hash power among nodes, or of stake. Draws depend on the seed.
+
+    Where stake votes (`senate`, `ballot`), it is divided among the voters. Node i owns account i, and further accounts
+    get the mean. Every voter has an account unless `workload.accounts` is set lower. Stake is divided among all
+    accounts under other protocols, by a list with a value for each account, and by shares that name an observer or
+    leave a rest to no voter.
+    """
 
     choice: ClassVar[str] = "kind"
     belong: ClassVar = {
@@ -314,8 +320,8 @@ class Liars(Section):
     kind: str = Field(description="Behaviour, from the table below.")
     nodes: Nodes = Field(
         default=1,
-        description="Node numbers, a count (drawn from the seed), a group name, or a share of the hash power or votes"
-        ' ("30%": nodes that hold at most that).',
+        description="Node numbers, a count (drawn from the seed), a group name, or a share of the voting power"
+        ' ("30%": nodes that hold at most that much of what earlier groups leave).',
     )
     power: Share | None = Field(
         default=None, description="Proof of work: their total hash power; overrides `[hash-power]`."

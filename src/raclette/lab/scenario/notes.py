@@ -43,7 +43,7 @@ def _has_random_delays(network: Network) -> bool:
 
 def default_notes(scenario: Scenario) -> list[str]:
     """Return a line for each default that can change this scenario's results, with the setting that undoes it."""
-    found = [*network_notes(scenario), *power_notes(scenario)]
+    found = [*network_notes(scenario), *power_notes(scenario), *stake_notes(scenario)]
     if scenario.stop.warm_up is None and scenario.warm_up.time:
         found.append(
             f"Metrics leave out a warm-up of {show_duration(scenario.warm_up.time)}; stop.warm_up = 0 includes it."
@@ -59,7 +59,7 @@ def default_notes(scenario: Scenario) -> list[str]:
 
 def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: int) -> list[str]:
     """Return `default_notes`, and warnings about the `metrics` that `summarise` made of `runs` runs."""
-    found = default_notes(scenario) + stake_notes(scenario)
+    found = default_notes(scenario)
     is_stale = metrics.get("stale-rate", {}).get("mean", 0) > STALE_NOTICEABLE
     if (
         is_stale

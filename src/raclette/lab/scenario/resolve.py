@@ -91,7 +91,8 @@ def _consensus_config(scenario: Scenario) -> SimConfig:
         nodes=scenario.nodes,
         observers=scenario.observers,
         parameters=scenario.protocol.parameters,
-        workload=Workload(mischief=scenario.workload.mischief),
+        # Voters beyond `workload.accounts` get the malicious clients' accounts; further ones do not matter.
+        workload=Workload(mischief=min(scenario.workload.mischief, scenario.nodes)),
         real_keys=scenario.machine.real_keys,
         changes=tuple(entry.change for entry in scenario.changes),
     )

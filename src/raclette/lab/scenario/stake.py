@@ -13,7 +13,7 @@ from raclette.protocols import declaration_of
 def divide_stake(scenario: Scenario, seed: int) -> tuple[int, ...]:
     """Return each account's relative wealth. Raises ScenarioError.
 
-    Where stake votes, the distribution is that of the voters. Each has an account, and further accounts get the mean.
+    Where stake votes, the distribution is that of the voters, and further accounts get the mean.
     """
     accounts, random = scenario.workload.accounts, Random(seed, STREAM_STAKE)
     if not declaration_of(scenario.protocol.name).enrolls or not _describes_voters(scenario):
@@ -24,8 +24,10 @@ def divide_stake(scenario: Scenario, seed: int) -> tuple[int, ...]:
 
 
 def _describes_voters(scenario: Scenario) -> bool:
-    """Return False for a list of all accounts, and for shares that the voters cannot hold among themselves."""
+    """Return False if the file sets too few accounts, lists them all, or has shares that the voters cannot hold."""
     how, voters = scenario.stake, set(range(scenario.nodes - scenario.observers))
+    if "accounts" in scenario.workload.model_fields_set and scenario.workload.accounts < len(voters):
+        return False
     if how.kind == "list":
         return len(how.values) != scenario.workload.accounts
     named = {node for name in how.shares for node in scenario.groups.get(name, ())}
@@ -45,8 +47,8 @@ def stake_notes(scenario: Scenario) -> list[str]:
     if scenario.fidelity != "full" or not declaration_of(scenario.protocol.name).enrolls:
         return []
     accounts, voters = scenario.workload.accounts, scenario.nodes - scenario.observers
-    if accounts != voters and not _describes_voters(scenario):
-        return [f"[stake] divides the money of {accounts} accounts here, not the stake of the {voters} voters."]
+    if accounts == voters or _describes_voters(scenario):
+        return []
     if accounts < voters:
-        return [f"workload.accounts is raised from {accounts} to {voters}, since each voter's stake needs an account."]
-    return []
+        return [f"[stake] covers only the first {accounts} of {voters} voters; workload.accounts sets their number."]
+    return [f"[stake] divides the money of {accounts} accounts here, not the stake of the {voters} voters."]

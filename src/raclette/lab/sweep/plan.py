@@ -23,13 +23,19 @@ CELLS_MAX = 1_000_000
 MODELS = ("raclette 0.1.0", "raclette 0.1.0, model 2")
 # Protocols and fidelities whose defaults have changed since the last model, with the number of the change. Only the
 # names of their sweeps change. Whole nodes ("full") once ran without the settings of deployed ones.
-REVISIONS = {"full": 1, "hotstuff": 1, "hybrid": 1, "senate": 2}
+REVISIONS = {"ballot": 1, "full": 1, "hotstuff": 1, "hybrid": 1, "senate": 3}
 # The suffixes that releases have given to the last model before today's revisions.
-FORMER_REVISIONS = (", hybrid 1", ", senate 1", ", hybrid 1, senate 1")
+FORMER_REVISIONS = (
+    ", senate 1",
+    ", hybrid 1, senate 1",
+    *map("".join, product(("", ", full 1"), ("", ", hotstuff 1"), ("", ", hybrid 1"), ("", ", senate 2"))),
+)
 _INTERNET = {"network": {"model": "internet-2019"}}
 # Tables that library scenarios had under earlier models, where they differ from today's.
 FORMER_TABLES: Mapping[str, Sequence[Mapping[str, Any]]] = {
-    "ballot-two-thirds": [{"liars": [{"kind": "equivocate", "nodes": [5]}]}],
+    "ballot-two-thirds": [{"liars": [{"kind": "equivocate", "nodes": [node]}]} for node in (5, 0)],
+    "ballot-partition-heals": [{"stake": {"kind": "zipf", "exponent": 1.0}}],
+    "ballot-third-divided": [{"stake": {"kind": "zipf", "exponent": 1.0}}],
     **{
         name: [_INTERNET, {**_INTERNET, "protocol": {"name": "nakamoto", **parameters}}]
         for name, parameters in (
