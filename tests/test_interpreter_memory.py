@@ -9,12 +9,13 @@ ROOT = Path(__file__).parent.parent
 # Ways to reach raw memory, and to reach the interpreter's own functions, objects and state through them.
 RAW_MEMORY = re.compile(r"^\s*(import|from) .*\b(_?ctypes|cffi|_testcapi|_testinternalcapi)\b|\bctypeslib\b", re.M)
 INTERPRETER = re.compile(r"pythonapi|PyDLL|pydll|PYFUNCTYPE|py_object|(from_address|cast|memmove|memset)\(\s*id\(")
-FORBIDDEN = re.compile(r"Py(ThreadState|InterpreterState|Frame|Runtime)|from_address\(.*\)(\.\w+|\[.*\]) [-+|&^]?= ")
+FORBIDDEN = re.compile(
+    r"Py(ThreadState|InterpreterState|Frame|Runtime)|from_address\(.*\)(\.\w+|\[.*\]) [-+|&^]?= |from_address\(id\("
+)
 
 # Files that use Python's C API as an extension module does.
 API_USERS = {
     "src/raclette/compiler/arrays/compiled.py": "links machine code to the API's functions",
-    "src/raclette/compiler/arrays/entry.py": "reads an array of its own, to check numpy's layout",
     "src/raclette/compiler/bytes_code.py": "links machine code to the API's functions",
     "src/raclette/compiler/machine_code.py": "wraps machine code as a built-in function",
 }

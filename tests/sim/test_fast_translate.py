@@ -1,5 +1,6 @@
 """Tests of the array-loop compiler: results equal Python's, and unsupported code is reported."""
 
+import sys
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -143,6 +144,24 @@ def test_arguments_of_another_kind_get_code_of_their_own_and_strange_ones_are_re
     for strange in (np.arange(6)[::2], np.array([1], dtype=">i8"), np.array(["a"]), "text", [1]):
         with pytest.raises(Misuse, match="knows no"):
             first(strange)
+
+
+def added(row: Any, number: Any, other: Any) -> Any:
+    row[0] = number + other[0]
+
+
+def test_call_releases_its_arrays_however_it_ends() -> None:
+    add, row, fixed = compiled(added), np.array([1]), np.frombuffer(bytes(8), dtype=np.int64)
+    references = sys.getrefcount(row), sys.getrefcount(fixed)
+    add(row, 2, row)
+    with pytest.raises(OverflowError):
+        add(row, 2**70, row)
+    with pytest.raises(Misuse, match="read-only"):
+        add(fixed, 2, row)
+    with pytest.raises(Misuse, match="knows no"):
+        add(row, 2, np.array(["2026"], dtype="datetime64[Y]"))  # it has no buffer
+    assert row.tolist() == [3]
+    assert references == (sys.getrefcount(row), sys.getrefcount(fixed))
 
 
 def test_numbers_keep_their_sign_whatever_came_before() -> None:

@@ -74,7 +74,7 @@ def kind_of(value: Any) -> Kind:
     is_known = isinstance(value, np.ndarray) and (value.dtype.kind in "iub" or value.dtype == np.float64)
     if is_known and value.dtype.isnative and _is_row(value):
         item = "double" if value.dtype.kind == "f" else f"i{8 * value.itemsize}"
-        return Array(item, value.dtype.kind == "i", value.dtype.num, value.ndim)
+        return Array(item, value.dtype.kind == "i", value.data.format, value.ndim)
     if isinstance(value, tuple) and hasattr(value, "_fields"):
         return Record(tuple(zip(value._fields, map(kind_of, value), strict=True)))
     if isinstance(value, (int, np.integer)):
@@ -98,7 +98,6 @@ def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[An
         return entry.whole_program(program, program.add(function, kinds, is_inner=False), kinds)
 
     llvm = load_llvm()
-    entry.check_layout()
     for name in entry.DECLARED:
         llvm.add_symbol(name, ctypes.cast(getattr(ctypes.pythonapi, name), ctypes.c_void_p).value)
     for name, type_ in entry.TYPES.items():

@@ -1,22 +1,19 @@
 """The generated IR wrapper that unpacks Python arguments for a compiled array function and boxes its results.
 
-The wrapper returns the argument tuple itself if the types do not match. A call takes under a microsecond, however many
-arrays a named tuple has. The array layout is that of `PyArrayObject_fields` and `PyArray_Descr` in numpy's headers.
+The wrapper returns the argument tuple itself if the types do not match. It reads arrays by Python's buffer protocol,
+and holds their buffers until the function has returned.
 """
-
-import ctypes
-import sys
 
 import numpy as np
 
 from raclette.compiler.arrays.expressions import Array, Kind, Made, Record, Scalar, result_type, types_of
 from raclette.compiler.arrays.translate import Program
 from raclette.compiler.kernels.flow import Builder
-from raclette.primitives.errors import CodeUnavailable
 
 ENTRY = "enter"
 # The functions of Python's C API that the wrapper calls.
 DECLARED = {
+    "PyBuffer_Release": "void (ptr)",
     "PyErr_Clear": "void ()",
     "PyErr_Occurred": "ptr ()",
     "PyEval_RestoreThread": "void (ptr)",
@@ -24,6 +21,7 @@ DECLARED = {
     "PyFloat_AsDouble": "double (ptr)",
     "PyLong_AsLongLong": "i64 (ptr)",
     "PyLong_AsUnsignedLongLongMask": "i64 (ptr)",
+    "PyObject_GetBuffer": "i32 (ptr, ptr, i32)",
     "PyObject_IsInstance": "i32 (ptr, ptr)",
     "PyTuple_GetItem": "ptr (ptr, i64)",
     "PyTuple_Size": "i64 (ptr)",
@@ -32,35 +30,12 @@ DECLARED = {
 }
 # Types of scalar arguments. Other integers are made to be of one of them first.
 TYPES = {"signed": int, "unsigned": np.uint64}
-_HEAD = object.__basicsize__
-# Of an array: data, number of dimensions, lengths, steps, owner, description.
-_DATA, _DIMENSIONS, _LENGTHS, _STEPS, _, _DESCRIPTION = (_HEAD + 8 * place for place in range(6))
-_FLAGS = _DESCRIPTION + 8
-_WRITEABLE = 0x400
-# Of a description: its type, four letters (the third is the order of bytes), numpy's number for it.
-_ORDER, _NUMBER = _HEAD + 10, _HEAD + 12
-_OTHER_ORDER = ord(">" if sys.byteorder == "little" else "<")
-
-
-def check_layout() -> None:
-    """Raise CodeUnavailable if numpy's array layout differs from what compiled code expects."""
-    array = np.zeros((2, 3), dtype=np.int64)
-    data, lengths, steps, description = (
-        ctypes.c_void_p.from_address(id(array) + offset).value or 0
-        for offset in (_DATA, _LENGTHS, _STEPS, _DESCRIPTION)
-    )
-    found = ctypes.c_int.from_address(id(array) + _DIMENSIONS).value, data, description
-    if found == (2, array.ctypes.data, id(array.dtype)):
-        two = ctypes.c_int64 * 2
-        numbers = *two.from_address(lengths), *two.from_address(steps)
-        array.flags.writeable = False
-        flags = ctypes.c_int.from_address(id(array) + _FLAGS).value
-        swapped = array.dtype.newbyteorder()  # the variable keeps the object alive while its memory is read
-        order = ctypes.c_char.from_address(id(swapped) + _ORDER).value
-        is_same = numbers == (2, 3, 24, 8) and not flags & _WRITEABLE and order == bytes((_OTHER_ORDER,))
-        if is_same and ctypes.c_int.from_address(description + _NUMBER).value == array.dtype.num:
-            return
-    raise CodeUnavailable(f"numpy {np.__version__} has an array layout that compiled code does not support")
+# Offsets of Python's stable ABI on 64-bit systems: `ob_type` in `PyObject`, and the fields of `Py_buffer`.
+_TYPE = object.__basicsize__ - 8
+_DATA, _OWNER, _READ_ONLY, _DIMENSIONS, _FORMAT, _LENGTHS, _STEPS = 0, 8, 32, 36, 40, 48, 56
+_BUFFER_BYTES = 80
+# `PyBUF_RECORDS_RO`: a request for a buffer with its format, shape and strides.
+_RECORDS = 0x1C
 
 
 def whole_program(program: Program, made: Made, kinds: tuple[Kind, ...]) -> str:
@@ -80,6 +55,7 @@ class _Entry(Builder):
     def __init__(self, *, writes: bool) -> None:
         super().__init__()
         self._writes = writes
+        self._buffers: list[str] = []
 
     def text(self, made: Made, kinds: tuple[Kind, ...]) -> str:
         """Return the wrapper's IR."""
@@ -101,15 +77,34 @@ class _Entry(Builder):
             self._do(call)
         self._do(f"call void @PyEval_RestoreThread(ptr {state})")
         built = self._named(f"call ptr (ptr, ...) @Py_BuildValue({', '.join(words)})")
-        self._leave(f"ret ptr {built}")
+        self._release_and_return(built)
         self._begin("other")
         self._do("call void @PyErr_Clear()")
         self._do("call void @Py_IncRef(ptr %given)")
-        self._leave("ret ptr %given")
+        self._release_and_return("%given")
         self._begin("failed")
-        self._leave("ret ptr null")
+        self._release_and_return("null")
         head = f"define ptr @{ENTRY}(ptr %self, ptr %both, i64 %count) {{"
         return "\n".join([head, "begin.0:", *self._places, *self._lines, "}"])
+
+    def _get_buffer(self, item: str) -> str:
+        """Request an object's buffer; return the address of its `Py_buffer`."""
+        buffer = f"%{self._fresh('buffer')}"
+        self._buffers.append(buffer)
+        # The wrapper can return before this request. Releasing a buffer without an owner does nothing.
+        self._places += [
+            f"  {buffer} = alloca [{_BUFFER_BYTES} x i8], align 8",
+            f"  {buffer}.owner = getelementptr i8, ptr {buffer}, i64 {_OWNER}",
+            f"  store ptr null, ptr {buffer}.owner",
+        ]
+        failed = self._named(f"call i32 @PyObject_GetBuffer(ptr {item}, ptr {buffer}, i32 {_RECORDS})")
+        self._demand(f"icmp eq i32 {failed}, 0")
+        return buffer
+
+    def _release_and_return(self, result: str) -> None:
+        for buffer in self._buffers:
+            self._do(f"call void @PyBuffer_Release(ptr {buffer})")
+        self._leave(f"ret ptr {result}")
 
     def _demand(self, question: str, otherwise: str = "other") -> None:
         further = self._fresh("further")
@@ -140,7 +135,7 @@ class _Entry(Builder):
                 self._do(f"store {part}, ptr {self._named(f'getelementptr i64, ptr {place}, i64 {index}')}")
             return [place]
         if kind is not Scalar.FLOAT:  # a number's type says whether it has a sign, which decides what it means
-            type_ = self._read("ptr", item, _HEAD - 8)
+            type_ = self._read("ptr", item, _TYPE)
             self._demand(f"icmp eq ptr {type_}, @{'unsigned' if kind is Scalar.UNSIGNED else 'signed'}")
         how = {Scalar.UNSIGNED: "PyLong_AsUnsignedLongLongMask", Scalar.FLOAT: "PyFloat_AsDouble"}
         return [self._named(f"call {types_of(kind)[0]} @{how.get(kind, 'PyLong_AsLongLong')}(ptr {item})")]
@@ -148,18 +143,17 @@ class _Entry(Builder):
     def _array(self, item: str, kind: Array) -> list[str]:
         is_array = self._named(f"call i32 @PyObject_IsInstance(ptr {item}, ptr %ndarray)")
         self._demand(f"icmp eq i32 {is_array}, 1")
-        self._demand(f"icmp eq i32 {self._read('i32', item, _DIMENSIONS)}, {kind.dimensions}")
-        description = self._read("ptr", item, _DESCRIPTION)
-        self._demand(f"icmp eq i32 {self._read('i32', description, _NUMBER)}, {kind.number}")
-        order = self._read("i8", description, _ORDER)
-        self._demand(f"icmp ne i8 {order}, {_OTHER_ORDER}")
+        buffer = self._get_buffer(item)
+        self._demand(f"icmp eq i32 {self._read('i32', buffer, _DIMENSIONS)}, {kind.dimensions}")
+        text = self._read("ptr", buffer, _FORMAT)
+        for place, letter in enumerate(kind.format.encode() + b"\0"):
+            self._demand(f"icmp eq i8 {self._read('i8', text, place)}, {letter}")
         if self._writes:
-            flags = self._named(f"and i32 {self._read('i32', item, _FLAGS)}, {_WRITEABLE}")
-            self._demand(f"icmp ne i32 {flags}, 0")
+            self._demand(f"icmp eq i32 {self._read('i32', buffer, _READ_ONLY)}, 0")
         lengths, steps = (
-            [self._read("i64", self._read("ptr", item, where), 8 * dimension) for dimension in range(kind.dimensions)]
+            [self._read("i64", self._read("ptr", buffer, where), 8 * dimension) for dimension in range(kind.dimensions)]
             for where in (_LENGTHS, _STEPS)
         )
         is_row = self._named(f"icmp eq i64 {steps.pop()}, {kind.item_bytes}")
         self._demand(f"or i1 {is_row}, {self._named(f'icmp slt i64 {lengths[-1]}, 2')}")
-        return [self._read("ptr", item, _DATA), *lengths, *steps]
+        return [self._read("ptr", buffer, _DATA), *lengths, *steps]

@@ -22,11 +22,11 @@ class Scalar(Enum):
 
 
 class Array(NamedTuple):
-    """An array type. `number` is numpy's dtype number. Rows are contiguous, but may be slices of longer ones."""
+    """An array type. `format` is that of its buffer. Rows are contiguous, but may be slices of longer ones."""
 
     item: str
     is_signed: bool
-    number: int
+    format: str
     dimensions: int
 
     @property
@@ -79,8 +79,8 @@ def result_type(results: tuple[Scalar, ...]) -> str:
     return "{ " + ", ".join(parts) + " }"
 
 
-# numpy's dtype number for bool.
-_TRUTHS = np.dtype(bool).num
+# The format of a buffer of Booleans.
+_TRUTHS = "?"
 
 
 class Functions(Protocol):
@@ -235,7 +235,7 @@ class Expressions(Flow[Value]):
         side = Scalar.FLOAT if kind == "double" else Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED
         word = self._as(value, side)
         self._program.writes = True
-        if item.kind.number == _TRUTHS:
+        if item.kind.format == _TRUTHS:
             word = self._named(f"zext i1 {self._named(f'icmp ne i64 {word}, 0')} to i8")
         elif kind not in ("i64", "double"):
             word = self._named(f"trunc i64 {word} to {kind}")
