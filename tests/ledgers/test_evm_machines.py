@@ -12,6 +12,7 @@ from raclette.lab.ethereum.guard_pages import SIDES, fence
 from raclette.lab.ethereum.programs import plot_of
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.native import machine as native_machine
 from raclette.ledgers.evm.native import memory_pool
 from raclette.ledgers.evm.native.regions import Region
 from raclette.ledgers.evm.opcodes import Op
@@ -130,3 +131,16 @@ def test_division_of_numbers_with_extreme_digits():
     """Where a digit of the quotient is guessed too high, and where digits carry."""
     for said, expected in divide_in_all_ways(World("native"), Random(5), 400):
         assert said == expected
+
+
+def add_without_cached_rules(_):
+    native_machine._terms_of.cache_clear()
+    native_machine._rules_of = native_machine._rules_of.__wrapped__
+    world = World("native")
+    return world.send(world.contract("1 2 ADD")).gas_used
+
+
+@pytest.mark.slow
+def test_machine_keeps_a_table_of_rules_that_the_cache_has_not_kept():
+    """That happens to one of two threads that start their first machines at once."""
+    assert between_fences(add_without_cached_rules, None) == 21_009

@@ -142,12 +142,10 @@ def _rules_of(fork: Fork) -> Region:
 
 @cache
 def _terms_of(fork: Fork) -> tuple[int, ...]:
-    """Return the block fields that depend only on the fork."""
+    """Return the fork's surcharges for a cold account and a cold slot, and its last precompile."""
     by_access = fork >= Fork.BERLIN
     precompiles = map(int.from_bytes, precompiles_of(fork))
     return (
-        fork,
-        _rules_of(fork).address,
         GAS_COLD_ACCOUNT - GAS_WARM if by_access else 0,
         GAS_COLD_SLOT - GAS_WARM if by_access else 0,
         max(address for address in precompiles if address < calls.PADDING),
@@ -189,6 +187,8 @@ class NativeMachine:
             environment = environment._replace(base_fee=0)
         self._kernels = kernels()
         self._fork = fork
+        # The machine keeps its table alive: of two that threads build at once, the cache keeps only one.
+        self._rules = _rules_of(fork)
         self._environment = environment
         self._reader = reader
         self._precompiles = precompiles_of(fork)
@@ -218,6 +218,8 @@ class NativeMachine:
             word(block.chain_id),
             word(block.blob_base_fee),
             block.burns,
+            fork,
+            self._rules.address,
             *_terms_of(fork),
         )
 
