@@ -4,8 +4,6 @@ from collections.abc import Callable
 from hashlib import sha256 as _sha256
 from typing import TypeAlias
 
-from sha3 import keccak_256 as _keccak_256
-
 HASH_BYTES = 32
 ZERO_HASH = bytes(HASH_BYTES)
 
@@ -13,11 +11,18 @@ ZERO_HASH = bytes(HASH_BYTES)
 Hash: TypeAlias = Callable[[bytes], bytes]
 
 
-def _by_library(data: bytes) -> bytes:
-    digest: bytes = _keccak_256(data).digest()
-    return digest
+def _library_keccak() -> Hash:
+    """Return the Keccak-256 of safe-pysha3, which has wheels only for Linux, or else pycryptodome's slower one."""
+    try:
+        from sha3 import keccak_256
+    except ImportError:
+        from Crypto.Hash import keccak
+
+        return lambda data: keccak.new(data=data, digest_bytes=HASH_BYTES).digest()
+    return lambda data: keccak_256(data).digest()
 
 
+_by_library = _library_keccak()
 _keccak256: Hash = _by_library
 
 

@@ -1,6 +1,6 @@
 """Comparison of own code that decides validity with independent code, on edge values and random input.
 
-BN254 on both machines is compared with py-ecc, the compiled Keccak with safe-pysha3, and the compiled transfer decoder
+BN254 on both machines is compared with py-ecc, the compiled Keccak with pycryptodome, and the compiled transfer decoder
 with the Python decoder. A round draws new input from its seed.
 """
 
@@ -9,8 +9,8 @@ import sys
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
+from Crypto.Hash.keccak import new as new_keccak
 from py_ecc import optimized_bn128 as ecc
-from sha3 import keccak_256
 
 from raclette.chain.compiled_functions import load_compiled_functions
 from raclette.chain.transaction import decode_authored, read_transfers_by, sign_transaction
@@ -205,7 +205,7 @@ def keccak(random: Random) -> Iterator[Check]:
     noise = random.bytes(max(sizes))
     for size in sizes:
         for data in (noise[len(noise) - size :], bytes((random.choice((0, 1, 0x80, 0xFF)),)) * size):
-            yield Check("compiled", data, compiled(data), keccak_256(data).digest())
+            yield Check("compiled", data, compiled(data), new_keccak(data=data, digest_bits=256).digest())
 
 
 def _transfer(random: Random, size: int) -> bytes:
