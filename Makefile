@@ -30,8 +30,9 @@ PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
 PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
+READMES := $(addprefix readme-,$(shell .ci/python versions))
 # The targets that `make release` runs. The area `rest` has the rooms of the five designs.
-PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients newest lowest site arm
+PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients $(READMES) wheels lowest site arm
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
 # The long tests of the area `node` that measure wall time. They run last, with no other test beside them.
@@ -64,7 +65,7 @@ define install_commit
 endef
 
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
-.PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
+.PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios readme wheels containers speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
 .PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm released-names static upgrade-previous ethereum-cases
 
@@ -239,8 +240,16 @@ belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpack
 arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's cases on emulated 64-bit Arm (needs Debian 12)
 	.ci/arm
 
-newest: ## Install into a separate environment with the newest supported Python; run the demo and the quick tests
-	.ci/newest
+readme: $(READMES) ## Run README's commands as an ordinary user in a fresh clone of HEAD, on each Python; `make readme-3.12` on one
+
+readme-%:
+	.ci/readme $*
+
+wheels: ## Resolve all extras from wheels alone for each Python and system; run the demo with the newest libraries
+	.ci/wheels
+
+containers: $(VENV)/dev.stamp ## Run the commands of the page on containers under Podman (as root on Debian 12)
+	.ci/containers
 
 lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
 	.ci/lowest

@@ -12,9 +12,10 @@ jobs:
   checks:
     runs-on: ubuntu-24.04
     # .ci/run installs Debian's programs as root. Tests kill processes, whose remains an init must collect.
+    # The rooms' tests make namespaces, which only a privileged container may.
     container:
       image: node:22-bookworm
-      options: --init --shm-size=2g
+      options: --privileged --init --shm-size=2g
     timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends python3-venv python3-dev

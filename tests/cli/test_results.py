@@ -1,6 +1,7 @@
 """Tests of output folders: they are checked before a run, and only Raclette's own files are overwritten."""
 
 import errno
+import shlex
 import sys
 from pathlib import Path
 
@@ -76,7 +77,6 @@ def test_missing_lab_extra_is_reported_before_the_run(
     monkeypatch.setattr("raclette.lab.scenario.run.run_seed", None)
     out = ("--out", str(tmp_path / "report"))
     for words in ((*QUICK, *out), (*QUICK, "--watch"), ("lab", "run", "selfish"), ("sweep", "selfish-race", *out)):
-        assert f"is not installed; it comes with: {sys.executable} -m pip install 'raclette[lab]'" in shell.refusal(
-            2, *words
-        )
+        command = f"{shlex.quote(sys.executable)} -m pip install 'raclette[lab]'"
+        assert f"is not installed; it comes with: {command}" in shell.refusal(2, *words)
     assert not (tmp_path / "report").exists()

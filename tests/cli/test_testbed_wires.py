@@ -362,7 +362,7 @@ def test_host_folder_that_other_users_can_change_gets_no_keys(
     done = subprocess.run(["sh", "-c", f"{claim_remotely(str(folder))} && echo yes"], capture_output=True, text=True)
     assert (done.stdout == "yes\n") is bool(is_safe), done
     assert is_safe or "other users can change it" in done.stdout
-    assert subprocess.run(["sh", "-c", claim_remotely(str(tmp_path / "new"))]).returncode == 0
+    assert subprocess.run(["sh", "-c", claim_remotely(str(tmp_path / "new"))], umask=0o002).returncode == 0
 
 
 def test_few_connections_log_in_to_a_host_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""The fixture `room`, which skips its test where this user cannot make namespaces."""
+"""The fixture `room`, which treats the right to make namespaces as a required program."""
 
 import shutil
 import subprocess
@@ -14,7 +14,7 @@ def room(tmp_path):
     try:
         subprocess.run(["unshare", "--net", "--mount", "--uts", "true"], capture_output=True, check=True)
     except (OSError, subprocess.CalledProcessError):
-        pytest.skip("a room needs Linux's namespaces, and root to make them")
+        report_missing("Linux's namespaces, and root to make them")
     for program in ("ip", "nft"):
         if not shutil.which(program):
             report_missing(program)

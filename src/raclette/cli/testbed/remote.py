@@ -102,7 +102,7 @@ def claim_remotely(folder: str) -> str:
     closed = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"
     found = f'[ -n "$(find {path} {owned})" ] && [ -n "$(find {path}/. {owned} {closed})" ]'
     refusal = shlex.quote(f"{folder}: other users can change it; name another `folder` in the inventory")
-    return f"mkdir -p {path} && {{ {found} || {{ echo {refusal}; exit 1; }}; }}"
+    return f"(umask 077 && mkdir -p {path}) && {{ {found} || {{ echo {refusal}; exit 1; }}; }}"
 
 
 class RemoteNode(LocalNode):
