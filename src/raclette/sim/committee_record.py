@@ -60,7 +60,9 @@ class CommitteeRecorder:
             self.days = {number: day for number, day in self.days.items() if number < days[0].number}
             for day in days:
                 seats = [day.owners.count(node) for node in self._nodes]
-                self.days[day.number] = DayRecord(day.number, seats, ends_of(day.mined), ends_of(day.blocks), day.state)
+                # A mined block can record the end of a day whose blocks no honest node has.
+                ordered = range(day.blocks.start, min(day.blocks.stop, view.head.number + 1))
+                self.days[day.number] = DayRecord(day.number, seats, ends_of(day.mined), ends_of(ordered), day.state)
         self._height = view.finalized.number
 
     def _count(self, view: NodeView, header: Header, draw: Draw) -> None:

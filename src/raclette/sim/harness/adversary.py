@@ -80,6 +80,8 @@ class Adversary(Generic[C]):
     UNKNOWN_HASH: ClassVar[bytes] = ZERO_HASH
     # Kinds of votes, in the order in which the protocol casts them.
     votes: Sequence[str] = ()
+    # Kinds of messages that carry mined blocks, beside the proposals.
+    mined: Sequence[str] = ()
 
     def __init__(self, replica: "Replica | BareReplica", random: Random, capacity: int = REMEMBERED_MAX) -> None:
         """Control `replica`; each memory keeps `capacity` entries."""

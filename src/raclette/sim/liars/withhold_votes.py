@@ -1,10 +1,20 @@
-"""The liar `withhold-votes`: proposes normally but does not vote, so that quorums are minimal."""
+"""The liar `withhold-votes`: proposes normally but does not vote, so that quorums are minimal.
 
-from collections.abc import Collection
+Its honest engine counts its own votes, so the liar also withholds the certificates that it has signed. Only its
+proposals and mined blocks are sent as they are, even if their proof of an earlier block has such a vote.
+"""
 
+from collections.abc import Collection, Sequence
+
+from raclette.chain.header import Header
+from raclette.engine.message import author_of
 from raclette.node.host import HostedNode, HostEffect, Transmit
+from raclette.node.wire import parse
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.signing import Claim, Lot
+from raclette.protocols.terms import Approvals
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.frames import can_forge, make_frames
+from raclette.sim.liars.frames import Frames, can_forge, make_frames
 from raclette.sim.liars.liar import Liar
 
 
@@ -19,15 +29,52 @@ class WithholdVotes(Liar):
         return tuple(effect for effect in effects if not (isinstance(effect, Transmit) and effect.kind in self.kinds))
 
 
+class WithholdCertificates(WithholdVotes):
+    """Liar that also sends no certificate with its own signature."""
+
+    def __init__(self, frames: Frames, kinds: Collection[str]) -> None:
+        super().__init__(frames.node, kinds)
+        self._frames = frames
+
+    def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        return tuple(effect for effect in super().twist(now, effects) if not self._reveals_vote(effect))
+
+    def _reveals_vote(self, effect: HostEffect) -> bool:
+        adversary = self._frames.adversary
+        if not isinstance(effect, Transmit) or effect.kind in (*adversary.votes, *adversary.mined):
+            return False
+        try:
+            claims = self._enclosed_claims(effect.frame)
+        except PeerFault:  # the engine has left the term of this frame
+            return True
+        return any(claim.author == self.node_id and not isinstance(claim, Lot) for claim in claims)
+
+    def _enclosed_claims(self, frame: bytes) -> Sequence[Claim]:
+        """Return the signatures in a frame's certificates; none for proposals and approvals. Raises PeerFault."""
+        frames, engine, parsed = self._frames, self._frames.node.engine, parse(frame)
+        name = parsed.WhichOneof("content")
+        if name == "headers":
+            items = zip(map(Header.decode, parsed.headers.headers), parsed.headers.certificates, strict=True)
+            return [claim for header, proof in items if proof for claim in engine.check_certificate(header, proof)]
+        if name not in ("engine", "public_message"):
+            return ()
+        message = engine.decode(getattr(parsed, name).payload)
+        message = frames.bare.opened(message) or message
+        if isinstance(message, Approvals) or (author_of(message) and frames.adversary.is_proposal(message)):
+            return ()
+        return message.claims()[1:] if author_of(message) else message.claims()
+
+
 def _make(context: LiarContext) -> HostedNode:
     frames = make_frames(context)
     votes, phase = frames.adversary.votes, context.parameters["phase"]
-    return WithholdVotes(frames.node, votes if phase == 0 or not votes else (votes[(phase - 1) % len(votes)],))
+    kinds = votes if phase == 0 or not votes else (votes[(phase - 1) % len(votes)],)
+    return WithholdCertificates(frames, kinds)
 
 
 KIND = LiarKind(
     "withhold-votes",
-    "proposes and does not vote",
+    "proposes, and sends neither votes nor certificates that it has signed, except inside its own blocks",
     _make,
     suits=can_forge,
     parameters={"phase": Parameter(0, 0, 8, "which of the protocol's votes it withholds, from 1 on; 0: all")},

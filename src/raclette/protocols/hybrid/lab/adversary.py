@@ -108,6 +108,7 @@ class HybridAdversary(Adversary[Core]):
     ACCEPTED = ("entry-out-of-thin-air", "complaint-without-cause")
     PROPOSALS = (DailyBlock,)
     votes = ("prepare", "vote", "commit", "finalize", "entry")
+    mined = ("snail-block", "snail-blocks")
 
     def prepare(self) -> None:
         self.entries: dict[Entry, None] = {}
