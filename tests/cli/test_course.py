@@ -64,7 +64,7 @@ COLUMNS = {
     "quorum": lambda report: str(quorum(report)),
     "two quorums share": lambda report: str(2 * quorum(report) - report["nodes"]),
     "result": result,
-    "reverted payments": lambda report: percent(report, "reverted"),
+    "reverted payments": lambda report: percent(report, "won"),
     "pool's share of the chain": lambda report: percent(report, "made"),
     "formula": lambda report: percent(report, "gives"),
 }

@@ -2,24 +2,26 @@
 
 from typing import Any
 
+import pytest
+
 from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis, follow, standstills
-from raclette.lab.report.run_summary import DEEDS, POOLS, answer
-from raclette.lab.scenario import open_scenario, read_scenario
+from raclette.lab.report.run_summary import answer
+from raclette.lab.scenario import open_scenario, read_scenario, run_seed
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.liars import LIARS
 from raclette.sim.record import FaultPeriod, RunRecord, TransactionTimes
 
 CALM: dict[str, Any] = {
     "protocol": "pbft", "ledger": "bank", "nodes": 4, "fidelity": "full", "agreed": True, "height": 10, "evidence": 0,
     "transactions": 20, "submitted": 20, "p50_ms": 2.6, "p99_ms": 2.7, "messages": {"vote": 400}, "liars": {},
-    "violations": [],
+    "violations": [], "seed": 1,
 }  # fmt: skip
 
 
 def pool(lie: str, **earned: Any) -> dict[str, Any]:
     """A run in which node 0 cheats, with 42 % of the hash power."""
     groups = {"honest": {"main": 42}, lie: {"hash_share": 0.42, "main": 38, **earned}}
-    return CALM | {"protocol": "nakamoto", "height": 80, "liars": {"n00": lie}, "attack": {"groups": groups}}
+    attack = {"groups": groups, "height": 80}
+    return CALM | {"protocol": "nakamoto", "height": 80, "liars": {"n00": lie}, "attack": attack}
 
 
 def test_answer_compares_pool_revenue_with_share_and_formula() -> None:
@@ -40,10 +42,11 @@ def test_answer_names_violation_and_responsible_nodes() -> None:
     liars = {"n01": "equivocate lie_percent=60", "n03": "equivocate lie_percent=60"}
     run = CALM | {"agreed": False, "violations": broken, "verdict": "n01 and n03", "liars": liars}
     deed, _, what, blame = answer([run])
-    assert deed == "Nodes 1 and 3 equivocated between two halves of the network."
+    assert deed == "Nodes 1 and 3 had the role 'equivocate'."
     assert what == "Two honest nodes have decided on different blocks at one height: height 2 twice."
     assert blame == "Responsible: n01 and n03."
     assert "(1 of 2 runs)" in answer([run, CALM | {"liars": liars}])[2]
+    assert answer([CALM, run | {"seed": 7}])[-1] == "Responsible with seed 7: n01 and n03."
 
 
 def test_answer_gives_recovery_time_after_crash() -> None:
@@ -60,7 +63,7 @@ def test_answer_says_whether_partitioned_network_made_progress() -> None:
     halves = FaultEffect("partition", "groups=((0, 1), (2, 3)) one_way=False", 0, 3 * SECOND, 3 * SECOND, went_on=False)
     parted, *_ = answer([CALM], [RunAnalysis((halves,), pace=MILLISECOND)])
     assert parted.startswith("The network was in two parts (nodes 0 and 1 | nodes 2 and 3) for 3 s, ")
-    assert parted.endswith("and nothing was decided until it was over.")
+    assert parted.endswith("and none of the workload was executed in that time.")
 
 
 def test_standstills_exclude_time_without_waiting_transactions() -> None:
@@ -72,7 +75,7 @@ def test_answer_of_healthy_run_gives_latency_and_message_cost() -> None:
     assert answer([CALM]) == [
         "Half of the payments were executed within 2.6 ms.",
         "A block cost 40 messages between 4 nodes.",
-        "All 20 payments were executed and no two honest nodes ever decided differently.",
+        "All 20 payments were executed and no two honest nodes finalised different blocks.",
     ]
 
 
@@ -87,8 +90,50 @@ def test_answer_lists_successful_and_reverted_contract_calls() -> None:
     assert first == "robber.rob(careless) succeeded, and robber.rob(mended) reverted."
 
 
-def test_answer_has_a_description_for_every_lie() -> None:
-    assert {*DEEDS, *POOLS, "private-chain"} == LIARS.keys()
+def test_answer_describes_no_call_that_was_not_checked_or_not_executed() -> None:
+    file, run = open_scenario("evm-robbed-vault"), CALM | {"ledger": "evm"}
+    for values, report in (({"checkers": ["agreement"]}, run), ({}, run | {"transactions": 1})):
+        assert "robber" not in " ".join(answer([report], scenario=read_scenario(file, values)))
+
+
+def test_answer_names_the_seed_of_the_run_that_it_describes() -> None:
+    crash = FaultEffect("crash", "node=0", 0, SECOND)
+    courses = [RunAnalysis(seed=4, given_up=3, by=(1,)), RunAnalysis((crash,), seed=5)]
+    assert answer([CALM, CALM], courses)[:2] == [
+        "With seed 5, node 0 lost power for 1 s.",
+        "With seed 4, node 1 had a reorganisation of 3 blocks.",
+    ]
+
+
+def test_answer_counts_many_faults_by_kind() -> None:
+    faults = tuple(FaultEffect(what, "", at, at + 1) for at, what in enumerate(["crash", "partition"] * 2))
+    assert answer([CALM], [RunAnalysis(faults)])[0] == "There were 4 faults (crash: 2, partition: 2)."
+
+
+def test_answer_counts_unexecuted_payments_of_the_warm_up() -> None:
+    record = RunRecord("pbft", 1, 4, end=3 * SECOND, warm_up=SECOND, orders=[TransactionTimes(0, -1)])
+    assert "1 of the payments was not executed by the end." in answer([CALM], [follow(record)])
+
+
+def summary(name: str, values: dict[str, Any]) -> str:
+    scenario = read_scenario(open_scenario(name), values | {"workload.count": 4})
+    outcome = run_seed(scenario, 1)
+    return " ".join(answer([outcome.report], [outcome.course], scenario))
+
+
+@pytest.mark.slow
+def test_answer_speaks_of_agreement_only_if_a_block_became_final() -> None:
+    for quorum, is_final in (("1/3", False), ("2/3", True)):
+        said = summary("ballot-double-spenders", {"protocol.quorum": quorum, "faults": [], "workload.mischief": 0})
+        assert ("no two honest nodes" in said) == is_final
+
+
+@pytest.mark.slow
+def test_answer_gives_the_share_that_the_liars_hold() -> None:
+    said = summary("pbft-crash", {"liars": [{"kind": "silent", "nodes": "30%"}]})
+    assert "had the role 'silent'. Liars held 25 % of the seats at the start." in said
+    said = summary("pbft-crash", {"liars": [{"kind": "silent", "nodes": "10%"}]})
+    assert said.startswith("10 % of the seats (liars[0].nodes) selected no node.")
 
 
 def test_answer_uses_the_singular_for_one_transaction() -> None:

@@ -153,8 +153,8 @@ def test_the_report_of_a_run_is_one_page_with_pictures_and_tables(tmp_path: Path
     commands = {"replay": "raclette sim x --seeds 2", "replay_of": "raclette sim x --seed {}".format}
     page = write_run_report(runs, tmp_path, title="Crash <and> silence", scenario="nodes = 4", **commands)
     text = page.read_text()
-    assert "Node 3 sent no messages." in text
-    assert "Node 1 lost power for 1 s" in text
+    assert "Node 3 had the role" in text
+    assert ", node 1 lost power for 1 s" in text
     assert "All 40 payments were executed in 2 runs" in text
     assert "Crash &lt;and&gt; silence" in text
     assert "<pre>raclette sim x --seeds 2</pre>" in text

@@ -33,13 +33,13 @@ def run(**changes: Any) -> RunRecord:
 def test_answer_reports_a_standstill_that_is_the_only_wait() -> None:
     fault = FaultPeriod(SECOND, 3 * SECOND, "partition", "groups=((0, 1), (2, 3))")
     course = follow(run(orders=[TransactionTimes(SECOND, 3 * SECOND + 1)], faults=[fault]))
-    assert answer([REPORT], [course])[0].endswith("and nothing was decided until it was over.")
+    assert answer([REPORT], [course])[0].endswith("and none of the workload was executed in that time.")
 
 
 def test_answer_reports_a_dead_chain_and_its_unfinished_transactions() -> None:
     course = follow(run(orders=[TransactionTimes(SECOND, NEVER), TransactionTimes(2 * SECOND, NEVER)], faults=[CRASH]))
     trouble, unfinished, _ = answer([REPORT | {"transactions": 0}], [course])
-    assert "nothing was decided" in trouble
+    assert "none of the workload was executed" in trouble
     assert unfinished == "2 of the payments were not executed by the end."
     assert course.troubles[0].wait == 58 * SECOND
 
@@ -55,7 +55,7 @@ def test_answer_survives_a_seed_that_raised() -> None:
 
 def cheating(lie: str) -> dict[str, Any]:
     groups = {lie: {"hash_share": 0.4, "main": 1}}
-    return REPORT | {"protocol": "nakamoto", "liars": {"n00": lie}, "attack": {"groups": groups}}
+    return REPORT | {"protocol": "nakamoto", "liars": {"n00": lie}, "attack": {"groups": groups, "height": 3}}
 
 
 def test_answer_takes_the_block_interval_from_the_blocks() -> None:

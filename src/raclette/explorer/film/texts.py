@@ -125,7 +125,7 @@ PROPERTIES: Mapping[str, str] = {
     "common-prefix": "A reorganisation exceeded the confirmation depth",
     "chain-quality": "Honest miners made too few blocks",
     "chain-growth": "The chain grows too slowly",
-    "liveness": "The network makes no progress",
+    "liveness": "The network has not finished its work in time",
     "progress": "No payment gets through",
     "validity": "A block breaks the rules of the ledger",
     "exactly-once": "A payment was carried out twice, or not at all",

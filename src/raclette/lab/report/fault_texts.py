@@ -2,8 +2,8 @@
 
 import re
 from ast import literal_eval
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
 from typing import Any
 
 from raclette.lab.figures.amounts import say_time
@@ -13,7 +13,7 @@ from raclette.primitives.units import MILLISECOND
 
 # Nodes that a sentence names one by one.
 NAMED_MAX = 4
-# More faults of one kind are summarised in one sentence.
+# More faults are summarised in one sentence.
 _TOLD_MAX = 3
 # A standstill of this many times the usual one counts as a pause.
 _NOTABLE = 2.5
@@ -30,7 +30,7 @@ _BEFALLS = {
     "pause": "paused",
     "standstill": "paused",
     "slow-processor": "had a slow processor",
-    "lose-frames": "received nothing",
+    "lose-frames": "was set to lose incoming frames",
     "slow-disk": "had a slow disk",
     "full-disk": "had a full disk",
     "skew-clock": "had a wrong clock",
@@ -70,14 +70,15 @@ def what_happened(what: str, parts: Sequence[dict[str, Any]]) -> str:
         return f"{them({part['node'] for part in parts})} {_BEFALLS[what]}"
     if what == "partition":
         number = _NUMBERS.get(len(first["groups"]), str(len(first["groups"])))
-        return f"the network was in {number} parts ({' | '.join(them(side) for side in first['groups'])})"
+        way = " in one direction" if first.get("one_way") else ""
+        return f"the network was in {number} parts{way} ({' | '.join(them(side) for side in first['groups'])})"
     if what in ("cut-link", "slow-link"):
+        if len(parts) > 1:
+            return f"{len(parts)} links were {'slow' if what == 'slow-link' else 'cut'}"
         return f"nodes {first['a']} and {first['b']} {'had a slow link' if what == 'slow-link' else 'lost their link'}"
     if what == "skip-time":
         return f"the clocks jumped ahead, with {them(first['nodes']) if first['nodes'] else 'all nodes'} down"
-    return {"impair": "messages were lost, delayed or duplicated", "churn": "nodes went offline in turn"}.get(
-        what, what
-    )
+    return {"impair": "links were impaired", "churn": "nodes went offline in turn"}.get(what, what)
 
 
 def short_name(what: str, detail: str) -> str:
@@ -86,42 +87,52 @@ def short_name(what: str, detail: str) -> str:
     return " | ".join(them(side) for side in found["groups"]) if what == "partition" else what_happened(what, [found])
 
 
+def of_seed(sentence: str, course: RunAnalysis, courses: Sequence[RunAnalysis]) -> str:
+    """Begin a sentence about one run, with its seed if there are several `courses`."""
+    return f"With seed {course.seed}, {sentence}" if len(courses) > 1 else capital(sentence)
+
+
 def say_troubles(courses: Sequence[RunAnalysis], *, mined: bool) -> Iterator[str]:
     """Describe the faults of the worst run. Stalls are omitted for `mined` chains, where each partition continues."""
-    if not courses or not courses[0].troubles:
+    if not any(course.troubles for course in courses):
         return
-    worst = max(courses, key=lambda course: max(trouble.still for trouble in course.troubles))
-    for slow, some in groupby(
-        worst.troubles, key=lambda each: each.what in _SLOWING and _BEFALLS.get(each.what, each.what)
-    ):
-        together = list(some)
-        at_once = groupby(together, key=lambda each: (each.what, each.start, each.end))
-        groups = [together] if slow else [list(group) for _, group in at_once]
-        if len(groups) > _TOLD_MAX:
-            longest = max((group[0] for group in groups), key=lambda each: each.still)
-            happened = _BEFALLS.get(longest.what, "was affected by a fault")
-            yield f"{len(groups)} times a node {happened}{'' if mined else _effect(longest, worst, 'at most ')}."
-            continue
-        for group in groups:
-            said = capital(what_happened(group[0].what, [details(each.detail) for each in group]))
-            lasted = say_time(max(each.end - each.start for each in group) / MILLISECOND)
-            yield f"{said} for {lasted}{'' if mined else _effect(group[0], worst)}."
+    worst = max(courses, key=lambda course: max((trouble.still for trouble in course.troubles), default=-1))
+    simultaneous: dict[tuple[str, int, int], list[FaultEffect]] = {}
+    for trouble in worst.troubles:
+        kind = _BEFALLS.get(trouble.what, trouble.what)
+        simultaneous.setdefault((kind, trouble.start, trouble.end), []).append(trouble)
+    if len(simultaneous) > _TOLD_MAX:
+        yield of_seed(_many_faults(worst, mined=mined), worst, courses)
+        return
+    for (_, start, end), group in simultaneous.items():
+        said = what_happened(group[0].what, [details(each.detail) for each in group])
+        effect = "" if mined else _effect(group[0], worst)
+        yield of_seed(f"{said} for {say_time((end - start) / MILLISECOND)}{effect}.", worst, courses)
 
 
-def _effect(trouble: FaultEffect, course: RunAnalysis, most: str = "") -> str:
-    """Describe the fault's effect, or return "" if no transaction waited. `most` prefixes the stall's length."""
+def _many_faults(course: RunAnalysis, *, mined: bool) -> str:
+    """Count the faults by kind, and state the longest standstill that overlaps one."""
+    kinds = ", ".join(f"{kind}: {count}" for kind, count in Counter(each.what for each in course.troubles).items())
+    still = 0 if mined else max(each.still for each in course.troubles)
+    effect = f", at which transactions stood still for at most {say_time(still / MILLISECOND)}" if still else ""
+    return f"there were {len(course.troubles)} faults ({kinds}){effect}."
+
+
+def _effect(trouble: FaultEffect, course: RunAnalysis) -> str:
+    """Describe what became of the workload during the fault, or return "" if no transaction waited."""
     wait, usual, still = (say_time(each / MILLISECOND) for each in (trouble.wait, course.usual, trouble.still))
     if not trouble.still:
         return ""
     if trouble.what in _SLOWING:
-        if not course.usual:
-            return f"; half of the transactions took more than {wait}"
-        return f": transactions took {wait} instead of {usual}" if trouble.wait > 1.5 * course.usual else ""
-    others = "payments" if trouble.what == "partition" else "the others"
+        if trouble.wait <= 1.5 * course.usual:
+            return ""
+        instead = f" instead of {usual}" if course.usual else ""
+        return f"; half of the transactions sent in that time waited at least {wait}{instead}"
+    if not trouble.executed:
+        return ", and none of the workload was executed in that time"
+    others = "the others" if trouble.what in _BEFALLS else "transactions"
     if trouble.still < _NOTABLE * course.pace:
-        return f", and {others} went on without a pause"
+        return f", and {others} went on with pauses of at most {still}"
     if trouble.went_on:
-        return f", and after {most}{still} {others} went on"
-    if 0.8 * (trouble.end - trouble.start) < trouble.still < 1.2 * (trouble.end - trouble.start):
-        return ", and nothing was decided until it was over"
-    return f", and for {most}{still} nothing was decided"
+        return f", and after {still} {others} went on"
+    return f", and for {still} none of the workload was executed"

@@ -13,7 +13,7 @@ class FaultEffect(NamedTuple):
     """The effect of one fault; times in ns, 0 if none.
 
     `still` is the longest standstill that overlaps it, and `went_on` whether that ended before the fault did. `wait` is
-    the median latency of the transactions sent during it.
+    the median latency of the transactions sent during it, and `executed` the number of those executed during it.
     """
 
     what: str
@@ -23,6 +23,7 @@ class FaultEffect(NamedTuple):
     still: int = 0
     went_on: bool = True
     wait: int = 0
+    executed: int = 0
 
 
 class RunAnalysis(NamedTuple):
@@ -48,13 +49,16 @@ class RunAnalysis(NamedTuple):
     # The metrics `latency-p50` and `latency-p99` (ms), and `messages-per-block`.
     waits: tuple[float | None, float | None] | None = None
     messages: float | None = None
-    # The metrics `block-interval` (ns) and `unfinished`, and the end of the warm-up (ns).
+    # The metric `block-interval` (ns), the unexecuted transactions of the whole run, and the end of the warm-up (ns).
     interval: float | None = None
     unfinished: int = 0
     warm_up: int = 0
     # Completed validator changes, and the metric `border-pause` (ns).
     borders: int = 0
     border_pause: int | None = None
+    seed: int = 0
+    # Whether a block after genesis became final.
+    has_final: bool = False
 
 
 def follow(record: RunRecord) -> RunAnalysis:
@@ -62,13 +66,17 @@ def follow(record: RunRecord) -> RunAnalysis:
     stands = standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
     waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
-    faults = [fault._replace(end=record.end if fault.end == NEVER else fault.end) for fault in record.faults]
+    faults = [
+        fault._replace(end=record.end if fault.end == NEVER else min(fault.end, record.end))
+        for fault in record.faults
+        if fault.start <= record.end
+    ]
     calm = [wait for sent, wait in waits if not any(fault.start <= sent < fault.end for fault in faults)]
     changes = [change for change in record.heads if record.honest[change.node]]
     deepest = max((change.removed for change in changes), default=0)
     decided, latencies = measures.decided_blocks(record), measures.latencies(record)
     return RunAnalysis(
-        troubles=tuple(_pass(fault, stands, waits) for fault in faults),
+        troubles=tuple(_pass(fault, stands, waits, record.orders) for fault in faults),
         usual=median_low(calm) if calm else 0,
         pace=_pace(stands, faults),
         still=max((end - start for start, end in stands), default=0),
@@ -86,10 +94,12 @@ def follow(record: RunRecord) -> RunAnalysis:
         if record.traffic and (blocks := len(measures.chain_blocks(record)))
         else None,
         interval=measures.block_interval(record),
-        unfinished=len(latencies.censored),
+        unfinished=sum(sent != NEVER and done == NEVER for sent, done in record.orders),
         warm_up=record.warm_up,
         borders=len(record.terms[1:]),
         border_pause=border_pause(record),
+        seed=record.seed,
+        has_final=any(block.final for block in record.blocks[1:]),
     )
 
 
@@ -131,12 +141,18 @@ def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[FaultPeriod]) -> i
     return median_low(usual) if usual else 0
 
 
-def _pass(fault: FaultPeriod, stands: Sequence[tuple[int, int]], waits: Sequence[tuple[int, int]]) -> FaultEffect:
+def _pass(
+    fault: FaultPeriod,
+    stands: Sequence[tuple[int, int]],
+    waits: Sequence[tuple[int, int]],
+    orders: Sequence[TransactionTimes],
+) -> FaultEffect:
     touching = [(done - begin, done) for begin, done in stands if begin < fault.end and done > fault.start]
     still, done = max(touching, default=(0, 0))
     meanwhile = [wait for sent, wait in waits if fault.start <= sent < fault.end]
     wait = median_low(meanwhile) if meanwhile else 0
-    return FaultEffect(fault.what, fault.detail, fault.start, fault.end, still, done < fault.end, wait)
+    executed = sum(fault.start <= order.executed < fault.end for order in orders)
+    return FaultEffect(fault.what, fault.detail, fault.start, fault.end, still, done < fault.end, wait, executed)
 
 
 def _spread(record: RunRecord) -> tuple[int, int]:
@@ -147,7 +163,7 @@ def _spread(record: RunRecord) -> tuple[int, int]:
 def _largest(record: RunRecord) -> tuple[float, float]:
     """Return the largest miner's shares of hash power and chain; zeros without mining."""
     chain = [block.miner for block in record.blocks if block.canonical and block.miner != UNKNOWN]
-    if not chain or not sum(record.power):
+    if not chain or not sum(record.hash_power):
         return 0.0, 0.0
     miner = record.power.index(max(record.power))
     return record.power[miner] / sum(record.power), chain.count(miner) / len(chain)

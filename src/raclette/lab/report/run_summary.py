@@ -1,6 +1,8 @@
 """Summary sentences of a run's report, generated from its results.
 
-The first describes the attack or fault and its effect; the last names violations and the responsible nodes.
+The first describes the attack or fault and its effect; the last names violations and the responsible nodes. What
+happened is counted from the run, at honest nodes; a setting is worded as one. A sentence about one of several runs
+names its seed.
 """
 
 import re
@@ -9,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 from raclette.lab.figures.amounts import digits, say, say_time
 from raclette.lab.report.double_spend_texts import say_double_spends, total_double_spends
-from raclette.lab.report.fault_texts import say_troubles, them
+from raclette.lab.report.fault_texts import of_seed, say_troubles, them
+from raclette.lab.report.liar_texts import roles_of, say_empty_shares, say_power, say_role, say_shares
 from raclette.lab.report.names import capital, counted, listed
 from raclette.lab.report.run_analysis import RunAnalysis
 from raclette.lab.report.statistics import mean
@@ -20,38 +23,10 @@ from raclette.protocols import declaration_of, has_mining_rule
 if TYPE_CHECKING:
     from raclette.lab.scenario.contracts import Call
     from raclette.lab.scenario.model import Scenario
+    from raclette.lab.scenario.resolve import Resolved
 
 Report = Mapping[str, Any]
 
-# Predicate for each kind of lie, after "Node 3" or "Nodes 0 and 4". Pools are described by their revenue instead.
-DEEDS = {
-    "silent": "sent no messages",
-    "selective": "sent no messages to some peers",
-    "delay": "delayed all messages",
-    "twins": "ran two instances with one key, each connected to different peers",
-    "equivocate": "equivocated between two halves of the network",
-    "withhold-votes": "proposed blocks and never voted",
-    "forge": "sent forged and stolen votes",
-    "mutate": "sent altered messages to some peers",
-    "adversary": "sent false protocol messages to half of the others",
-    "spam": "flooded peers with useless messages",
-    "cheap-requests": "flooded peers with block requests",
-    "replay": "replayed old messages of other nodes",
-    "sybil": "advertised data and never delivered it",
-    "slow-reader": "asked for large answers and read none",
-    "withhold": "mined blocks and published none",
-    "time-warp": "put false timestamps into blocks",
-    "eclipse": "isolated one victim on a separate chain",
-    "balance": "tried to keep two halves of the network on branches of equal weight",
-    "nothing-at-stake": "mined on every branch at once",
-    "long-range": "offered newcomers a forged history",
-    "false-headers": "mined invalid blocks",
-    "false-history": "served headers without certificates, and invented ones",
-    "bodies": "sent blocks whose transactions do not match the header",
-    "lawless": "proposed blocks with forbidden transactions, or above the limits",
-    "censor": "refused all transactions",
-    "front-run": "front-ran other traders",
-}
 # Decimals after the second.
 _LONG = re.compile(r"(?<=\.\d\d)\d+")
 # Lies whose effect is measured in blocks.
@@ -70,19 +45,19 @@ def answer(
     if ended and ended[0].get("fidelity") == "instant":
         sentences += _race(ended)
     elif ended:
-        course = max(courses, key=lambda each: (each.given_up, each.still), default=RunAnalysis())
-        mined = declaration_of(ended[0]["protocol"]).final_by_work
-        sentences += [*_deeds(ended), *_lies(ended, courses, scenario), *say_troubles(courses, mined=mined)]
-        if sentences and not mined and not course.troubles:
+        plans, mined = _plans(ended, scenario), declaration_of(ended[0]["protocol"]).final_by_work
+        sentences += [*_liars(ended, plans), *_slippage(ended), *_lies(ended, courses, scenario)]
+        sentences += say_troubles(courses, mined=mined)
+        if sentences and not mined and not any(course.troubles for course in courses):
             sentences += _waits(ended, courses)
-        sentences += [*_borders(courses), *_given_up(ended[0], course), *_clients(ended, scenario)]
-        sentences += [] if sentences else [*_pace(ended, courses)]
+        sentences += [*_borders(courses), *_given_up(ended, courses), *_clients(ended, scenario)]
+        sentences = [*say_empty_shares(plans), *(sentences or _pace(ended, courses))]
         sentences += _unfinished(ended, courses)
     if error := next(filter(None, (report.get("ledger_error") for report in ended)), ""):
         sentences.insert(0, f"The ledger's code failed: {error}.")
     several = len(reports) > 1
     watched = scenario.checkers if scenario is not None else ()
-    return [*sentences, *(_broken(reports, several=several) or _held(ended, watched, several=several))]
+    return [*sentences, *(_broken(reports, several=several) or _held(ended, courses, watched, several=several))]
 
 
 def attack_result(reports: Sequence[Report]) -> str:
@@ -90,12 +65,26 @@ def attack_result(reports: Sequence[Report]) -> str:
     ended = [report for report in reports if "height" in report]
     if ended and ended[0].get("fidelity") == "instant":
         return next(_race(ended))
-    roles = {lie.split()[0] for report in ended for lie in report["liars"].values()}
+    roles = roles_of(ended)
     if "private-chain" in roles or any(total_double_spends(ended, key) for key in ("replaced", "both_stayed")):
         return next(say_double_spends(ended), "No double spend was attempted.")
     if "front-run" in roles:
-        return " ".join(_deeds(ended))
+        return next(_slippage(ended), "")
     return next(_lies(ended, (), None), "")
+
+
+def _plans(reports: Sequence[Report], scenario: "Scenario | None") -> "list[Resolved]":
+    """Return what each run's seed made of the scenario's liars and faults."""
+    from raclette.lab.scenario.resolve import resolve  # late, since that package imports this module
+
+    if scenario is None or not (scenario.liars or scenario.faults):
+        return []
+    return [resolve(scenario, report["seed"]) for report in reports]
+
+
+def _averaged(reports: Sequence[Report]) -> str:
+    """Return the remark for a sentence whose numbers are means over the runs."""
+    return f" (mean of {len(reports)} runs)" if len(reports) > 1 else ""
 
 
 def _borders(courses: Sequence[RunAnalysis]) -> Iterator[str]:
@@ -103,7 +92,8 @@ def _borders(courses: Sequence[RunAnalysis]) -> Iterator[str]:
     if borders := min((course.borders for course in courses), default=0):
         pause = max(course.border_pause or 0 for course in courses)
         waited = f"; payments paused for at most {say_time(pause / MILLISECOND)} at a border" if pause else ""
-        yield f"The network completed {counted(borders, 'validator change')}{waited}."
+        least = "at least " if any(course.borders > borders for course in courses) else ""
+        yield f"The network completed {least}{counted(borders, 'validator change')}{waited}."
 
 
 # Races
@@ -117,8 +107,8 @@ def _race(reports: Sequence[Report]) -> Iterator[str]:
     ended = won + sum(group.get("failures", 0) for group in groups)
     if ended:
         deep = _parameter(groups[0]["lie"], "confirmations")
-        after = f", each after {counted(int(deep), 'confirmation')}" if deep else ""
-        yield f"With {share} of the hash power the attacker reverted {_part(won, ended)} of the payments{after}."
+        after = f" against {counted(int(deep), 'confirmation')}" if deep else ""
+        yield f"With {share} of the hash power the attacker won {_part(won, ended)} of the races{after}."
         if "success-rate" in theory:
             yield f"The formula of Rosenfeld gives {say(theory['success-rate'], '0 to 1')}."
         return
@@ -155,20 +145,22 @@ def _lies(reports: Sequence[Report], courses: Sequence[RunAnalysis], scenario: "
     groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
         mine = [group for _, name, group in groups if name == lie]
-        share, kind = mine[0]["hash_share"], lie.split()[0]
+        shares, kind = [group["hash_share"] for group in mine], lie.split()[0]
         if kind in _FOR_BLOCKS:
-            heights = sum(report["height"] for report, name, _ in groups if name == lie)
+            heights = sum(report["attack"]["height"] for report, name, _ in groups if name == lie)
             made = _part(sum(group["main"] for group in mine), heights)
             who = "The pool" if kind in (*POOLS, "private-chain") else "The attackers"
-            yield f"{who} had {say(share, '0 to 1')} of the hash power and made {made} of the main chain."
+            yield f"{who} had {say_shares(shares)} of the hash power and made {made} of the main chain."
             yield from _rewards(mine, reports)
-            if kind == "selfish" and 2 * share < 1 and not has_mining_rule(reports[0]["protocol"]):
-                yield _formula(share)
+            is_one_minority = len(set(shares)) == 1 and 2 * shares[0] < 1
+            if kind == "selfish" and is_one_minority and not has_mining_rule(reports[0]["protocol"]):
+                yield _formula(shares[0])
             intervals = [course.interval for course in courses if course.interval is not None]
             if kind == "time-warp" and len(intervals) == len(reports):
                 wanted = scenario.protocol.parameters.get("block_interval_s") if scenario is not None else None
                 instead = f"; the target is {say(wanted, 's')}" if wanted else ""
-                yield f"A block came every {say_time(mean(intervals).value / MILLISECOND)}{instead}."
+                interval = say_time(mean(intervals).value / MILLISECOND)
+                yield f"A block came every {interval}{_averaged(reports)}{instead}."
 
 
 def _formula(share: float) -> str:
@@ -179,37 +171,37 @@ def _formula(share: float) -> str:
     return f"In the long run the formula of Eyal and Sirer gives it {low} to {high} %, depending on gamma."
 
 
-def _deeds(reports: Sequence[Report]) -> Iterator[str]:
-    for lie in dict.fromkeys(lie.split()[0] for report in reports for lie in report["liars"].values()):
-        if lie not in DEEDS:
-            continue
-        who = [[int(name[1:]) for name, told in r["liars"].items() if told.split()[0] == lie] for r in reports]
-        number = len(who[0])
-        names = them(who[0]) if all(each == who[0] for each in who) else counted(number, "node")
-        cost = _slippage(reports) if lie == "front-run" else ""
-        beyond = f", which is more than {reports[0]['protocol']} tolerates" if reports[0].get("beyond") else ""
-        yield f"{capital(names)} {DEEDS[lie]}{cost}{beyond}."
+def _liars(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterator[str]:
+    """State the liars' roles and power, except what the sentence about a pool's revenue says."""
+    roles = roles_of(reports)
+    is_one_pool = len(roles) == 1 and roles[0] in _FOR_BLOCKS
+    yield from (say_role(reports, role) for role in roles if not (is_one_pool and role in POOLS))
+    yield from say_power(reports, () if is_one_pool else plans)
 
 
-def _slippage(reports: Sequence[Report]) -> str:
-    found = [report["trades"]["slippage_percent"] for report in reports if report.get("trades")]
-    if not found:
-        return ""
-    lost = mean(found).value
-    return f": these received {say(abs(lost), '%')} {'less' if lost >= 0 else 'more'} than in submission order"
+def _slippage(reports: Sequence[Report]) -> Iterator[str]:
+    traded = [report for report in reports if report.get("trades")]
+    if traded and "front-run" in roles_of(reports):
+        lost = mean([report["trades"]["slippage_percent"] for report in traded]).value
+        amount = f"{say(abs(lost), '%')} {'less' if lost >= 0 else 'more'}"
+        yield f"Traders received {amount} than in submission order{_averaged(traded)}."
 
 
-def _given_up(report: Report, course: RunAnalysis) -> Iterator[str]:
-    if course.given_up > 1:
+def _given_up(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
+    """Describe the deepest reorganisation."""
+    if any(course.given_up > 1 for course in courses):
+        report, course = max(zip(reports, courses, strict=False), key=lambda run: run[1].given_up)
         others = report["nodes"] - len(report["liars"])
-        who = "All honest nodes" if report["liars"] and len(course.by) == others else capital(them(course.by))
-        yield f"{who} had a reorganisation of {course.given_up} blocks."
+        who = "all honest nodes" if report["liars"] and len(course.by) == others else them(course.by)
+        yield of_seed(f"{who} had a reorganisation of {course.given_up} blocks.", course, courses)
 
 
 def _clients(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
     """Describe double spends and contract calls."""
     yield from say_double_spends(reports)
-    if scenario is not None and all(report["agreed"] for report in reports):
+    if scenario is None or (scenario.checkers and "outcomes" not in scenario.checkers):
+        return
+    if all(report["agreed"] and report["transactions"] >= report["submitted"] for report in reports):
         yield from _calls(scenario.workload.calls)
 
 
@@ -229,16 +221,16 @@ def _calls(calls: "Sequence[Call]") -> Iterator[str]:
 
 def _pace(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
     first = reports[0]
-    share, made = courses[0].largest if courses else (0.0, 0.0)
+    shares, averaged = [course.largest[0] for course in courses], _averaged(reports)
     if declaration_of(first["protocol"]).final_by_work and courses:
         lost, blocks = sum(course.lost for course in courses), sum(course.made for course in courses)
-        if share > 2 / first["nodes"]:
-            made = mean([course.largest[1] for course in courses]).value
+        if min(shares) > 2 / first["nodes"]:
+            share, made = mean(shares).value, mean([course.largest[1] for course in courses]).value
             parts = f"{say(share, '0 to 1')} of the hash power and made {say(made, '0 to 1')} of the main chain"
-            yield f"The largest of {first['nodes']:,} miners had {parts}."
+            yield f"The largest of {first['nodes']:,} miners had {parts}{averaged}."
         if all(min(course.spread) for course in courses):
             half, most = (say_time(mean([c.spread[part] for c in courses]).value / MILLISECOND) for part in (0, 1))
-            yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}."
+            yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}{averaged}."
         if blocks:
             yield f"{_part(lost, blocks)} of the blocks were stale."
         return
@@ -249,8 +241,8 @@ def _pace(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator
     if is_known and all(report["height"] and report["messages"] for report in reports):
         each = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
         final = mean([course.final for course in courses]).value if courses and all(c.final for c in courses) else 0
-        after = f", and was final after {say_time(final / MILLISECOND)}" if final else ""
-        yield f"A block cost {each:,.0f} messages between {first['nodes']:,} nodes{after}."
+        after = f", and was final after a median of {say_time(final / MILLISECOND)}" if final else ""
+        yield f"A block cost {each:,.0f} messages between {first['nodes']:,} nodes{after}{averaged}."
 
 
 def _waits(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
@@ -260,7 +252,7 @@ def _waits(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterato
     if len(half) == len(waits):
         median, high = mean(half).value, mean(most).value if len(most) == len(waits) else 0
         slow = f", and 99 % within {say_time(high)}" if high > 1.5 * median else ""
-        yield f"Half of the {_many(reports[0])} were executed within {say_time(median)}{slow}."
+        yield f"Half of the {_many(reports[0])} were executed within {say_time(median)}{slow}{_averaged(reports)}."
 
 
 def _unfinished(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
@@ -278,23 +270,25 @@ def _many(report: Report) -> str:
 # How it ended
 
 
-def _held(reports: Sequence[Report], watched: Sequence[str], *, several: bool) -> list[str]:
+def _held(
+    reports: Sequence[Report], courses: Sequence[RunAnalysis], watched: Sequence[str], *, several: bool
+) -> list[str]:
     """Describe runs without violations. `watched` is empty if all checkers were active."""
     done, sent = (sum(report[key] for report in reports) for key in ("transactions", "submitted"))
     runs = f" in {counted(len(reports), 'run')}" if several else ""
     mined = reports[0].get("fidelity") == "instant" or declaration_of(reports[0]["protocol"]).final_by_work
     kept = "All selected checks passed" if watched else "All checks passed"
     if mined and attack_result(reports):
-        return [f"The honest nodes broke no {'selected ' if watched else ''}rule of the protocol{runs}."]
+        return [f"No {'selected ' if watched else ''}check found an honest node breaking a rule{runs}."]
     if mined and reports[0]["liars"]:
         return [f"{kept}{runs}."]
     executed = "the only transaction was" if sent == 1 else f"all {sent:,} {_many(reports[0])} were"
     found = [f"{executed} executed{runs}"] if sent and done >= sent else []
-    if not mined and (not watched or "agreement" in watched):
-        found.append("no two honest nodes ever decided differently")
+    if not mined and all(course.has_final for course in courses) and (not watched or "agreement" in watched):
+        found.append("no two honest nodes finalised different blocks")
     proofs = max(report.get("evidence", 0) for report in reports)
     if proofs:
-        found.append(f"{counted(proofs, 'proof')} of misbehaviour {'was' if proofs == 1 else 'were'} recorded")
+        found.append(f"a node held {'up to ' if several else ''}{counted(proofs, 'proof')} of misbehaviour")
     return [f"{capital(listed(found))}."] if found else [f"{kept}{runs}."]
 
 
@@ -307,8 +301,8 @@ def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
             first.setdefault(violation["checker"], violation["detail"])
         for checker in {violation["checker"] for violation in report["violations"]}:
             runs[checker] = runs.get(checker, 0) + 1
-    blame = next((report["verdict"] for report in reports if report.get("verdict")), "")
-    if not first and not blame:
+    blamed = next((report for report in reports if report.get("verdict")), None)
+    if not first and blamed is None:
         return []
     from raclette.explorer.film.texts import what_broke  # late, since it loads the explorer and its server
 
@@ -317,4 +311,7 @@ def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
         for checker, detail in first.items()
     }
     sentences = [f"{what_broke(checker)}{said}." for checker, said in how.items()]
-    return [*sentences, *([f"Responsible: {blame}."] if blame else [])]
+    if blamed is not None:
+        seed = f" with seed {blamed['seed']}" if several else ""
+        sentences.append(f"Responsible{seed}: {blamed['verdict']}.")
+    return sentences

@@ -64,14 +64,12 @@ def node_map(record: RunRecord) -> Figure | None:
 
 def revenue(records: Sequence[RunRecord]) -> Figure | None:
     """Draw each group's share of the power and of the main chain; return None without liars or power."""
-    records = [record for record in records if record.liars and sum(record.power)]
+    records = [record for record in records if record.liars and sum(record.hash_power)]
     if not records:
         return None
     lies = list(dict.fromkeys(lie for record in records for lie in record.liars.values()))
-    groups = {
-        _WHO.get(lie.split()[0], "the attackers") if lie else "honest miners": _share_of(records, lie)
-        for lie in [*lies, ""]
-    }
+    labels = {lie: lie if len(lies) > 1 else _WHO.get(lie.split()[0], "the attackers") for lie in lies}
+    groups = {labels.get(lie, "honest miners"): _share_of(records, lie) for lie in [*lies, ""]}
     blocks = sum(sum(map(sum, won)) for _, _, won in groups.values())
     if not blocks:
         return None
