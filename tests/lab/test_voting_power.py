@@ -7,7 +7,8 @@ import pytest
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.validator_registry import Member, read_roll
-from raclette.lab.scenario import Resolved, ScenarioError, open_scenario, resolve, scenario_from, to_config
+from raclette.lab.report.traffic_figures import revenue
+from raclette.lab.scenario import Resolved, ScenarioError, open_scenario, resolve, run_seed, scenario_from, to_config
 from raclette.lab.scenario.notes import notes
 from raclette.ledgers import ledger_of
 from raclette.protocols import PROTOCOLS, find_protocol
@@ -103,6 +104,21 @@ def test_stated_share_is_a_share_of_the_voters_stake(name: str, accounts: int) -
 
 def test_voters_beyond_the_default_accounts_have_stake() -> None:
     assert held_in_genesis(resolved_of("senate", nodes=101)) == pytest.approx([1 / 101] * 101)
+
+
+@pytest.mark.parametrize("name", ["senate", "pbft", "nakamoto"])
+def test_record_has_the_voting_power_and_only_miners_get_a_figure_of_hash_power(name: str) -> None:
+    amounts = [1, 2, 3, 4]
+    listed = {"kind": "list", "values": amounts}
+    tables = {
+        "senate": {"stake": listed},
+        "pbft": {"parameters": {"weights": amounts}},
+        "nakamoto": {"hash-power": listed},
+    }
+    resolved = resolved_of(name, nodes=4, liars=silent([0]), stop={"seconds": 2}, **tables[name])
+    record = run_seed(resolved.scenario, 1, record=True).record
+    assert parts(record.power) == pytest.approx(parts(amounts), abs=1e-5)
+    assert (revenue([record]) is not None) == (name == "nakamoto")
 
 
 def test_zipf_ranks_the_voters() -> None:

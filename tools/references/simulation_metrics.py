@@ -62,7 +62,8 @@ and nodes are named by their position in the lists.
 | `heads`, `finals` | rows of time, node, block; in `heads` also the number of blocks reverted |
 | `orders` | for each transaction, the times of submission and execution |
 | `sent`, `sent_bytes` | for each kind of message, what each node sent |
-| `honest`, `power`, `regions`, `liars`, `down` | the nodes; `down` lists those that do not run at the end |
+| `power` | each node's relative hash power where nodes mine, otherwise its stake or seats at genesis |
+| `honest`, `regions`, `liars`, `down` | the nodes; `down` lists those that do not run at the end |
 | `faults`, `warm_up`, `end` | the timeline |
 """
 

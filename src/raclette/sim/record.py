@@ -134,11 +134,12 @@ class RunRecord:
 
     `reached[block][node]`: when the node first had the block on its branch, or -1; if `by_node` is False, each row is
     sorted and identifies no node. `sent[kind][node]`, `sent_bytes[kind][node]`: frames sent, including
-    `FRAME_OVERHEAD_BYTES`. `heads` and `finals` are in order of time. `power`: relative hash power or stake; `liars`:
-    the lie by node number; `down`: the nodes that do not run at the end. Metrics exclude the time before `warm_up`.
-    `traffic`, if known, has the messages and bytes sent from then until the last node had adopted or finalised the
-    chain's last block. `terms` begins with term 0, and is empty if the validators never changed. `holders` (by node)
-    is filled where stake draws the committees, and `days` where mining elects them; both include the warm-up.
+    `FRAME_OVERHEAD_BYTES`. `heads` and `finals` are in order of time. `power`: relative hash power where nodes mine,
+    otherwise stake or seats at genesis. `liars`: the lie by node number; `down`: the nodes that do not run at the end.
+    Metrics exclude the time before `warm_up`. `traffic`, if known, has the messages and bytes sent from then until the
+    last node had adopted or finalised the chain's last block. `terms` begins with term 0, and is empty if the
+    validators never changed. `holders` (by node) is filled where stake draws the committees, and `days` where mining
+    elects them; both include the warm-up.
     """
 
     protocol: str

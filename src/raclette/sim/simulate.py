@@ -66,6 +66,7 @@ from raclette.sim.trade_loss import measure_trades
 from raclette.sim.upkeep import Upkeep
 from raclette.sim.usage.clients import UsageClients
 from raclette.sim.validator_changes import Operators, terms_at
+from raclette.sim.voting_power import voting_power
 from raclette.sim.workload import Clients
 from raclette.sim.world import World, WorldSetup, make_seal, make_signatures
 from raclette.store.memory import MemoryStore
@@ -436,13 +437,14 @@ class Simulation:
 
     def _make_recorder(self, warm_up: WarmUp) -> Recorder:
         config, world = self.config, self.world
+        mining = whole_parts(hash_rates(config, self.genesis))
         record = RunRecord(
             protocol=config.protocol,
             seed=config.seed,
             nodes=config.nodes,
             regions=[world.setup.model.region(node) for node in range(config.nodes)],
             honest=[host.honest for host in world.hosts],
-            power=whole_parts(hash_rates(config, self.genesis)),
+            power=mining if any(mining) else list(voting_power(config).amounts),
             liars={str(node): str(config.liars[node]) for node in sorted(config.liars)},
             faults=[stretch_of(fault) for fault in config.faults],
         )

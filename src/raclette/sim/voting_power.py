@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from math import gcd
 from typing import Literal
 
 from raclette.chain.genesis import address
@@ -41,7 +42,8 @@ def voting_power(config: SimConfig) -> VotingPower:
         ]
         weights = protocol.declared.vote_weights(parameters, members)
         held = weights or {member.node_id: member.stake for member in members}
-        return VotingPower("weight" if weights else "stake", tuple(held.get(node_id, 0) for node_id in ids))
+        common = gcd(*held.values()) or 1
+        return VotingPower("weight" if weights else "stake", tuple(held.get(node_id, 0) // common for node_id in ids))
 
     if "validators" not in parameters:
         return VotingPower("seats", equal)
