@@ -68,7 +68,7 @@ def test_developers_exclude_no_release_that_users_get() -> None:
 
 # What macOS lacks: GNU's tools and flags, bash 4, make 3.82. Comments are not searched.
 NOT_ON_MACOS = re.compile(
-    r"\b(nproc|sha\d+sum|md5sum|realpath +[\"$]|timeout +\d|tac|flock|setsid|mapfile|readarray|declare -A|wait -n"
+    r"\b(nproc(?!=)|sha\d+sum|md5sum|realpath +[\"$]|timeout +\d|tac|flock|setsid|mapfile|readarray|declare -A|wait -n"
     r"|readlink -f|sed -[ir]|grep -\w*P|stat -c|date -d|xargs -r|cp -\w*[uT])"
     r"|\.ONESHELL|\$\(file |&>>|\|&|\$\{\w+(,,|\^\^)"
 )

@@ -93,6 +93,8 @@ def test_docker_compose_accepts_the_files(tmp_path, options, published):
     assert [[(int(port["published"]), port.get("host_ip")) for port in one["ports"]] for one in services] == published
     for service in services:
         assert (service["read_only"], service["cap_drop"]) == (True, ["ALL"])
+        assert service["logging"] == {"driver": "json-file", "options": {"max-size": "20m", "max-file": "5"}}
+        assert "ulimits" not in service
         assert os.path.isfile(f"{service['build']['context']}/Dockerfile")
         node, data = service["volumes"]
         assert (node["read_only"], data.get("read_only", False)) == (True, False)

@@ -108,6 +108,7 @@ def _write_project(folder: Path, name: str, services: Sequence[str], manual: Pat
 def _service(
     name: str, machine: Machine, user: tuple[int, int], metrics_port: int, folder: str, *, has_peer_port: bool
 ) -> str:
+    # No `ulimits`: any entry makes Podman drop its configured limits, and ask for more than it may be allowed.
     peer_port = f', "{machine.port}:{machine.port}"' if has_peer_port else ""
     return f"""\
   "{name.lower()}":
@@ -120,8 +121,7 @@ def _service(
     init: true
     restart: unless-stopped
     stop_grace_period: 1m
-    ulimits: {{nofile: 65536, core: 0}}
-    logging: {{driver: local}}
+    logging: {{driver: json-file, options: {{max-size: 20m, max-file: "5"}}}}
     volumes: ["{folder}:/node:ro", "{folder}/data:/node/data"]
     ports: ["127.0.0.1:{machine.rpc_port}:{RPC_INSIDE}", "127.0.0.1:{metrics_port}:{METRICS_INSIDE}"{peer_port}]
 """
