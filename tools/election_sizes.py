@@ -1,8 +1,8 @@
 """Benchmark of the election of `examples/voting.py` at several sizes, in CPU seconds.
 
 Each operation runs in a new process, with the example's rule and with one that accepts everything. The exit code is 1
-if the example's rule more than doubles a cost, if a cost grows over 15 times for ten times the votes, or if a peer
-needs 300 MB. Proof of work is trivial here, since its luck would hide the other costs.
+if the example's rule more than doubles a cost (triples that of a restart), if a cost grows over 15 times for ten times
+the votes, or if a peer needs 300 MB. Proof of work is trivial here, since its luck would hide the other costs.
 
     python tools/election_sizes.py
     python tools/election_sizes.py --votes 300 3000 --rules accept-all --per-block 12 --json
@@ -33,6 +33,8 @@ ACCEPT_ALL, EXAMPLE = RULES = ("accept-all", "example")
 PEER_OPERATIONS = ("vote", "tally", "restart", "join")
 OPERATIONS = (*PEER_OPERATIONS, "load_json", "verify_chain")
 RULE_FACTOR_MAX = 2
+# A restart builds the index of `past.has` from all records, and has little other work.
+RESTART_FACTOR_MAX = 3
 TENFOLD_FACTOR_MAX = 15
 PEER_MEGABYTES_MAX = 300
 PARAMETERS = {"initial_difficulty": 16}
@@ -174,8 +176,9 @@ def exceeded_limits(rows: Sequence[Row]) -> Iterator[str]:
     for row in rows:
         name = f"{row.operation} with {row.votes:,} votes ({row.rule})"
         factor = row.seconds / seconds.get((row.operation, ACCEPT_ALL, row.votes), row.seconds)
-        if factor > RULE_FACTOR_MAX:
-            yield f"{name} costs {factor:.1f} times as much as with {ACCEPT_ALL}; at most {RULE_FACTOR_MAX}"
+        factor_max = RESTART_FACTOR_MAX if row.operation == "restart" else RULE_FACTOR_MAX
+        if factor > factor_max:
+            yield f"{name} costs {factor:.1f} times as much as with {ACCEPT_ALL}; at most {factor_max}"
         if fewer := max((other.votes for other in rows if other.votes < row.votes), default=0):
             growth = row.seconds / seconds[row.operation, row.rule, fewer]
             allowed = TENFOLD_FACTOR_MAX ** math.log10(row.votes / fewer)

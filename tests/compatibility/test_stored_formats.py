@@ -38,6 +38,7 @@ KEYS = {
     "dev.records:SETTINGS_KEY": b"dev/settings",
     "engine.effects:ARCHIVE": b"~archive/",
     "engine.effects:TERMS": b"~terms/",
+    "library.lost_values:PREFIX": b"lost/1/",
     "live.database_stamp:STAMP_KEY": b"live/stamp",
     "live.faucet.grants:_PREFIX": b"faucet/",
     "live.open_database:FILE_KEY": b"live/genesis-file",

@@ -16,8 +16,8 @@ from raclette.ledgers.data.records import ENTRY_PREFIX, append, data_in
 from raclette.ledgers.steps import Steps
 from raclette.ledgers.user_code import GuardedState, call_user_code
 from raclette.library import field_search
+from raclette.library.library_node import open_library_node
 from raclette.library.values import History, encode_value
-from raclette.node.node import open_node
 from raclette.primitives.errors import Misuse, Refused, StoreDamaged
 from raclette.store.contract import Batch, Table
 
@@ -58,7 +58,8 @@ def _few_layers(monkeypatch):
     """Let short chains move their base, fork below it, and drop the states of side blocks."""
     limits = ChainLimits(layers_kept=4, flush_blocks=2, side_layers_max=3)
     monkeypatch.setattr(
-        "raclette.library.blockchain.open_node", lambda config, store: open_node(replace(config, limits=limits), store)
+        "raclette.library.blockchain.open_library_node",
+        lambda config, *rest: open_library_node(replace(config, limits=limits), *rest),
     )
 
 

@@ -8,7 +8,7 @@ import pytest
 from waiting import PATIENCE_S, eventually
 
 from raclette import Blockchain, Peer
-from raclette.library import Lag, peer_lag
+from raclette.library import Lag, peer_lag, peer_links
 from raclette.library import peer as peer_module
 from raclette.node.sync.messages import GetBodies, GetHeaders
 from raclette.node.sync_handler import SyncHandler
@@ -39,9 +39,10 @@ def warned(monkeypatch):
 
     class Log:
         def warning(self, event, **fields):
-            found.append((fields["height"], fields["highest"]))
+            if event == "read-while-behind":
+                found.append((fields["height"], fields["highest"]))
 
-    monkeypatch.setattr(peer_module, "_log", Log())
+    monkeypatch.setattr(peer_links, "_log", Log())
     return found
 
 
@@ -115,6 +116,7 @@ def test_claim_without_headers_blocks_neither_reads_nor_writes(monkeypatch, with
         assert bob.add_data("vote") == 1
         ann.close()
         eventually(lambda: bob.lag is None, "the end of the claim")
+        bob.close(timeout=0)
 
 
 def voting_rule(*, is_honest):

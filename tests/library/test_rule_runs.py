@@ -17,8 +17,8 @@ from raclette.primitives.errors import FalseBody, Refused
 pytestmark = pytest.mark.slow
 CHEAP = {"initial_difficulty": 16}
 ALICE = Identity(bytes(31) + b"a")
-# A value is checked after the pending ones and after the head, and then appended to the pending ones.
-ADMISSION_RUNS = 3
+# A value is checked after the pending ones, and then appended to them.
+ADMISSION_RUNS = 2
 
 
 def counting_rule():
@@ -118,11 +118,10 @@ def test_rule_sees_chain_and_valid_pending_values_after_any_history(seed):
             match random.choice(["add"] * 6 + ["relay", "drop", "mine", "first", "first", "foreign", "fork"]):
                 case "add":
                     expected = [record.value for record in chain.get_data()]
-                    fits_head = fits(value, expected)
                     for pending in waiting:
                         if fits(pending, expected):
                             expected.append(pending)
-                    assert bool(chain.add_data(value)) == (fits_head and fits(value, expected))
+                    assert bool(chain.add_data(value)) == fits(value, expected)
                     assert pasts[value] == expected
                 case "relay":
                     raw = sign_entry(ALICE.account, chain_id=chain.genesis.chain_id, data=encode_value(value))

@@ -8,7 +8,7 @@ from raclette.primitives.errors import NotYet, PeerFault, Refused, UnknownParent
 
 
 class Status(StrEnum):
-    """ACCEPTED: taken or already known. RETRY: temporarily refused. INVALID: permanently refused."""
+    """ACCEPTED: taken or already known. RETRY: temporarily refused. INVALID: refused, and not tried again."""
 
     ACCEPTED = "accepted"
     RETRY = "retry"

@@ -1,6 +1,7 @@
 """Background event loop on which `Peer` and `Tracker` run; other threads submit work and wait for its result."""
 
 import asyncio
+import os
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
@@ -33,6 +34,7 @@ class Background:
     def __init__(self, name: str) -> None:
         self._loop = uvloop.new_event_loop()
         self._closed = False
+        self._process = os.getpid()
         # Held while work is handed over: the loop does not stop in between.
         self._door = threading.Lock()
         self._thread = threading.Thread(target=self._run, name=f"raclette-{name}", daemon=True)
@@ -45,19 +47,31 @@ class Background:
         """
         return self._result_of(self._hand_over(work), timeout)
 
+    @property
+    def is_inherited(self) -> bool:
+        """Whether the loop's thread runs in the process from which this one was forked."""
+        return not self._closed and os.getpid() != self._process
+
     def check_thread(self) -> None:
-        """Raise Misuse on the loop's own thread."""
+        """Raise Misuse on the loop's own thread, and in a forked process."""
+        if self.is_inherited:
+            raise Misuse(
+                f"this peer or tracker runs in process {self._process}, and a forked process cannot use it; "
+                "create it after the fork (with gunicorn, omit --preload)"
+            )
         if threading.current_thread() is self._thread:
             raise Misuse("this is the peer's own thread (a rule, perhaps): it cannot wait for itself")
 
     def _hand_over(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
+        try:
+            self.check_thread()
+        except Misuse:
+            work.close()
+            raise
         with self._door:
             if self._closed:
                 work.close()
                 raise NotRunning("this peer is closed")
-            if threading.current_thread() is self._thread:
-                work.close()
-                self.check_thread()
             self._closed = is_last
             return asyncio.run_coroutine_threadsafe(work, self._loop)
 
@@ -81,7 +95,9 @@ class Background:
         return self.run(work())
 
     def close(self, last: Callable[[], Coroutine[Any, Any, None]] = _nothing) -> None:
-        """Do this `last` work, stop the loop and join the thread. Idempotent."""
+        """Do this `last` work, stop the loop and join the thread. Idempotent; nothing in a forked process."""
+        if self.is_inherited:
+            return
         try:
             future = self._hand_over(last(), is_last=True)
         except NotRunning:

@@ -1,7 +1,8 @@
 """`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from threading import RLock
 from typing import Any, overload
 
@@ -15,15 +16,16 @@ from raclette.ledgers.data import sign_entry
 from raclette.library import miner, reading, validation
 from raclette.library.answer import Answer, Status
 from raclette.library.block import Block
+from raclette.library.fates import Fates
 from raclette.library.genesis import find_genesis, make_genesis, make_ledger
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
+from raclette.library.library_node import EntryNode, explaining_edited_rule, open_library_node
 from raclette.library.values import Record, Valid, as_repeat, encode_value
-from raclette.node.config import node_config
+from raclette.node.config import NodeConfig, node_config
 from raclette.node.host import Fired, HostEffect, NodeStarted, NonceFound
-from raclette.node.node import Node, open_node
 from raclette.node.view import NodeView
-from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, Refused
+from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, RacletteError, Refused, StoreDamaged
 from raclette.primitives.signing import Ed25519Verifier
 from raclette.store.contract import Store, Table
 from raclette.store.memory import MemoryStore
@@ -76,15 +78,44 @@ class Blockchain:
             gather=0,
             restarts_engine=False,
         )
-        self._node: Node = open_node(config, store or MemoryStore())
         # One thread at a time may use the node; `mine_block` with data seals outside.
         self._lock = RLock()
-        self._seal: Seal | None = None
-        self._timers: dict[str, int] = {}
         # Blocks of `mine_block(data)` that were not added yet.
         self._mined: set[bytes] = set()
         self._now = 0
-        self._carry(self._node.handle(NodeStarted(self._clock())))
+        self._is_interrupted = False
+        self._open(config, store or MemoryStore())
+
+    def _open(self, config: NodeConfig, store: Store) -> None:
+        self._seal: Seal | None = None
+        self._timers: dict[str, int] = {}
+        with explaining_edited_rule():
+            self._node = open_library_node(config, store, Fates("this chain", self.identity.account.address, store))
+            self._carry(self._node.handle(NodeStarted(self._clock())))
+
+    @contextmanager
+    def _turn(self) -> Iterator[None]:
+        """Lock the node for a change. If Ctrl-C or a bug has left the last one half done, restart the node first."""
+        with self._lock:
+            if self._is_interrupted:
+                self._restart()
+            self._is_interrupted = True
+            try:
+                yield
+            except RacletteError:
+                self._is_interrupted = False
+                raise
+            self._is_interrupted = False
+
+    def _restart(self) -> None:
+        """Open the node again from its store. Raises Misuse if the interruption has torn a write."""
+        try:
+            self._open(self._node.config, self._node.store)
+            problem = next(iter(self._node.chain.verify()), "")
+        except StoreDamaged as damage:
+            problem = damage.what
+        if problem:
+            raise Misuse(f"this chain was interrupted while it wrote ({problem}); create or load a new Blockchain")
 
     # Reading
 
@@ -159,7 +190,7 @@ class Blockchain:
 
     def submit(self, raw: bytes) -> Answer:
         """Add a raw transaction of the ledger to the mempool."""
-        with self._lock:
+        with self._turn():
             objection = validation.objection_to(self._node, raw)
             if objection is not None:
                 return objection
@@ -185,14 +216,14 @@ class Blockchain:
         """
         if data is not _WAITING:
             return self._mine_on(data, read_hash(prev_hash or self.head.hash, "prev_hash"))
-        with self._lock:
+        with self._turn():
             return self._mine_waiting()
 
     def _mine_on(self, data: Any, parent_hash: bytes) -> Block:
         if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: mine_block() after `submit`")
         encoded = encode_value(data)
-        with self._lock:
+        with self._turn():
             try:
                 draft = self._draft(encoded, parent_hash)
             except Refused as refusal:
@@ -227,6 +258,8 @@ class Blockchain:
                 self._search(self._seal)
             elif not self._fire_next():
                 break
+        if isinstance(self._node, EntryNode):  # an impure rule may refuse what it has accepted
+            self._carry(self._node.check_again(self._clock()))
         return None
 
     def add_block(self, block: chain_block.Block | None, certificate: bytes = b"") -> Answer:
@@ -238,7 +271,7 @@ class Blockchain:
         if block is None:
             return Answer(Status.INVALID, "no-block: there is no block to add")
         plain = chain_block.Block(block.header, block.transactions)
-        with self._lock:
+        with self._turn():
             answer = validation.offer(self._node, plain, certificate, self._clock(), self._carry)
             if answer:
                 self._mined.discard(plain.hash)
@@ -252,7 +285,7 @@ class Blockchain:
         RETRY also for a new block of this chain's own `mine_block` that would not become the head: mine it again.
         """
         plain = chain_block.Block(block.header, block.transactions)
-        with self._lock:
+        with self._turn():
             answer = validation.verify(self._node, plain, certificate, self._clock())
             if answer and plain.hash in self._mined and not miner.would_lead(self._node, self.genesis, plain.header):
                 return Answer(Status.RETRY, "stale: the chain has moved on; mine again on its last hash", plain.hash)

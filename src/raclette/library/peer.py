@@ -1,11 +1,12 @@
 """`Peer`: a live node for a small program, with encrypted links, gossip, sync and mining on its own thread.
 
 It is the node of `raclette node` with the ledger `data` and the program's rule. All methods are thread-safe. `close`,
-the end of a `with` block or the program's exit disconnects it and stops the thread.
+the end of a `with` block or the program's exit delivers its values, disconnects it and stops the thread.
 """
 
 import atexit
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
@@ -22,6 +23,7 @@ from raclette.library.answer import Answer, Status
 from raclette.library.background_loop import CALL_SECONDS_MAX, NotConnected, NotRunning
 from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
+from raclette.library.fates import CONTEST_MAX, PENDING
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
@@ -35,8 +37,9 @@ from raclette.live.logs import Logger
 from raclette.live.peer_addresses import LOOPBACK
 from raclette.live.transport.controls import check_name
 from raclette.node.config import node_config
-from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
+from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused, StoreRefused
 from raclette.primitives.signing import Ed25519Verifier
+from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 from raclette.store.database import open_store
@@ -52,9 +55,22 @@ _log = Logger("peer")
 # True while the caller is inside `wait_until`, whose timeout a read must not exceed.
 _is_polling = ContextVar("is_polling", default=False)
 
-_PENDING = "waits for a block"
-# Recent own transactions kept so that `outcome` can explain them.
-SUBMITTED_MAX = 1_024
+# Longest wait of a peer that leaves, for its values to reach another.
+DELIVERY_SECONDS = 10.0
+
+
+@contextmanager
+def _explaining_folder() -> Iterator[None]:
+    """Add a program's remedies to the refusal of its folder."""
+    try:
+        yield
+    except StoreRefused as refusal:
+        if refusal.may_pass:
+            raise
+        raise StoreRefused(
+            f"{refusal}. A folder serves one open Peer, with the rule's name and the parameters that it began with: "
+            "close an earlier Peer (of a notebook's cell, or of a web server's reloader), or use another folder"
+        ) from None
 
 
 class Peer:
@@ -105,14 +121,13 @@ class Peer:
         self._ledger = make_ledger(self.genesis, valid)
         if genesis is None and self._folder is not None:
             former = make_genesis(valid, protocol, parameters, members, written_out=False)
-            self.genesis = recall_genesis(self._folder / "db", self.genesis, former, self._ledger)
+            with _explaining_folder():
+                self.genesis = recall_genesis(self._folder / "db", self.genesis, former, self._ledger)
             self._ledger = make_ledger(self.genesis, valid)
         if parameters:
             for caution in find_protocol(self.genesis.protocol).cautions(self.genesis.protocol_parameters):
                 _log.warning("unsafe-genesis", what=caution)
         self._waits = wait
-        # Transactions accepted here, by hash: `outcome` explains why no block contains one.
-        self._submitted: dict[bytes, bytes] = {}
         known = identity_of(self.genesis, self._ledger)
         self._links = PeerLinks(self.name, self.identity, known, tracker, has_host=host is not None)
         config = node_config(
@@ -127,25 +142,36 @@ class Peer:
             # A peer may keep its key without a database, and has no command that would give it its vote back.
             seeks_unknown_votes=False,
         )
-        store: Store = (
-            MemoryStore()
-            if self._folder is None
-            else open_store(self._folder / "db", known.chain_id, known.genesis_hash)
-        )
+        with _explaining_folder():
+            store: Store = (
+                MemoryStore()
+                if self._folder is None
+                else open_store(self._folder / "db", known.chain_id, known.genesis_hash)
+            )
         listen = LOOPBACK if host is None else host, port
-        self._live = PeerNode(self.name, config, store, self._folder, self._links, listen)
         try:
+            self._live = PeerNode(self.name, config, store, self._folder, self._links, listen)
             self._live.launch(lambda: self._take_over(chain))
         except BaseException:
             store.close()
             raise
-        atexit.register(self.close)
+        atexit.register(self._close_at_exit)
 
-    def close(self) -> None:
-        """Stop mining, disconnect, close the store and stop the thread. Idempotent."""
+    def close(self, *, timeout: float = DELIVERY_SECONDS) -> None:
+        """Deliver, disconnect, close the store and stop the thread. Idempotent.
+
+        A peer that has connected first waits up to `timeout` seconds, or until Ctrl-C, for another peer to have its
+        values in a block. It logs a warning if some remain.
+        """
+        if self._live.background.is_inherited:
+            return
         self._live.background.check_thread()
-        atexit.unregister(self.close)
-        self._live.close()
+        atexit.unregister(self._close_at_exit)
+        self._live.close(timeout)
+
+    def _close_at_exit(self) -> None:
+        with suppress(KeyboardInterrupt):
+            self.close()
 
     def __enter__(self) -> "Peer":
         return self
@@ -175,8 +201,8 @@ class Peer:
         the address is taken for the right one, and no other from then on; only a tracker may then change its key.
         Raises NotConnected with the reason: no answer, another key, or a peer of another chain or rule.
 
-        It returns once it has fetched the peers' chain, or after `timeout` seconds. `host` may be an address of
-        `peer_list`, with its port.
+        It returns once it has fetched the peers' chain, or after `timeout` seconds; reads and `add_data` then warn.
+        `host` may be an address of `peer_list`, with its port.
 
         After `disconnect()` it also accepts links again; without address and tracker it does only that.
         """
@@ -188,14 +214,16 @@ class Peer:
         link = partial(self._links.connect, host, port, key, timeout)
         return self._live.run(lambda background: background.run(link(), timeout + CONNECT_SECONDS))
 
-    def disconnect(self, who: str | bytes | None = None) -> int:
+    def disconnect(self, who: str | bytes | None = None, *, timeout: float = DELIVERY_SECONDS) -> int:
         """Disconnect a peer by name or node id, or all peers and the tracker; return the number of links cut.
 
-        A named peer is refused until `connect` names it or joins the tracker anew. Without a name, all threads stop and
-        every link is refused until `connect`; the chain can still be read, and `add_data` resumes mining.
+        A named peer is refused until `connect` names it or joins the tracker anew. Without a name, the peer delivers as
+        in `close`. Then all threads stop and every link is refused until `connect`; the chain can still be read, and
+        `add_data` resumes mining.
         """
         if who is None:
-            return self._live.go_offline()
+            return self._live.go_offline(timeout)
+        self._live.call(self._live.report_head, lambda: None)
         return self._live.call(lambda: self._links.disconnect(who), lambda: 0)
 
     @property
@@ -237,27 +265,30 @@ class Peer:
         answer = self.submit(raw)
         if not (self._waits if wait is None else wait) or not answer:
             return answer
-        self.wait(answer, timeout=timeout)
-        return self.outcome(answer)
+        outcome = self._await_outcome(answer, timeout)
+        return outcome if outcome.reason != PENDING else self._live.read(lambda: self._live.fates.outcome(answer))
 
     def submit(self, raw: bytes) -> Answer:
         """Submit a raw transaction of the ledger."""
         return self._live.run(lambda background: background.run(self._submit(raw)))
 
     async def _submit(self, raw: bytes) -> Answer:
+        try:
+            transaction = self._live.node.decode(raw)
+        except Refused as refusal:
+            return Answer.refused(refusal)
         if not await self._links.catch_up(CONNECT_SECONDS):
-            return Answer(Status.RETRY, "syncing: this peer is still fetching the chain; repeat the call")
+            why = "syncing: this peer is still fetching the chain; repeat the call"
+            return Answer(Status.RETRY, why, transaction.hash)
+        self._links.warn_if_stale(is_read=False)
+        self._live.fates.submitted(transaction)
         objection = validation.objection_to(self._live.node, raw)
         if objection is not None:
             return objection
         try:
-            answer = Answer(Status.ACCEPTED, "", await self._live.host.submit(raw))
+            return Answer(Status.ACCEPTED, "", await self._live.host.submit(raw))
         except Refused as refusal:
-            return Answer.refused(refusal)
-        self._submitted[answer.hash] = raw
-        if len(self._submitted) > SUBMITTED_MAX:
-            del self._submitted[next(iter(self._submitted))]
-        return answer
+            return Answer.refused(refusal, transaction.hash)
 
     def get_data(self, number: int | None = None, *, timeout: float = CONNECT_SECONDS) -> list[Record]:
         """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger).
@@ -271,20 +302,19 @@ class Peer:
         """Wait up to `timeout` seconds for missing blocks, warn if some remain, and return `function()`."""
         if _is_polling.get():
             return self._live.read(function)
-        monitor = self._links.monitor
-
-        def read(lag: Lag | None) -> T:
-            if lag is not None:
-                _log.warning("read-while-behind", name=self.name, height=lag.height, highest=lag.highest)
-            return function()
 
         async def wait_and_read() -> T:
             await self._links.wait_for_blocks(timeout)
-            return read(monitor.lag(self._live.node))
+            self._links.warn_if_stale(is_read=True)
+            return function()
+
+        def read_stopped() -> T:
+            self._links.warn_of_lag(self._links.monitor.unfinished(self._live.node))
+            return function()
 
         return self._live.run(
             lambda background: background.run(wait_and_read(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)),
-            lambda: read(monitor.unfinished(self._live.node)),
+            read_stopped,
         )
 
     def query(self, path: str, *arguments: Any) -> Any:
@@ -339,36 +369,31 @@ class Peer:
 
         Returns False after `timeout` seconds, or once no block can contain it; `outcome` has the reason.
         """
-        outcomes: list[Answer] = []
+        return bool(self._await_outcome(answer, timeout))
+
+    def _await_outcome(self, answer: Answer, timeout: float) -> Answer:
+        outcome = Answer(Status.RETRY, PENDING, answer.hash)
 
         def is_decided() -> bool:
-            outcomes.append(self.outcome(answer))
-            return outcomes[-1].reason != _PENDING
+            nonlocal outcome
+            outcome = self.outcome(answer)
+            return outcome.reason != PENDING
 
-        return self.wait_until(is_decided, timeout=timeout) and bool(outcomes[-1])
+        self.wait_until(is_decided, timeout=timeout)
+        return outcome
 
     def outcome(self, answer: Answer) -> Answer:
-        """Return ACCEPTED if the data is in a block, RETRY if pending, INVALID if the chain now conflicts with it.
+        """Return ACCEPTED if the data is in a block, INVALID if this peer's value has lost, and else RETRY.
 
-        A refusal is returned as it is, unless the same data has been accepted at another time.
+        A refusal is returned as it is, unless the same data has been accepted at another time. For a value that has
+        just lost here, the call waits up to five seconds for the linked peers to agree.
         """
-        return self._live.read(lambda: self._outcome(answer))
-
-    def _outcome(self, answer: Answer) -> Answer:
-        view, transaction_hash = self._live.node.view, bytes(answer.hash)
-        if transaction_hash and (view.locate(transaction_hash) is not None or self._has_block(answer)):
-            return Answer(Status.ACCEPTED, "", transaction_hash)
-        if not answer and transaction_hash not in self._live.node.mempool:
-            return answer
-        raw = self._submitted.get(transaction_hash)
-        objection = None if raw is None else validation.objection_after_head(self._live.node, raw)
-        if objection is not None and objection.status is Status.INVALID:
-            return objection
-        return Answer(Status.RETRY, _PENDING, transaction_hash)
-
-    def _has_block(self, answer: Answer) -> bool:
-        """Return whether this is an answer of `add_block` for a block that the node has."""
-        return bool(answer) and self._live.node.chain.header(bytes(answer.hash)) is not None
+        fates, read = self._live.fates, self._live.read
+        if not _is_polling.get():
+            # Twice the contest's length, so that its timer fires first.
+            while_contested = 2 * CONTEST_MAX / SECOND
+            self.wait_until(lambda: not read(lambda: fates.is_contested(answer.hash)), timeout=while_contested)
+        return read(lambda: fates.outcome(answer))
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:
         """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close.

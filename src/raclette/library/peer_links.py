@@ -8,12 +8,13 @@ from typing import NamedTuple
 from raclette.library.background_loop import NotConnected
 from raclette.library.hashes import Hash
 from raclette.library.identity import Identity
-from raclette.library.peer_lag import LagMonitor
+from raclette.library.peer_lag import Lag, LagMonitor
 from raclette.library.peer_tracker import TrackerMembership, tracker_address
 from raclette.library.peer_transport import POLL_SECONDS, PeerTransport, identify
 from raclette.live.addresses import host_and_port
 from raclette.live.connect_permission import node_admission
 from raclette.live.host import LiveHost
+from raclette.live.logs import Logger
 from raclette.live.peer_addresses import hosts_to_dial
 from raclette.live.peer_exchange import PeerExchange
 from raclette.live.transport.contract import ChainIdentity, LinkStatus, PeerAddress, Role
@@ -22,9 +23,11 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import HOUR
 from raclette.store.contract import Store
 
+_log = Logger("peer")
+
 # Ban of a peer after `disconnect`, in effect until `connect` lifts it: peers redial the addresses that they know.
 DISCONNECT_BAN = 1_000_000 * HOUR
-# Longest wait for peers that are being dialled, or have not told their height.
+# Longest wait for further peers that are being dialled, or have not told their height.
 GREETING_SECONDS = 3.0
 
 
@@ -64,10 +67,16 @@ class PeerLinks:
         # Peers that `connect` has named, which count as a node's configured ones.
         self._named: set[bytes] = set()
         self.monitor = LagMonitor()
+        # Whether the peer has ever joined a tracker or had a link.
+        self.has_connected = False
+        # Whether the program has been told that the peer does not share a chain at present.
+        self._has_warned = False
 
     def new_transport(self, node: Node, listen: tuple[str, int]) -> PeerTransport:
         """Create the transport for the node's next run."""
         self._node, self._has_caught_up = node, False
+        # From `connect` until a peer reports a head on the node's branch.
+        self._awaits_branch = False
         self.transport = PeerTransport(self._identity.seed, self._chain, listen=listen, name=self._name)
         self.transport.is_offline, self.transport.follows_tracker = self.is_offline, not self._has_host
         self.transport.admission = node_admission(node, self._named, lambda: self._membership.tracker_id)
@@ -75,6 +84,7 @@ class PeerLinks:
 
     async def start(self, host: LiveHost, store: Store, ending: AsyncExitStack) -> None:
         """Start `host` with the bans of earlier runs, then the exchange of addresses; `ending` stops the latter."""
+        self._host = host
         host.finder = self._exchange = PeerExchange(self._chain.chain_id, self.transport, self._identity.signer)
         self._membership = TrackerMembership(self._identity, self._chain.chain_id, self.transport, host, store)
         for peer in self._disconnected:
@@ -106,10 +116,50 @@ class PeerLinks:
         """Go online and link with the peer at `host`, else with the tracker; return its name. Raises NotConnected."""
         deadline = time.monotonic() + timeout
         name = await self._link(host, port, node_id, timeout)
-        self._has_caught_up = False
+        self.has_connected |= bool(host or self.tracker_at)
+        self._has_caught_up = self._has_warned = False
+        self._awaits_branch = True
+        while self._is_alone() and time.monotonic() < deadline:
+            await asyncio.sleep(POLL_SECONDS)
         self.monitor.renew_wait()
         await self.catch_up(deadline - time.monotonic())
         return name
+
+    def may_reach_peer(self) -> bool:
+        """Return whether this peer has a link or dials one, not counting a tracker that knows no other peer."""
+        return bool(self.neighbours() or self.transport.obstacles() or self._host.watch.isolation())
+
+    def warn_if_stale(self, *, is_read: bool) -> None:
+        """Warn if a read lacks blocks; otherwise once for each period in which the node does not share a chain."""
+        if is_read and (lag := self.monitor.lag(self._node)) is not None:
+            self.warn_of_lag(lag)
+        elif not self._is_alone() and not self._is_still_forked():
+            self._has_warned = False
+        elif not self._has_warned:
+            self._has_warned = True
+            why = self._host.watch.isolation() or "No other peer is known to be on its branch."
+            _log.warning("chain-not-shared", name=self._name, why=why)
+
+    def warn_of_lag(self, lag: Lag | None) -> None:
+        """Log a warning unless `lag` is None."""
+        if lag is not None:
+            _log.warning("read-while-behind", name=self._name, height=lag.height, highest=lag.highest)
+
+    def _is_alone(self) -> bool:
+        """Return whether no linked peer has told its height, although the program expects one."""
+        if self.is_offline or not self.has_connected or any(self._node.links.statuses.values()):
+            return False
+        is_dialling_named = not self._named.isdisjoint(self.transport.obstacles())
+        return bool(self.neighbours() or is_dialling_named or self._host.watch.isolation())
+
+    def _is_still_forked(self) -> bool:
+        """Return whether all peers have been on other branches ever since `connect`."""
+        if not self._awaits_branch:
+            return False
+        chain = self._node.chain
+        heads = [chain.header(status.head_hash) for status in self._node.links.statuses.values() if status is not None]
+        self._awaits_branch = not any(head is not None and chain.is_canonical(head) for head in heads)
+        return self._awaits_branch and bool(heads)
 
     async def catch_up(self, timeout: float) -> bool:
         """Wait until the node has had its peers' chain once since it connected; False after `timeout` seconds."""
@@ -135,6 +185,8 @@ class PeerLinks:
     def _expects_headers(self, waited: float) -> bool:
         if not self.monitor.may_wait_for_claims(self._node):
             return False
+        if self._is_still_forked():
+            return True
         is_joining = not self._has_caught_up and waited < GREETING_SECONDS
         return self._node.sync.may_be_shown_more() or (is_joining and self._awaits_greeting())
 

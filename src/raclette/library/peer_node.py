@@ -7,22 +7,27 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import TypeVar
 
 from raclette.library.background_loop import Background, NotRunning
+from raclette.library.fates import Fates
+from raclette.library.library_node import explaining_edited_rule, open_library_node
 from raclette.library.peer_links import PeerLinks
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.miner.driver import Miner
 from raclette.live.self_check_file import refuse_if_failed
-from raclette.node.host import NewHead
-from raclette.node.node import NodeConfig, open_node
+from raclette.node.host import NewHead, Noted
+from raclette.node.node import NodeConfig
 from raclette.primitives.errors import ConfigError, SelfCheckFailed
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 
 T = TypeVar("T")
+
+# Interval at which a peer that leaves checks whether its values have arrived.
+DELIVERY_POLL_SECONDS = 0.05
 
 
 class PeerNode:
@@ -41,11 +46,13 @@ class PeerNode:
         self._name, self._config, self._store, self._folder, self._links = name, config, store, folder, links
         self.address, self._takes_any_port = address, address[1] == 0
         self._news = threading.Condition()
-        self._seen = 0  # heads that have come
+        self._seen = 0  # heads and verdicts that have come
+        self.fates = Fates(name, config.beneficiary, store)
         # Held to start or stop the node, and to read from a stopped one.
         self._switch = threading.RLock()
         self._is_stopped, self._is_closed = True, False
 
+    @explaining_edited_rule()
     def launch(self, prepare: Callable[[], None] = lambda: None) -> None:
         """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError, and as `prepare`.
 
@@ -53,9 +60,8 @@ class PeerNode:
         """
         if self._folder is not None:
             refuse_if_failed(self._folder)
-        self.node = open_node(self._config, self._store)
         # The newest blocks are replayed in the caller's thread, where Ctrl-C can interrupt them.
-        self.node.chain.state(self.node.chain.head.hash)
+        self.node = open_library_node(self._config, self._store, self.fates)
         self.background = Background(self._name)
         try:
             self.background.run(self._start(prepare), timeout=None)
@@ -92,13 +98,34 @@ class PeerNode:
             await self._links.start(self.host, self._store, ending)
             ending.callback(asyncio.get_running_loop().create_task(self._tell_news()).cancel)
             prepare()
+            ending.callback(self.report_head)
             self._ending = ending.pop_all()
 
     def _stop(self) -> None:
-        """Stop the node and its threads. Call it with `_switch`."""
+        """Stop the node and its threads, and warn of values that no other peer has. Call it with `_switch`."""
         if not self._is_stopped:
             self._is_stopped = True
             self.background.close(self._ending.aclose)
+            self.fates.end_contests()
+            self._links.has_connected |= self.node.has_linked
+            if self._links.has_connected:
+                self.fates.warn_of_undelivered()
+
+    def report_head(self) -> None:
+        """Tell the linked peers which blocks this one has. Call it on the node's thread, before links are closed."""
+        if self.host.failure is None:
+            self.host.take(self.node.report_head(self.host.now()))
+
+    def _deliver(self, timeout: float) -> None:
+        """Wait up to `timeout` seconds while the program's values may still reach another peer."""
+
+        def is_worth_waiting() -> bool:
+            return self.host.failure is None and self._links.may_reach_peer() and not self.fates.is_settled()
+
+        deadline = time.monotonic() + timeout
+        with suppress(NotRunning):
+            while time.monotonic() < deadline and self.call(is_worth_waiting, bool):
+                time.sleep(DELIVERY_POLL_SECONDS)
 
     def run(self, work: Callable[[Background], T], if_stopped: Callable[[], T] | None = None) -> T:
         """Return `work(background)`. A stopped node answers with `if_stopped`, or else is started again.
@@ -129,9 +156,15 @@ class PeerNode:
         """Return `function()` without starting a stopped node. Raises NotRunning."""
         return self.call(function, function)
 
-    def close(self) -> None:
-        """Stop mining, disconnect, close the store and stop the thread. Idempotent."""
+    def close(self, timeout: float) -> None:
+        """Deliver for up to `timeout` seconds, then stop the node and close the store. Idempotent."""
         self.background.check_thread()
+        try:
+            self._deliver(timeout)
+        finally:
+            self._close()
+
+    def _close(self) -> None:
         with self._switch:
             if self._is_closed:
                 return
@@ -142,14 +175,16 @@ class PeerNode:
                 self._tell()
                 self._store.close()
 
-    def go_offline(self) -> int:
-        """Stop the node, and refuse links in its later runs until `connect`; return the number of links closed."""
-        self.background.check_thread()
-        with self._switch:
-            count = self.call(lambda: len(self._links.neighbours()), lambda: 0)
-            self._stop()
-            self._links.is_offline = True
-            return count
+    def go_offline(self, timeout: float) -> int:
+        """Deliver as `close` does, stop the node, and refuse links until `connect`; return the number of its links."""
+        count = self.call(lambda: len(self._links.neighbours()), lambda: 0)
+        try:
+            self._deliver(timeout)
+        finally:
+            with self._switch:
+                self._stop()
+                self._links.is_offline = True
+        return count
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:
         """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close."""
@@ -172,10 +207,11 @@ class PeerNode:
             return self._news.wait_for(lambda: self._seen != seen, seconds)
 
     async def _tell_news(self) -> None:
-        heads = self.host.subscribe(NewHead)
+        notices = self.host.subscribe(NewHead, Noted)
         self._tell()  # the node has started earlier, and may have mined meanwhile
-        async for _ in heads:
-            self._tell()
+        async for notice in notices:
+            if not isinstance(notice, Noted) or notice.what == "contests-ended":
+                self._tell()
 
     def _tell(self) -> None:
         with self._news:

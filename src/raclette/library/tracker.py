@@ -135,6 +135,8 @@ class Tracker:
             atexit.unregister(self._close_at_exit)
 
     def _close_at_exit(self) -> None:
+        if self._background is not None and self._background.is_inherited:
+            return
         self.close()
         if not self._transport.counters.links_made:
             advice = "to keep it serving, call start_listening(wait=True)"

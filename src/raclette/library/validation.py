@@ -8,7 +8,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.state import StateJournal, StateLayer
 from raclette.engine.contract import judged_at
 from raclette.library.answer import Answer, Status
-from raclette.library.pending_state import state_before
+from raclette.library.entry_pool import EntryPool
+from raclette.library.pending_state import pending_state
 from raclette.node.host import HostEffect
 from raclette.node.node import Node
 from raclette.node.sync.header_download import time_for
@@ -21,7 +22,7 @@ _VERIFIER = Ed25519Verifier()
 def objection_to(node: Node, raw: bytes) -> Answer | None:
     """Return an answer if the transaction is known or invalid after the pending ones, else None.
 
-    Of two conflicting entries the second is thus refused at once, not when a block omits it.
+    Of two conflicting transactions the second is thus refused at once. An `EntryPool` makes this check itself.
     """
     try:
         transaction = node.decode(raw)
@@ -29,9 +30,9 @@ def objection_to(node: Node, raw: bytes) -> Answer | None:
         return Answer.refused(refusal)
     if transaction.hash in node.mempool:
         return Answer(Status.ACCEPTED, "already-known", transaction.hash)
-    if next(node.mempool.candidates(), None) is None:
+    if isinstance(node.mempool, EntryPool) or next(node.mempool.candidates(), None) is None:
         return None
-    return _admission(node, transaction, StateJournal(state_before(node, transaction)))
+    return _admission(node, transaction, pending_state(node))
 
 
 def objection_after_head(node: Node, raw: bytes) -> Answer | None:

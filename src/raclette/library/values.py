@@ -5,6 +5,7 @@ without a rule, white space after the JSON makes a repeated value a new entry.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from inspect import signature
 from typing import Any, TypeAlias
@@ -14,15 +15,20 @@ import orjson
 from raclette.ledgers.data import Entry, Past
 from raclette.ledgers.data import Rule as RawRule
 from raclette.ledgers.size_probe import charge_size, probe_sizes
-from raclette.ledgers.steps import STEPS_MAX
+from raclette.ledgers.steps import RUNNING, STEPS_MAX
 from raclette.library.field_search import has_field
+from raclette.live.logs import Logger
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import checksum_address
+
+_log = Logger("peer")
 
 # Levels of lists and dictionaries that orjson writes.
 DEPTH_MAX = 254
 # The digits 0 and 1 as white space of JSON.
 _BLANKS = b" \t"
+# Types of true results by which a rule may mean "invalid", such as -1 and (False, "why").
+_MISTAKABLE = (int, float, str, tuple, list, dict, Exception, Iterator)
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,11 +149,24 @@ def check_rule(valid: Valid) -> None:
 def raw_rule(valid: Valid) -> RawRule:
     """Adapt a program's rule to the ledger. Non-JSON data raises, which the ledger treats as invalid."""
     check_rule(valid)
+    has_warned = False
+
+    def warn_of(result: object) -> None:
+        nonlocal has_warned
+        with suppress(Exception):  # a failure of the log must not change the verdict
+            if not has_warned and isinstance(result, _MISTAKABLE) and result != 1:
+                has_warned = True
+                _log.warning("rule-not-boolean", result=f"{result!r:.60}")
 
     def rule(entry: Entry, past: Past) -> bool:
         record = as_record(entry)
         probe_sizes(valid, record.value, lambda value: (Record(record.author, value), History(past)))
-        return bool(valid(record, History(past)))
+        result: object = valid(record, History(past))
+        if not result:
+            return False
+        if result is not True and (steps := RUNNING.get()) is not None:
+            steps.untraced(warn_of, result)
+        return True
 
     vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)
     return rule

@@ -18,6 +18,14 @@ _SENTENCES = {
     "peer-silent": "{name} no longer answers.",
     "read-while-behind": "The data that {name} has read may be incomplete: it is behind, at block {height:,} of "
     "{highest:,} that its peers have reported.",
+    "chain-not-shared": "{name} reads and checks values by its own chain, which may lack the other peers' data. {why}",
+    "rule-not-boolean": "The rule has returned {result}, which Python takes for true, so the value is accepted. "
+    "Return True or False.",
+    "rule-unstable": "The rule has given one value two verdicts on the same records. It runs several times, so it must "
+    "change no variable and read no clock: look earlier values up in its argument `past`.",
+    "value-lost": "The value {value} of {name} was accepted, but has lost and is not tried again ({why}).",
+    "values-undelivered": "{name} leaves with values that no other peer has confirmed: {count:,}, such as {value}. "
+    "Connect again to deliver them; after `close`, only a folder keeps them.",
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "unsafe-genesis": "{what}",
 }

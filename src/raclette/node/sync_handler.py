@@ -252,9 +252,9 @@ class SyncHandler:
         self._out.transmit(self._links.all(), Lane.CONSENSUS, wire.encode_status(status), "status")
         self._blocks.repeat()
         if optional_members(self._port.engine).breaks_ties:
-            self._fetch_rivals()
+            self.fetch_rivals()
 
-    def _fetch_rivals(self) -> None:
+    def fetch_rivals(self) -> None:
         """Fetch peers' heads that are as heavy as the own one: no later block would show them (REP-7)."""
         for peer in self._links:
             said = self._links.status(peer)

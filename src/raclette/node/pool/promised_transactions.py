@@ -41,6 +41,8 @@ class PromisedTransactions:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._open: dict[bytes, _Promise] = {}
+        # The time in the newest record. Times order the records, so they rise even if the node's clock goes back.
+        self._stamp = -1
 
     def __len__(self) -> int:
         return len(self._open)
@@ -61,6 +63,8 @@ class PromisedTransactions:
                 raise StoreDamaged(f"table outbox, key {key.hex()}: the transaction has another hash")
             kept.append((int.from_bytes(value[:TIME_BYTES], "big"), raw, key[len(PREFIX) :]))
         kept.sort()
+        if kept:
+            self._stamp = kept[-1][0]
         self._open |= {transaction_hash: _Promise(now) for _, _, transaction_hash in kept}
         return [raw for _, raw, _ in kept]
 
@@ -71,7 +75,8 @@ class PromisedTransactions:
     def keep_all(self, transactions: Iterable[Transaction], now: int) -> None:
         """Record several transactions in order, in one write."""
         batch = Batch()
-        for since, transaction in enumerate(transactions, now):
+        for since, transaction in enumerate(transactions, max(now, self._stamp + 1)):
+            self._stamp = since
             batch.put(Table.OUTBOX, PREFIX + transaction.hash, since.to_bytes(TIME_BYTES, "big") + transaction.raw)
             self._open[transaction.hash] = _Promise(now)
         if len(batch):
@@ -97,15 +102,13 @@ class PromisedTransactions:
             promise.wait = FIRST_WAIT
             promise.due = min(promise.due, now + FIRST_WAIT)
 
-    def lapse(self, now: int) -> list[bytes]:
-        """Remove expired transactions and return their hashes."""
-        lapsed = [item for item, promise in self._open.items() if now - promise.since > AGE_MAX]
-        self.settle(lapsed)
-        return lapsed
+    def expired(self, now: int) -> list[bytes]:
+        """Return the hashes of the transactions that `due` removes for their age."""
+        return [item for item, promise in self._open.items() if now - promise.since > AGE_MAX]
 
     def due(self, now: int) -> list[bytes]:
         """Return the hashes to republish now; remove expired transactions."""
-        self.lapse(now)
+        self.settle(self.expired(now))
         due: list[bytes] = []
         for item, promise in self._open.items():
             if promise.due <= now:

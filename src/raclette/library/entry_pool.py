@@ -1,0 +1,194 @@
+"""The mempool of a library's node with the ledger `data`: a sequence in which each entry obeys the rule.
+
+An entry is checked after the head and the entries before it. Those verdicts are kept while blocks take the first
+entries in order. After any other change all entries are unchecked, until `check` has run the rule on them again.
+"""
+
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
+
+from raclette.chain.header import Header
+from raclette.chain.ledger import Standing, StateReader, Transaction
+from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
+from raclette.chain.next_block_fees import next_context
+from raclette.chain.state import Changes, StateJournal, keys_over
+from raclette.chain.state_index import Indexer, Indexes, candidates_in
+from raclette.live.logs import Logger
+from raclette.node.node import Node
+from raclette.primitives.errors import Refused
+from raclette.primitives.randomness import Random
+
+_log = Logger("peer")
+
+_UNSTABLE = "the rule has given it two verdicts on the same records; a rule must change no variable and read no clock"
+
+
+class _PendingState:
+    """The head's state with the changes of pending entries. Readable until the chain changes."""
+
+    def __init__(self, head: StateReader, changes: Changes, indexes: Indexes) -> None:
+        self._head, self._changes, self._indexes = head, changes, indexes
+
+    def get(self, key: bytes) -> bytes | None:
+        return self._changes[key] if key in self._changes else self._head.get(key)
+
+    def keys(self, prefix: bytes) -> list[bytes]:
+        return keys_over(self._head.keys(prefix), self._changes, prefix)
+
+    def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
+        yield from self._indexes.candidates(indexer, term, self._changes.items)
+        yield from candidates_in(self._head, indexer, term)
+
+
+class EntryPool(Mempool):
+    """The pending entries of one node. `on_dropped` gets each one that has become invalid."""
+
+    def __init__(self, node: Node, random: Random, on_dropped: Callable[[Transaction, Refused], None]) -> None:
+        super().__init__(node.ledger, node.config.mempool, random)
+        self._node, self._on_dropped = node, on_dropped
+        # The first entries with what each changes, and the remaining ones; both by hash, in the pool's order.
+        self._checked: dict[bytes, Changes] = {}
+        self._unchecked: OrderedDict[bytes, Transaction] = OrderedDict()
+        self._merge_changes()
+        # Whether entries have become unchecked since the last `check`.
+        self.needs_check = False
+
+    def in_order(self, hashes: Iterable[bytes]) -> list[bytes]:
+        """Return those of the hashes that are pooled, in the pool's order."""
+        entries = sorted(filter(None, map(self._entry, hashes)), key=lambda entry: entry.arrival)
+        return [entry.transaction.hash for entry in entries]
+
+    # Adding
+
+    def add(self, transaction: Transaction, state: StateReader, now: int = 0, *, relayed: bool = False) -> None:
+        """Append an entry if it is valid after the pending ones. Raises Refused."""
+        if self.needs_check or not relayed:
+            self.check(completely=not relayed)
+        if not relayed:
+            self._renew_budget()
+        super().add(transaction, self._pending_state(), now, relayed=relayed)
+        if relayed:
+            self.needs_check = not self._unchecked
+            self._unchecked[transaction.hash] = transaction
+            return
+        self._renew_budget()
+        if not self._execute(transaction):
+            super().discard(transaction.hash)
+            _log.warning("rule-unstable")
+            raise Refused("rule", _UNSTABLE)
+
+    def restore(self, transaction: Transaction, now: int) -> None:
+        """Append an entry that was accepted before, unchecked. No limit applies, since later ones may depend on it."""
+        if self.by_short_id(transaction.hash[:SHORT_ID_BYTES]) is None:
+            self._waiting.insert(transaction, Standing(None, 0, 0), now, transaction.fee)
+            self._unchecked[transaction.hash] = transaction
+            self.needs_check = True
+
+    # Removing
+
+    def follow(
+        self,
+        head: Header,
+        state: StateReader,
+        returned: Iterable[Transaction],
+        included: Sequence[Transaction],
+        now: int = 0,
+    ) -> list[Transaction]:
+        """Remove the `included` entries, and put the `returned` ones before all others. Return those put back."""
+        returned, mined = list(returned), dict.fromkeys(transaction.hash for transaction in included)
+        left = len(self) - len(mined)
+        self.included(included, state)
+        if not returned and len(self) == left and list(islice(self._checked, len(mined))) == list(mined):
+            for item in mined:
+                del self._checked[item]
+            self._merge_changes()
+            self.needs_check = bool(self._unchecked)
+            return []
+        if back := [transaction for transaction in returned if transaction.hash not in mined]:
+            later = list(self._entries.values())
+            for entry in later:
+                self._waiting.remove(entry)
+            for transaction in (*back, *(entry.transaction for entry in later)):
+                self.restore(transaction, now)
+        self._forget_verdicts()
+        return back
+
+    def discard(self, transaction_hash: bytes) -> Transaction | None:
+        """Remove an entry; those after it need a new check."""
+        transaction = super().discard(transaction_hash)
+        self._note_removal(transaction_hash)
+        return transaction
+
+    def expire(self, now: int) -> list[Transaction]:
+        """Remove the entries that have waited too long, and return them."""
+        expired = super().expire(now)
+        for transaction in expired:
+            self._note_removal(transaction.hash)
+        return expired
+
+    def _note_removal(self, transaction_hash: bytes) -> None:
+        self._unchecked.pop(transaction_hash, None)
+        if transaction_hash in self._checked:
+            self._forget_verdicts()
+
+    # Verdicts
+
+    def check(self, *, completely: bool = False) -> None:
+        """Drop the invalid ones of the unchecked entries. Unless `completely`, stop when the turn has no steps left."""
+        self.needs_check = False
+        while self._unchecked:
+            transaction = next(iter(self._unchecked.values()))
+            if completely:
+                self._renew_budget()
+            if self._execute(transaction):
+                del self._unchecked[transaction.hash]
+                continue
+            refusal = self._refusal_of(transaction)
+            if refusal is None and not completely:
+                return
+            self.discard(transaction.hash)
+            self._on_dropped(transaction, refusal or Refused("rule", _UNSTABLE))
+
+    def check_again(self) -> None:
+        """Repeat the checks after a proposer has refused an entry. Warn if a verdict has changed."""
+        valid = list(self._checked)
+        self._forget_verdicts()
+        self.check()
+        if not all(item in self for item in valid):
+            _log.warning("rule-unstable")
+
+    def _execute(self, transaction: Transaction) -> bool:
+        """Apply an entry to the pending state; return False if it is invalid, or the turn has no steps left."""
+        journal, context = StateJournal(self._pending_state()), next_context(self._ledger, self._node.chain.head)
+        if not self._ledger.execute(context, [transaction], journal, strict=False).included:
+            return False
+        changes = self._checked[transaction.hash] = journal.changes()
+        self._changes |= changes
+        self._indexes.add(changes)
+        return True
+
+    def _refusal_of(self, transaction: Transaction) -> Refused | None:
+        try:
+            self.admit(transaction, self._pending_state())
+        except Refused as refusal:
+            return refusal
+        return None
+
+    def _renew_budget(self) -> None:
+        """Begin a new turn, in which the ledger runs the rule to its end."""
+        self._node.out.begin(self._node.out.now)
+
+    def _pending_state(self) -> _PendingState:
+        chain = self._node.chain
+        return _PendingState(chain.state(chain.head.hash), self._changes, self._indexes)
+
+    def _forget_verdicts(self) -> None:
+        self._checked = {}
+        self._unchecked = OrderedDict((transaction.hash, transaction) for transaction, _ in self.waiting())
+        self._merge_changes()
+        self.needs_check = True
+
+    def _merge_changes(self) -> None:
+        self._changes = {key: value for changes in self._checked.values() for key, value in changes.items()}
+        self._indexes = Indexes()

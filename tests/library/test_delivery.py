@@ -1,0 +1,133 @@
+"""Tests that a peer delivers its values before it leaves, and shares its peers' chain after `connect`, or warns."""
+
+import subprocess
+import sys
+import time
+from types import SimpleNamespace
+
+import pytest
+from waiting import PATIENCE_S, eventually
+
+from raclette import Peer
+from raclette.library import peer_links, peer_node
+from raclette.node.sync_handler import SyncHandler
+
+pytestmark = pytest.mark.slow
+UNDELIVERED, NOT_SHARED = "no other peer has confirmed", "by its own chain"
+
+
+def values(peer):
+    return [record.value for record in peer.get_data()]
+
+
+@pytest.fixture
+def server():
+    with Peer("server", wait=True) as peer:
+        yield peer
+        peer.close(timeout=0)
+
+
+def raise_on_wait(monkeypatch, error):
+    def sleep(seconds):
+        raise error
+
+    monkeypatch.setattr(peer_node, "time", SimpleNamespace(monotonic=time.monotonic, sleep=sleep))
+
+
+@pytest.mark.parametrize("leave", [Peer.close, Peer.disconnect])
+@pytest.mark.parametrize("active", [False, True])
+def test_peer_delivers_before_it_leaves(server, leave, active, capsys):
+    with Peer("ann", active=active) as ann:
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        assert all(ann.add_data(number) for number in range(5))
+        leave(ann, timeout=PATIENCE_S)
+        assert values(server) == list(range(5))
+    assert UNDELIVERED not in capsys.readouterr().err
+
+
+def test_program_delivers_at_its_end(server):
+    program = f"""
+from raclette import Peer
+Peer.close.__kwdefaults__["timeout"] = {PATIENCE_S}
+peer = Peer("ann")
+peer.connect(*{server.address}, timeout={PATIENCE_S})
+peer.add_data("brie")
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    assert values(server) == ["brie"]
+    assert "Traceback" not in done.stderr
+
+
+def test_reopened_folder_is_delivered(server, tmp_path):
+    with Peer("ann", folder=tmp_path, wait=True) as ann:
+        assert ann.add_data("brie")
+    assert all(server.add_data(number) for number in range(2))
+    with Peer("ann", folder=tmp_path) as ann:
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        ann.close(timeout=PATIENCE_S)
+    assert values(server) == [0, 1, "brie"]
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_peer_warns_of_what_remains(is_interrupted, monkeypatch, capsys, tmp_path):
+    with Peer("bob", active=False) as bob, Peer("ann", active=False, folder=tmp_path) as ann:
+        bob.connect(*ann.address, timeout=PATIENCE_S)
+        ann.connect(*bob.address, timeout=PATIENCE_S)
+        assert all(map(ann.add_data, ("brie", "tomme")))
+        if is_interrupted:
+            raise_on_wait(monkeypatch, KeyboardInterrupt)
+            with pytest.raises(KeyboardInterrupt):
+                ann.close()
+        else:
+            ann.close(timeout=0.1)
+        assert f"ann leaves with values that {UNDELIVERED}: 2, such as 'brie'" in capsys.readouterr().err
+        Peer("ann", folder=tmp_path).close()  # the folder is free
+
+
+def test_peer_closes_at_once_and_silently_if_alone_or_delivered(monkeypatch, capsys):
+    raise_on_wait(monkeypatch, AssertionError("the peer waits"))
+    with Peer("cem") as cem:
+        assert cem.add_data("brie")
+    with Peer("ann") as ann:
+        with Peer("bob", active=False) as bob:
+            bob.connect(*ann.address, timeout=PATIENCE_S)
+            assert bob.wait(ann.add_data("brie"))
+        eventually(lambda: not ann.peers, "the end of the link")
+    assert UNDELIVERED not in capsys.readouterr().err
+
+
+@pytest.fixture
+def late_greeting(monkeypatch):
+    """Peers tell their height only with its first repetition, long after `GREETING_SECONDS`."""
+    monkeypatch.setattr(peer_links, "GREETING_SECONDS", 0)
+    monkeypatch.setattr(SyncHandler, "greet", lambda self, peer: self._carry(self._sync.up(self._out.now, peer)))
+    monkeypatch.setattr("raclette.node.sync_handler.REPEAT_INTERVAL", 10**9)
+
+
+def test_connect_waits_for_the_first_height(late_greeting, server):
+    assert server.add_data("brie")
+    with Peer("ann") as ann:
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        assert ann.head == server.head
+
+
+def test_connect_waits_for_the_end_of_a_tie(server, monkeypatch):
+    monkeypatch.setattr("raclette.library.peer_lag.CLAIM_SECONDS", PATIENCE_S)
+    with Peer("ann", wait=True) as ann:
+        assert (server.add_data("brie"), ann.add_data("tomme")) == (1, 1)
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        assert ann.head.number > 1
+
+
+@pytest.mark.parametrize("use", [Peer.get_data, lambda peer: peer.add_data("brie")])
+def test_peer_warns_once_while_it_lacks_its_peers(server, use, capsys):
+    with Peer("ann") as ann:
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        use(ann)
+        assert NOT_SHARED not in capsys.readouterr().err
+        server.close()
+        eventually(lambda: not ann.peers, "the end of the link")
+        use(ann)
+        use(ann)
+        assert capsys.readouterr().err.count(NOT_SHARED) == 1
+        ann.close(timeout=0)

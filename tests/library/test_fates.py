@@ -1,0 +1,138 @@
+"""Tests of what becomes of accepted values in forks and restarts, and of what their program is told."""
+
+import runpy
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from waiting import PATIENCE_S
+
+from raclette import Answer, Blockchain, Identity, MemoryStore, Peer
+from raclette.library import Status, lost_values
+from raclette.library.lost_values import LostValues
+from raclette.store.contract import Batch, Table
+
+pytestmark = pytest.mark.slow
+CHEAP = {"difficulty_rule": "fixed", "initial_difficulty": 16}
+
+
+def in_stock(record, past):
+    return sum(earlier.value for earlier in past) + record.value >= 0
+
+
+def in_sequence(record, past):
+    return record.value["step"] <= 0 or past.has("step", record.value["step"] - 1)
+
+
+def values(chain):
+    return [record.value for record in chain.get_data()]
+
+
+def extend(chain, *new):
+    """Mine a block for each value, and return the chain."""
+    for value in new:
+        assert chain.add_block(chain.mine_block(value))
+    return chain
+
+
+def show(source, target):
+    assert all(target.add_block(block) for block in source.blocks[1:])
+
+
+def mine_all(chain):
+    while chain.mine_block():
+        pass
+    return values(chain)
+
+
+@pytest.mark.parametrize("was_mined", [False, True])
+def test_lost_value_stays_lost_across_restarts_until_it_is_repeated(was_mined, tmp_path, capsys):
+    rival = extend(Blockchain(valid=in_stock, parameters=CHEAP), 10)
+    with Peer("ann", chain=rival, folder=tmp_path, active=was_mined) as ann:
+        answer = ann.add_data(-8, wait=was_mined)
+        assert answer == 1
+    with Peer("ann", chain=rival, folder=tmp_path, active=False) as ann:
+        show(extend(rival, -4, -5), ann)
+        assert ann.outcome(answer) == -1
+    assert capsys.readouterr().err.count("The value -8 of ann was accepted, but has lost") == 1
+
+    Peer("ann", chain=extend(rival, 20), folder=tmp_path).close()
+    with Peer("ann", chain=rival, folder=tmp_path, wait=True) as ann:
+        assert ann.add_data(1) == 1
+        assert values(ann) == [10, -4, -5, 20, 1]
+        assert ann.outcome(Answer(Status.ACCEPTED, "", answer.hash)) == -1
+        assert not ann.wait(answer)
+        assert ann.add_data(-8) == ann.outcome(answer) == 1
+
+
+def test_outcome_of_a_repeated_value_is_that_of_the_stored_one():
+    with Peer("ann", parameters=CHEAP, wait=True) as ann:
+        assert ann.add_data("brie") == 1
+        again = ann.add_data("brie")
+        assert (again, ann.outcome(again), ann.wait(again)) == (-1, 1, True)
+
+
+def test_expired_value_is_lost(monkeypatch):
+    monkeypatch.setattr("raclette.node.pool.promised_transactions.AGE_MAX", -(10**18))
+    monkeypatch.setattr("raclette.node.pool.transactions.SWEEP_INTERVAL", 10**7)
+    with Peer("ann", active=False) as ann:
+        assert ann.add_data("brie", wait=True, timeout=PATIENCE_S).reason.startswith("too-old")
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_values_return_from_a_fork_in_their_order_before_pending_ones(restarts):
+    same = {"valid": in_sequence, "parameters": CHEAP, "identity": Identity(), "store": MemoryStore()}
+    steps, others = [{"step": step} for step in range(8)], [{"step": -step} for step in range(1, 6)]
+    chain = extend(Blockchain(**same), *steps[:4])
+    assert all(chain.add_data(step) for step in steps[4:])
+    show(extend(Blockchain(valid=in_sequence, parameters=CHEAP), *others), chain)
+    assert mine_all(Blockchain(**same) if restarts else chain) == others + steps
+
+
+def test_miner_takes_dependent_values_of_another_peer():
+    same, steps = {"valid": in_sequence, "parameters": CHEAP}, [{"step": step} for step in range(60)]
+    with Peer("miner", **same) as miner, Peer("ann", active=False, **same) as ann:
+        assert all(ann.add_data(step) for step in steps)
+        ann.connect(*miner.address, timeout=PATIENCE_S)
+        assert miner.wait_until(lambda: values(miner) == steps, timeout=PATIENCE_S)
+
+
+def test_dependent_values_cost_a_constant_number_of_runs_each():
+    runs = Counter()
+
+    def counted(record, past):
+        runs[record.value["step"]] += 1
+        return in_sequence(record, past)
+
+    chain = Blockchain(valid=counted, parameters=CHEAP)
+    assert all(chain.add_data({"step": step}) for step in range(300))
+    assert len(mine_all(chain)) == 300
+    assert max(runs[step] for step in range(1, 300)) == 3  # two at admission, and one for the block
+
+
+def test_side_block_is_not_mined_again_after_a_restart():
+    store = MemoryStore()
+    chain = extend(Blockchain(parameters=CHEAP, store=store), 1, 2)
+    assert chain.add_block(chain.mine_block("beside", chain.blocks[0].hash))
+    assert mine_all(Blockchain(parameters=CHEAP, store=store)) == [1, 2]
+
+
+def test_lost_values_of_format_1_open_in_order_and_stay_bounded(monkeypatch):
+    monkeypatch.setattr(lost_values, "COUNT_MAX", 2)
+    store, batch = MemoryStore(), Batch()
+    batch.put(Table.OUTBOX, b"lost/1/" + b"b" * 32, b"\0\0\0\0\0\0\0\x07rule: first")
+    batch.put(Table.OUTBOX, b"lost/1/" + b"a" * 32, b"\0\0\0\0\0\0\1\0rule: gruy\xc3\xa8re")
+    store.write(batch)
+    LostValues(store).add(b"0" * 32, "too-old")
+    assert list(LostValues(store).reasons.items()) == [(b"a" * 32, "rule: gruyère"), (b"0" * 32, "too-old")]
+
+
+def test_shop_example_learns_of_its_lost_sale_and_repeats_it(capsys):
+    runpy.run_path(str(Path(__file__).parents[2] / "examples/shop.py"), run_name="__main__")
+    said = capsys.readouterr()
+    assert said.out.splitlines()[-4:] == [
+        "market: sale 1 has lost",
+        "shop: delivery 2 is accepted",
+        "market: sale 1 is accepted",
+        "wheels left: 2",
+    ]

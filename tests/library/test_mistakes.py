@@ -1,0 +1,109 @@
+"""Tests that a beginner's mistake gets a sentence, and that a `Blockchain` survives Ctrl-C."""
+
+import subprocess
+import sys
+from contextlib import suppress
+from itertools import count
+
+import pytest
+
+from raclette import Blockchain, MemoryStore, Peer
+from raclette.primitives.errors import Misuse, StoreRefused
+
+pytestmark = pytest.mark.slow
+CHEAP = {"difficulty_rule": "fixed", "initial_difficulty": 16}
+
+
+@pytest.mark.parametrize(("result", "warnings"), [(-1, 1), ((False, "why"), 1), ("no", 1), (1, 0), (0, 0), (None, 0)])
+def test_true_result_that_may_mean_invalid_is_accepted_with_one_warning(result, warnings, capsys):
+    def rule(record, past):
+        return result
+
+    chain = Blockchain(valid=rule, parameters=CHEAP)
+    assert bool(chain.add_data("brie")) == bool(chain.mine_block()) == bool(result)
+    assert capsys.readouterr().err.count(f"The rule has returned {result!r}") == warnings
+
+
+@pytest.mark.parametrize("true_runs", [1, 2, 3])
+def test_rule_that_changes_a_variable_gets_a_warning(true_runs, capsys):
+    runs = count()
+
+    def rule(record, past):
+        return next(runs) < true_runs
+
+    chain = Blockchain(valid=rule, parameters=CHEAP)
+    chain.add_data("brie")
+    chain.mine_block()
+    assert chain.get_data() == []
+    assert "must change no variable" in capsys.readouterr().err
+
+
+def test_edited_or_renamed_rule_is_not_called_damage(tmp_path):
+    most, store = 9, MemoryStore()
+
+    def rule(record, past):
+        return record.value <= most
+
+    def renamed(record, past):
+        return True
+
+    chain = Blockchain(valid=rule, store=store)
+    assert chain.add_block(chain.mine_block(7))
+    with Peer("ann", chain=chain, folder=tmp_path), pytest.raises(StoreRefused, match="close an earlier Peer"):
+        Peer("ann", valid=rule, folder=tmp_path)
+    most = 5
+    for reopen in (lambda: Peer("ann", valid=rule, folder=tmp_path), lambda: Blockchain(valid=rule, store=store)):
+        with pytest.raises(StoreRefused, match=r"is intact, .* restore the former rule"):
+            reopen()
+    with pytest.raises(StoreRefused, match="the rule's name"):
+        Peer("ann", valid=renamed, folder=tmp_path)
+    most = 9
+    with Peer("ann", valid=rule, folder=tmp_path) as ann:
+        assert ann.get_data() == chain.get_data()
+
+
+FORKING = """
+import os, sys
+from raclette import Peer, RacletteError, Tracker
+with Tracker("127.0.0.1", 0) as tracker, Peer("ann", active=False) as peer:
+    if not os.fork():
+        for use in (lambda: peer.add_data(1), peer.get_data, peer.disconnect, lambda: tracker.peer_list):
+            try:
+                use()
+            except RacletteError as error:
+                print(error)
+        sys.exit()
+    assert os.wait()[1] == 0
+    assert peer.add_data(2)
+"""
+
+
+def test_forked_process_is_refused_and_leaves_the_peer_running():
+    done = subprocess.run([sys.executable, "-c", FORKING], capture_output=True, text=True, check=True)
+    assert done.stdout.count("create it after the fork") == 4
+    assert "Traceback" not in done.stderr
+
+
+def test_blockchain_works_or_refuses_after_an_interrupt_at_any_call():
+    def interrupt(frame, event, argument):
+        if event == "c_call" and next(calls) == moment:
+            raise KeyboardInterrupt
+
+    Blockchain(parameters=CHEAP).mine_block("loads the miner")
+    worked = []
+    for moment in count(0, 23):
+        chain, calls = Blockchain(parameters=CHEAP), count()
+        assert chain.add_data("before")
+        with suppress(KeyboardInterrupt):
+            sys.setprofile(interrupt)
+            chain.mine_block()
+            sys.setprofile(None)
+            break
+        with suppress(Misuse):
+            assert chain.add_data("after")
+            while chain.mine_block():
+                pass
+            assert [record.value for record in chain.get_data()] == ["before", "after"]
+            assert chain.verify_chain()
+            worked.append(moment)
+    assert len(worked) > 10
