@@ -125,7 +125,6 @@ def test_wheel_from_the_sdist_has_the_manual_and_the_fingerprint_of_the_clone(tm
 
     run("from setuptools.build_meta import build_sdist; build_sdist('..')", clone)
     with tarfile.open(next(tmp_path.glob("*.tar.gz"))) as sdist:
-        sdist.extraction_filter = getattr(tarfile, "data_filter", None)
         sdist.extractall(tmp_path / "sdist")
     run("from setuptools.build_meta import build_wheel; build_wheel('../..')", next((tmp_path / "sdist").iterdir()))
     with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:

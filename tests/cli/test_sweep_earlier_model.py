@@ -20,7 +20,6 @@ from raclette.lab.sweep.plan import MODELS, earlier_plan, has_current_model, mak
 def _unpack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for commit in ("9ad5288a", "1b269bed"):
         with tarfile.open(Path(__file__).with_name(f"sweeps_of_{commit}.tar.xz")) as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.11.4
             archive.extractall(tmp_path)
     monkeypatch.chdir("/")
 

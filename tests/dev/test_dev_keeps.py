@@ -108,7 +108,7 @@ def test_dev_folder_opens_after_a_kill_between_any_two_writes(step) -> None:
 def test_dev_opens_folder_and_state_file_of_an_earlier_version(tmp_path: Path) -> None:
     """Commit 378ec31e made them: two payments, and in between a balance, a nonce and a code set by hand."""
     with tarfile.open(Path(__file__).with_name("chain_of_378ec31e.tar.xz")) as packed:
-        packed.extractall(tmp_path, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))  # Python 3.11.4
+        packed.extractall(tmp_path)
 
     async def opened() -> tuple[DevChain, DevChain]:
         return await start(StartOptions(folder=tmp_path / "my-chain")), await start(

@@ -4,6 +4,7 @@ import multiprocessing
 import os
 import select
 import signal
+import sys
 import time
 
 import pytest
@@ -35,6 +36,16 @@ def test_results_come_with_their_items_and_a_killed_worker_costs_one() -> None:
 def test_worker_config_error_is_raised_in_parent() -> None:
     with pytest.raises(ConfigError, match="3: accepted are even numbers"):
         list(each(halve, [2, 3], 2))
+
+
+def _uses_plain_streams(_: object) -> bool:
+    return sys.stdout is sys.__stdout__ and sys.stderr is sys.__stderr__
+
+
+def test_worker_does_not_write_through_the_wrappers_of_its_parent(capsys: pytest.CaptureFixture[str]) -> None:
+    assert not _uses_plain_streams(None)
+    with Workers(_uses_plain_streams, 1) as workers:
+        assert list(workers.run(iter([1]))) == [(1, True)]
 
 
 def _keep_two_busy(written: int) -> None:

@@ -46,7 +46,7 @@ def test_import_omits_the_block_hashes_of_another_chain():
 def stored(tmp_path):
     """Return chains of commit 9623b99f: a network that called a contract with CLZ, and 70 development blocks."""
     with tarfile.open(Path(__file__).with_name("evm_chains_of_9623b99f.tar.xz")) as packed:
-        packed.extractall(tmp_path, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))  # Python 3.11.4
+        packed.extractall(tmp_path)
     return tmp_path
 
 

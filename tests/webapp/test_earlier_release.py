@@ -58,7 +58,7 @@ def test_modules_that_an_old_tab_loads_on_use_import_only_what_it_has():
 def test_each_role_continues_from_the_storage_of_an_earlier_release(tmp_path):
     folder = tmp_path / "network"
     with tarfile.open(FOLDER / "0.20.tar.xz") as packed:
-        packed.extractall(folder, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))  # Python 3.11.4
+        packed.extractall(folder)
     with network_up(folder) as network, Elector(tmp_path / "browser") as browser:
         links = {role: network.page + path for role, path in STORED["links"].items()}
         browser.visit(f"{network.page}/elections", "Raise the fee?")
