@@ -12,6 +12,7 @@ from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.live.addresses import network_of
 from raclette.live.effects import EffectQueue
 from raclette.live.indexing import Indexing
+from raclette.live.transport.contract import Service
 from raclette.node.host import (
     TURNS,
     Connected,
@@ -282,6 +283,30 @@ def test_submitting_gives_the_hash_or_the_reason() -> None:
             await alice.host.stop()
             with pytest.raises(Refused, match="stopping"):
                 await alice.host.submit(b"too late")
+
+    uvloop.run(story())
+
+
+def test_host_takes_no_transaction_from_clients_or_peers_while_its_disk_hangs(monkeypatch) -> None:
+    monkeypatch.setattr("raclette.live.host.SYNC_HANGS", 1)
+
+    async def story() -> None:
+        disk = SlowDisk()
+        alice, bob = StubHost(1, store=disk, gate_threads=0), StubHost(2)
+        await linked(alice, bob)
+        alice.host.take((Flush(),))
+        with pytest.raises(Refused, match="disk of this node hangs"):
+            await alice.host.submit(b"fine")
+        sender = alice.node.of(Connected)[0].peer
+        alice.host.on_frame(sender, Service.NODE, Lane.TRANSACTIONS, b"light:while it hangs")
+
+        disk.may_finish.release(2)
+        await alice.host.effects.mark()
+        assert await alice.host.submit(b"fine")
+        bob.say(alice, Lane.TRANSACTIONS, b"light:afterwards")
+        await until(lambda: bodies(alice), "a transaction")
+        assert bodies(alice) == [b"afterwards"]
+        await stopped(alice, bob)
 
     uvloop.run(story())
 

@@ -43,6 +43,7 @@ from raclette.live.slow_checks import SlowChecks
 from raclette.live.submissions import Submissions
 from raclette.live.transport.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.node.gate import NodeGate
+from raclette.node.health.condition_rules import SYNC_HANGS
 from raclette.node.host import (
     Accepted,
     AcceptsBatches,
@@ -452,6 +453,8 @@ class LiveHost:
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
         """Route a frame to the gate, or to the tracker client and address discovery."""
         if service is Service.NODE:
+            if lane is Lane.TRANSACTIONS and self._disk_hangs:
+                return  # the peer repeats them (REP-5)
             if self._alive and not (lane is Lane.CONSENSUS and self._is_put_aside(peer, frame)):
                 self.scheduler.enter(peer, lane, frame)
             return
@@ -599,12 +602,20 @@ class LiveHost:
         if not self._outdated.excuses(peer, reason):
             self._happen(Misbehaved(self.now(), peer, reason))
 
+    @property
+    def _disk_hangs(self) -> bool:
+        """Whether the node takes no transaction, which a sole validator would finalise by unsynced votes."""
+        return self.effects.sync_age * SECOND >= SYNC_HANGS
+
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         if not self._alive:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
         if self.watch.facts.is_replaced:
             # With this reason, wallets keep a transaction that an earlier attempt may have delivered.
             why = "this node is replaced and has left the network; send the transaction to another node"
+            return [Refused("node-stopping", why) for _ in transactions]
+        if self._disk_hangs:
+            why = "the disk of this node hangs; repeat the request when it has recovered, or send it to another node"
             return [Refused("node-stopping", why) for _ in transactions]
         give = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:

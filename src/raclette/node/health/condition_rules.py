@@ -58,7 +58,7 @@ def _disk_hung(facts: Facts, past: FactHistory) -> str | None:
         return None
     return (
         f"the disk of {facts.data_folder or 'the database'} has not completed a sync for {facts.sync_age // SECOND:,} "
-        "s, so the node sends no vote and confirms no transaction"
+        "s, so the node sends no vote and takes no new transaction"
     )
 
 
