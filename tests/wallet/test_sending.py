@@ -94,6 +94,10 @@ def paid(shell: Shell) -> int:
     return int(shell("balance", SHOP, "--json").json[SHOP])
 
 
+def submit(world: World, raw: str) -> str:
+    return at_node(world.url, lambda client: client.call("eth_sendRawTransaction", f"0x{raw}"))
+
+
 def records(people: Wallet) -> list[Path]:
     return sorted(path for path in (people.folder / "waiting").rglob("*") if path.is_file())
 
@@ -180,7 +184,7 @@ def test_command_behind_a_repeating_proxy_sends_once(
         sent = shell(*command.split(), *SIGNING[command][2].split(), "--json")
     assert (sent.code, len(submissions)) == (0 if is_executed else WAITS, 1), sent.err
     assert sent.json["already_known"]
-    assert f"already had {sent.json['hash']}" in sent.err
+    assert "already had" not in sent.err
     assert mine(prepared) == (0 if is_executed else 1)
 
 
@@ -255,7 +259,7 @@ def test_refused_copy_that_is_not_found_is_paid_once(
 
 
 @pytest.mark.parametrize("is_final", [False, True])
-def test_rival_frees_a_payment_only_in_a_final_block(is_final: bool, shell: Shell) -> None:
+def test_pending_rival_does_not_free_a_payment(is_final: bool, shell: Shell) -> None:
     with node(shell) as first, node(shell) as second:
         shell("send", "bob", "1", "--no-wait")
         if is_final:
@@ -406,6 +410,7 @@ def test_folder_that_cannot_be_written_warns_and_stops_a_named_payment(shell: Sh
     (warning,) = sent.err.splitlines()
     assert str(people.folder / "waiting") in warning
     assert "--id needs a wallet folder that can be written" in named.err
+    assert "was sent" not in named.err
 
 
 @pytest.mark.parametrize("damage", [lambda text: text[:20], lambda text: json.dumps(json.loads(text) | {"format": 3})])
@@ -446,9 +451,9 @@ FORMER = Path(__file__).with_name("waiting_of_0_2_0")
 @pytest.mark.parametrize("tries_other_chain", [False, True])
 def test_record_of_format_1_is_honoured_once(tries_other_chain: bool, shell: Shell, people: Wallet) -> None:
     with node(shell) as world:
-        sent = shell(*PAY, "--json").json["hash"]
+        (stored,) = FORMER.iterdir()
+        sent = submit(world, stored.read_text().split()[0])
         mine(world)
-        shutil.rmtree(people.folder / "waiting")
         shutil.copytree(FORMER, people.folder / "waiting", copy_function=shutil.copyfile)
         if tries_other_chain:
             with node(shell, kind=MiningBackend, accounts=6):
@@ -458,14 +463,14 @@ def test_record_of_format_1_is_honoured_once(tries_other_chain: bool, shell: She
 
 
 def test_refused_record_of_0_21_keeps_its_id_from_paying_twice(shell: Shell, people: Wallet) -> None:
-    with node(shell, kind=MiningBackend):
-        sent = shell(*PAY, "--json").json["hash"]  # the refused transaction, as another node has executed it
-        shutil.rmtree(people.folder / "waiting")
+    with node(shell, kind=MiningBackend) as world:
+        (stored,) = FORMER.with_name("refused_of_0_21").glob("named/*")
+        sent = submit(world, json.loads(stored.read_text())["steps"]["0"]["raw"])  # as if by a proxy
         shutil.copytree(FORMER.with_name("refused_of_0_21"), people.folder / "waiting", copy_function=shutil.copyfile)
         assert (shell(*PAY, "--id", "rent", "--json").json["hash"], paid(shell)) == (sent, 5)
 
 
-def test_command_that_loses_its_nonce_without_finality_ends_and_names_its_record(
+def test_command_that_meets_a_pending_rival_without_finality_ends_and_names_its_record(
     shell: Shell, people: Wallet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(submission, "PATIENCE_S", 0)
@@ -473,11 +478,13 @@ def test_command_that_loses_its_nonce_without_finality_ends_and_names_its_record
     with node(shell, kind=FakeBackend) as stale, node(shell, kind=FakeBackend) as world:
         monkeypatch.setattr(world.backend, "consensus", lambda: {"mines_on_request": True})
         shell("send", "bob", "1")
-        mine(world, final=False)
         with repeating(shell, lambda body: (world.url, stale.url if b'"pending"' in body else world.url)):
             shell.refusal(REFUSED, *PAY)
         (record,) = people.folder.glob("waiting/*.open")
-        assert f"delete {record}" in shell.refusal(REFUSED, *PAY)
+        mine(world, final=False)
+        said = shell.refusal(REFUSED, *PAY)
+        assert f"delete {record}" in said
+        assert "only a fork can still pay it" in said
         record.unlink()
         assert (shell(*PAY).code, mine(world), paid(shell)) == (0, 1, 5)
 

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -28,11 +29,12 @@ from raclette.wallet import operations
 from raclette.wallet.chain_facts import mines_on_request
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.nonce_gaps import released_by_next
 from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
 from raclette.wallet.pins import Pins, parse_fingerprint
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.send_records import Record
-from raclette.wallet.sending import Step, request_of, send_once
+from raclette.wallet.sending import Keeper, Step, request_of, send_once
 
 R = TypeVar("R")
 
@@ -86,11 +88,6 @@ class Sender:
 
         async def outcome(sent: dict[str, Any]) -> dict[str, Any]:
             remember()  # before the wait: an interrupted command must not be repeated on another chain
-            if sent.get("already_known"):
-                warn(
-                    f"the node already had {sent['hash']}, which counts once: a proxy has repeated the request, "
-                    "or another command with this key has sent the same before"
-                )
             return await awaited(client, sent) if self.wait else sent
 
         with Record(folder, request, self.payment_id, warn) as record:
@@ -98,7 +95,7 @@ class Sender:
                 results = await send_once(
                     client,
                     record,
-                    steps,
+                    [partial(_run_step, client, key.address, step) for step in steps],
                     outcome,
                     again=self.again,
                     may_be_new=not prompts.is_terminal(),
@@ -118,6 +115,18 @@ class Sender:
         if not all("sent_before" in one for one in results):
             result.pop("sent_before", None)
         return result if self.payment_id is None else result | {"id": self.payment_id}
+
+
+async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: Keeper) -> dict[str, Any] | None:
+    """Run a step. If its transaction would release older ones, say so first, and ask in a terminal."""
+    if released := await released_by_next(client, account):
+        warn(
+            "this command also releases older transactions of the account, which wait for its nonce and will then be "
+            f"executed: {', '.join(released)}; `raclette chain tx HASH` shows what each pays"
+        )
+        if prompts.is_terminal():
+            prompts.confirm("Send it, and the older ones with it?")
+    return await step(keeper)
 
 
 def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:

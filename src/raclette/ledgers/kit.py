@@ -375,10 +375,14 @@ def _no_float(text: str) -> Any:
     raise ValueError(f"{text:.20} is no integer")
 
 
+def encode_action(action: Sequence[Any]) -> bytes:
+    """Return the data of a transaction with this action."""
+    return json.dumps(list(action), separators=(",", ":")).encode()
+
+
 def sign_action(key: AccountKey, *, chain_id: int, nonce: int, action: Sequence[Any]) -> bytes:
     """Sign a transaction with an action such as ["add", 5]."""
-    data = json.dumps(list(action), separators=(",", ":")).encode()
-    return sign_transaction(key, chain_id=chain_id, nonce=nonce, to=ACTIONS, data=data)
+    return sign_transaction(key, chain_id=chain_id, nonce=nonce, to=ACTIONS, data=encode_action(action))
 
 
 def sign_samples(genesis: Genesis, demand: Demand, action: Callable[[int], Sequence[Any]]) -> list[bytes]:

@@ -86,8 +86,12 @@ class AccountKey:
         """Sign 32 bytes and return r (32), s (32) and y_parity (1). Raises Misuse."""
         if len(digest) != 32:
             raise Misuse(f"a digest is 32 bytes, not {len(digest)}")
-        signature, y_parity = recovery.sign(digest, self.secret, verify=False)
+        signature, y_parity = recovery.sign(digest, self.secret, self._extra_entropy(), verify=False)
         return signature + bytes((y_parity,))
+
+    def _extra_entropy(self) -> bytes | None:
+        """Return what a signature's nonce depends on besides key and digest; only a wallet's payments add anything."""
+        return None
 
     def shared_secret(self, public_key: bytes) -> bytes:
         """Return the ECDH secret: SHA-256 of the compressed shared point. Raises DecodeError."""

@@ -37,7 +37,9 @@ from raclette.wallet.submission import NONCE_TRIES as NONCE_TRIES
 from raclette.wallet.submission import hand_over as hand_over
 from raclette.wallet.submission import is_nonce_used as is_nonce_used
 from raclette.wallet.submission import next_nonce as next_nonce
+from raclette.wallet.submission import send_in_turn
 from raclette.wallet.submission import send_next as send_next
+from raclette.wallet.unique_signing import UniqueSigner
 from raclette.wallet.verification import is_impersonated, read_bytes
 
 
@@ -115,6 +117,7 @@ async def send(
     `keep` gets each signed payment before the node does.
     """
     capabilities, chain = await capabilities_for(client, "send"), await chain_id(client)
+    key = UniqueSigner(key)
     if OUTPUTS in capabilities:
         if message:
             said = f"the ledger of this chain is {await ledger_of(client)}; it carries no messages: send without"
@@ -151,12 +154,15 @@ async def _from_coins(
     equal: Equal | None = None,
     keep: Keep | None = None,
 ) -> Sent:
-    if equal is not None:  # before it may wait for change
-        await check_new(client, key.address, equal)
-    raw = await coins.signed(client, key.address, sign, INCLUSION_TIMEOUT_S)
-    if equal is not None:  # after the coins were chosen: an equal payment that comes later needs the same ones
-        await check_new(client, key.address, equal)
-    return await hand_over(client, raw, None, keep)
+    async def sign_next() -> Sent:
+        if equal is not None:  # before it may wait for change
+            await check_new(client, key.address, equal)
+        raw = await coins.signed(client, key.address, sign, INCLUSION_TIMEOUT_S)
+        if equal is not None:  # after the coins were chosen: an equal payment that comes later needs the same ones
+            await check_new(client, key.address, equal)
+        return Sent(raw, None)
+
+    return await send_in_turn(client, key.address, sign_next, keep)
 
 
 async def fund(client: RpcClient, address: bytes, wei: int, name: str = "") -> dict[str, Any]:

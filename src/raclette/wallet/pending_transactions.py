@@ -11,6 +11,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.chain_facts import base_fee_of, status_of
 from raclette.wallet.client import RpcClient
+from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.pruned_nodes import first_block
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import SEND
@@ -137,13 +138,17 @@ async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") ->
     offered = found.get("maxFeePerGas") or found["gasPrice"]
     if int(offered, 16) < base_fee:
         return f"its fee is {int(offered, 16)} wei per gas, and blocks take {base_fee} now"
-    return None
+    return await gap_before(client, found)
 
 
 async def why_halted(client: RpcClient) -> str | None:
     """Return the node's explanation of why it sees no new blocks, or None."""
-    conditions = (await status_of(client)).get("conditions", ())
-    return next((str(one["detail"]) for one in conditions if one["name"] in _HALTING), None)
+    return condition_in(await status_of(client), _HALTING)
+
+
+def condition_in(status: Mapping[str, Any], names: tuple[str, ...]) -> str | None:
+    """Return the explanation of the first of these health states that a node's status reports, or None."""
+    return next((str(one["detail"]) for one in status.get("conditions", ()) if one["name"] in names), None)
 
 
 async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:

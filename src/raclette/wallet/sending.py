@@ -12,13 +12,14 @@ from raclette.ledgers.coins.execution import genesis_hash
 from raclette.ledgers.coins.transaction import decode_spend
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import checksum_address
-from raclette.wallet.chain_facts import genesis_of, status_of
+from raclette.wallet.chain_facts import genesis_of, height_of, status_of
 from raclette.wallet.client import RpcClient
-from raclette.wallet.pending_transactions import AlreadyPending, Sent
+from raclette.wallet.pending_transactions import AlreadyPending, Sent, condition_in
 from raclette.wallet.pruned_nodes import first_block, first_in, unless_pruned
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND
 from raclette.wallet.send_records import Record, Request
+from raclette.wallet.unique_signing import without_signature
 
 # Blocks below the final one whose states every node keeps.
 RECENT_BLOCKS = 128
@@ -35,16 +36,22 @@ class Keeper:
     again: bool
     # JSON fields of the result that a repeated command needs, too. Set them before submitting.
     details: dict[str, Any] = field(default_factory=dict)
+    # What an earlier attempt has signed and a node has refused. A proxy may have given it to another node.
+    refused: Sent | None = None
 
     def keep(self, sent: Sent) -> None:
         """Record a signed transaction. Raises RpcError, as a node that had it would, if it is another command's.
 
-        A node that is behind leads equal payments to the same nonce or coins, and so to one transaction.
+        A node that is behind leads equal payments to the same nonce or coins, where only one could be executed.
+        If `sent` is a new signing of the `refused` transaction, it becomes that one, which may still win.
         """
+        chain_id, earlier = self.record.request.chain_id, self.refused
+        if earlier is not None and without_signature(earlier, chain_id) == without_signature(sent, chain_id):
+            sent.raw, sent["hash"] = earlier.raw, earlier["hash"]
         sent.update(self.details)
         if other := self.record.keep(self.step, sent):
             said = (
-                f"already known: another command has sent {sent['hash']}. If this node lacks it, let the node catch up "
+                f"already known: another command has sent the same transaction. If this node lacks it, let it catch up "
                 f"or finish that command first; if all nodes have lost it or the chain was reset, delete {other}"
             )
             raise RpcError(REFUSAL, said)
@@ -87,9 +94,10 @@ async def send_once(
     record.open(is_new=again)
     if not again and not record.transactions and (former := record.former()) is not None:
         record.migrate(former, is_of_this_chain=await is_known(client, former))
-    for step in () if again else range(len(steps)):
-        if (refused := record.refused(step)) is not None and await is_known(client, refused):
-            Keeper(record, step, again).keep(refused)
+    refused = {} if again else {step: record.refused(step) for step in range(len(steps))}
+    for step, earlier in refused.items():
+        if earlier is not None and await is_known(client, earlier):
+            Keeper(record, step, again).keep(earlier)
     is_named = record.name is not None
     found = {step: await _in_block(client, sent) for step, sent in record.transactions.items()}
     if may_be_new and record.is_old and not is_named and len(found) == len(steps) and all(found.values()):
@@ -102,7 +110,7 @@ async def send_once(
             sent = await _resume(client, record, step, refuses_pending and not is_named)
         if sent is None:
             async with record.turn():
-                sent = await submit(Keeper(record, step, again or is_named))
+                sent = await submit(Keeper(record, step, again or is_named, refused=refused.get(step)))
         if sent is not None:
             submitted[step] = sent
             if "waits" in sent:
@@ -132,7 +140,7 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
     """Return a step's recorded transaction, which the node has afterwards; None if no block can ever contain it."""
     sent = record.transactions[step]
     if not await is_known(client, sent):
-        if await _is_superseded(client, record.request, sent):
+        if await is_superseded(client, record.request.account, sent):
             record.drop(step)
             return None
         try:
@@ -140,14 +148,19 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
         except RpcError as error:
             if not await is_known(client, sent):
                 why = str(error).partition(":")[0]
-                advice = unless_pruned(await first_block(client))
+                advice = "it may be paid: repeat the command when the node has caught up"
+                advice += unless_pruned(await first_block(client))
+                if await is_superseded(client, record.request.account, sent, needs_final=False):
+                    advice = (
+                        "a block that is not final has given its nonce or coins to another transaction, "
+                        "so only a fork can still pay it: repeat the command once that block is final"
+                    )
                 if record.name is None:  # the record would refuse every later equal command, too
                     advice += f", or delete {record.path} if you know the outcome"
                 second = "--again" if record.name is None else "another --id"
                 said = (
                     f"the same was sent before as {sent['hash']}, which this node lacks and refuses for now ({why}); "
-                    f"it may be paid: repeat the command when the node has caught up{advice}; "
-                    f"{second} sends a second one"
+                    f"{advice}; {second} sends a second one"
                 )
                 raise Refused("outcome-unknown", said) from None
         else:
@@ -158,39 +171,40 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
     return found or sent
 
 
-async def _is_superseded(client: RpcClient, request: Request, sent: Sent) -> bool:
+async def is_superseded(client: RpcClient, account: bytes, sent: Sent, *, needs_final: bool = True) -> bool:
     """Return whether another transaction in a final block has used the nonce or one of the coins. False without proof.
 
     The questions go in one batch, so that one node answers them behind a load balancer, too. The last asks for the
     transaction itself: if it has used its nonce or coins, the node knows it by then. A node that prunes
     forgets old transactions, so there the nonce must have been used, or the coin created, in a block that it keeps.
+    Without `needs_final`, any block of the node's chain counts.
     """
     if sent["nonce"] is not None:
-        return await is_nonce_superseded(client, request.account, sent)
+        return await is_nonce_superseded(client, account, sent, "finalized" if needs_final else "latest")
     itself = ("eth_getTransactionByHash", [sent["hash"]])
     try:
-        coins = decode_spend(sent.raw, request.chain_id, names=True).coins
+        coins = decode_spend(sent.raw, int(await client.call("eth_chainId"), 16), names=True).coins
     except (DecodeError, Refused):  # an entry, which nothing supersedes
         return False
-    final = await _final_height(client)
+    height = await _final_height(client) if needs_final else await height_of(client)
     for coin in coins:
         creation = ("eth_getTransactionReceipt", ["0x" + coin.hash.hex()])
-        output = ("raclette_query", ["output", ["0x" + coin.outpoint.hex()], hex(final)])
+        output = ("raclette_query", ["output", ["0x" + coin.outpoint.hex()], hex(height)])
         receipt, unspent, known, status = await client.batch([creation, output, itself, _STATUS])
         if isinstance(receipt, dict) and isinstance(status, dict):
-            has_existed = first_in(status) <= int(receipt["blockNumber"], 16) <= final
+            has_existed = first_in(status) <= int(receipt["blockNumber"], 16) <= height
         else:
-            has_existed = _has_all(status) and coin.hash == genesis_hash(request.account)
+            has_existed = _has_all(status) and coin.hash == genesis_hash(account)
         if has_existed and unspent is None and known is None:
             return True
     return False
 
 
-async def is_nonce_superseded(client: RpcClient, account: bytes, sent: Sent) -> bool:
-    """Return whether one node shows that another transaction in a final block has used the nonce of `sent`."""
+async def is_nonce_superseded(client: RpcClient, account: bytes, sent: Sent, block: str = "finalized") -> bool:
+    """Return whether one node shows that another transaction up to this block has used the nonce of `sent`."""
     recent = max(0, await _final_height(client) - RECENT_BLOCKS)
     before = ("eth_getTransactionCount", [checksum_address(account), hex(recent)])
-    count = ("eth_getTransactionCount", [checksum_address(account), "finalized"])
+    count = ("eth_getTransactionCount", [checksum_address(account), block])
     itself = ("eth_getTransactionByHash", [sent["hash"]])
     unused, used, known, status = await client.batch([before, count, itself, _STATUS])
     # The node has the blocks above any state that it shows.
@@ -211,7 +225,14 @@ async def _settle(client: RpcClient, record: Record, results: dict[int, dict[str
     if any("waits" in result for result in results.values()):
         return
     try:
-        height = await _final_height(client)
+        status = await status_of(client)
+        if hung := condition_in(status, ("disk-hung",)):
+            # A sole validator shows blocks whose votes are not on its disk yet. The record stays open.
+            for step, result in results.items():
+                unconfirmed = {key: value for key, value in result.items() if key not in ("block", "succeeded")}
+                results[step] = unconfirmed | {"waits": hung, "unanswered": True}
+            return
+        height = int(status["finalized"]["number"])
         seen = {step: one if "block" in one else await _in_block(client, one) for step, one in results.items()}
     except (RpcError, Unreachable):
         height, seen = 0, {}

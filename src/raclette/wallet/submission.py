@@ -5,7 +5,7 @@ that a transaction will not be executed.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from weakref import WeakValueDictionary
 
@@ -25,13 +25,14 @@ from raclette.wallet.pending_transactions import (
 )
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
-from raclette.wallet.sending import is_known, is_nonce_superseded
+from raclette.wallet.sending import is_known, is_superseded
 
 # Signing attempts when other programs use the same account, and the refusals that may call for another.
 NONCE_TRIES = 20
 _NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
+_COIN_USED = ("conflict", "unknown-output")
 
-# Tasks take turns with an account, or their equal payments would get one nonce and so be one transaction.
+# Tasks take turns with an account, so that they do not compete for a nonce or coin.
 _turns: WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], asyncio.Lock] = WeakValueDictionary()
 
 
@@ -45,6 +46,11 @@ def is_nonce_used(error: RpcError) -> bool:
     return any(words in str(error) for words in _NONCE_USED)
 
 
+def _has_rival(error: RpcError) -> bool:
+    """Return whether a refusal says that a transaction has used the same nonce or coins."""
+    return is_nonce_used(error) or (isinstance(error.data, dict) and error.data.get("reason") in _COIN_USED)
+
+
 async def send_next(
     client: RpcClient,
     address: bytes,
@@ -56,15 +62,27 @@ async def send_next(
 
     Returns and raises as `hand_over` does. Raises AlreadyPending if a pending transaction matches `equal`.
     """
+
+    async def sign_next() -> Sent:
+        nonce = await next_nonce(client, address)
+        if equal is not None:  # after the nonce was read: a later equal transaction needs the same nonce
+            await check_new(client, address, equal)
+        return Sent(sign(nonce), nonce)
+
+    return await send_in_turn(client, address, sign_next, keep)
+
+
+async def send_in_turn(
+    client: RpcClient, address: bytes, sign_next: Callable[[], Awaitable[Sent]], keep: Keep | None
+) -> Sent:
+    """Sign and submit, and repeat both while other transactions win the nonce or the coins. Raises as `hand_over`."""
     async with _turns.setdefault((asyncio.get_running_loop(), address), asyncio.Lock()):
         for tries_left in reversed(range(NONCE_TRIES)):
-            nonce = await next_nonce(client, address)
-            if equal is not None:  # after the nonce was read: a later equal transaction needs the same nonce
-                await check_new(client, address, equal)
+            sent = await sign_next()
             try:
-                return await hand_over(client, sign(nonce), nonce, keep, sender=address)
+                return await hand_over(client, sent.raw, sent["nonce"], keep, sender=address)
             except RpcError as error:
-                if not tries_left or error.is_of_repetition or not is_nonce_used(error):
+                if not tries_left or error.is_of_repetition or not _has_rival(error):
                     raise
     raise AssertionError("unreachable: the last try returns or raises")
 
@@ -75,7 +93,7 @@ async def hand_over(
     """Record a signed transaction in `keep` and submit it. Coins and entries have no nonce.
 
     Returns {"hash", "nonce"}, with `already_known` if the node refused it but has it, and with `waits` if the node may
-    have received it but does not answer. If its nonce is in use, `sender` lets the call wait for the deciding block.
+    have received it but does not answer. If it has a rival, `sender` lets the call wait for the deciding block.
     Raises RpcError, and Unreachable if the node did not receive it. A cancellation carries a note with the hash.
     """
     sent = Sent(raw, nonce)
@@ -141,15 +159,16 @@ async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
 async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refusal: RpcError) -> bool | None:
     """Return whether the node has a transaction that it refused; None if that stays undecided.
 
-    If the nonce is in use, an empty lookup proves nothing: a lagging node may answer it, and a pending rival may lose.
+    If it has a rival, an empty lookup proves nothing: a lagging node may answer it, and a pending rival may lose.
+    Where finality is slow or absent, any block with the rival decides: only a proxy can have spread a refused copy.
     """
     now = asyncio.get_running_loop().time
     patience, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
     with suppress(RpcError, Unreachable):
         while not await is_known(client, sent):
-            if not is_nonce_used(refusal):
+            if not _has_rival(refusal):
                 return False
-            if sender is not None and await is_nonce_superseded(client, sender, sent):
+            if sender is not None and await is_superseded(client, sender, sent, needs_final=now() < patience):
                 return False
             if now() >= deadline or await why_halted(client) or (now() >= patience and await mines_on_request(client)):
                 return None

@@ -26,6 +26,7 @@ from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
 from raclette.wallet.sending import Keeper
+from raclette.wallet.unique_signing import UniqueSigner
 
 # Queries in one request. Twenty pages of members are about 300 kB.
 _BATCH = 20
@@ -117,7 +118,7 @@ async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep
     gas = int(await client.call("eth_estimateGas", {"to": checksum_address(RESERVE), "data": "0x" + data.hex()}), 16)
 
     def sign(nonce: int) -> bytes:
-        return sign_transaction(key, chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
+        return sign_transaction(UniqueSigner(key), chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
 
     # Only an issue has a second effect if it is repeated.
     equal = equal_request(RESERVE, 0, data) if isinstance(action, Issue) and not keep.again else None

@@ -1,6 +1,5 @@
 """Commands `raclette ledger send` and `query`: actions and queries of custom ledgers (`ledgers.kit`)."""
 
-from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
 
 import typer
@@ -14,15 +13,15 @@ from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rp
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers import LEDGERS
-from raclette.ledgers.kit import sign_action
+from raclette.ledgers.kit import ACTIONS, encode_action, sign_action
 from raclette.primitives.errors import Refused
-from raclette.primitives.hashing import keccak256
-from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.keys import checksum_address
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
-from raclette.wallet.pending_transactions import Equal, Sent
+from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import Keeper
+from raclette.wallet.unique_signing import UniqueSigner
 
 # Queries of Raclette's own ledgers that take an address, and which of their arguments it is.
 _ADDRESS_AT = {
@@ -60,24 +59,14 @@ def do_action(
             return await operations.send_next(
                 client,
                 key.address,
-                lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=said),
-                None if keep.again else _equal_action(key, chain, said),
+                lambda nonce: sign_action(UniqueSigner(key), chain_id=chain, nonce=nonce, action=said),
+                None if keep.again else equal_request(ACTIONS, 0, encode_action(said)),
                 keep,
             )
 
         return await sending.send(client, key, (said,), act, asks=True)
 
     tell(sending.run(rpc, work), action, json)
-
-
-def _equal_action(key: AccountKey, chain: int, action: Sequence[Any]) -> Equal:
-    """Recognise the same action with any nonce: signatures are deterministic."""
-
-    def is_equal(found: Mapping[str, Any]) -> bool:
-        raw = sign_action(key, chain_id=chain, nonce=int(found["nonce"], 16), action=action)
-        return bool(found["hash"] == "0x" + keccak256(raw).hex())
-
-    return is_equal
 
 
 @examples("raclette ledger query lines", "raclette ledger query lines 100 --json")

@@ -14,6 +14,7 @@ from raclette.wallet.chain_facts import height_of, status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
+from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.rpc_errors import RpcError, refusing_malformed
 from raclette.wallet.verification import read_bytes
 
@@ -53,11 +54,12 @@ def show_depth(depth: int | None) -> str:
     return "" if depth is None else f" (not final yet, depth {depth:,})"
 
 
-def explain(removal: Mapping[str, Any]) -> str:
+async def explain(client: RpcClient, removal: Mapping[str, Any]) -> str:
     """Say what became of a removed transaction, and whether it can still be executed."""
     cause, reason = f"its block {removal['block']:,} was replaced by another branch", removal["reason"]
     if removal["pending"]:
-        return f"{cause}; it waits for a new block"
+        gap = await gap_before(client, removal["transaction"])
+        return f"{cause}; {gap or 'it waits for a new block'}"
     if reason == "nonce-too-low":
         return f"{cause}, where another transaction of the sender has used its nonce"
     obstacle = _OBSTACLES.get(reason, f"the ledger now refuses it ({reason})")
@@ -90,7 +92,7 @@ async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[
             if address in (payer, payee)
         ]
         what = removal["transaction"]["hash"] + (f" ({'; '.join(payments)})" if payments else "")
-        notices.append(Notice(removal, f"A fork removed the transaction {what}: {explain(removal)}."))
+        notices.append(Notice(removal, f"A fork removed the transaction {what}: {await explain(client, removal)}."))
     return notices
 
 

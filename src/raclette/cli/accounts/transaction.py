@@ -23,6 +23,7 @@ from raclette.primitives.spelling import bare
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
+from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.operations import capabilities_in
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
@@ -99,9 +100,9 @@ async def _look_up(client: RpcClient, wanted: str) -> dict[str, Any]:
         found |= _of_account(sent, receipt)
     if removal is not None:
         status = "pending" if removal["pending"] else "removed"
-        return found | {"status": status, "reason": explain(removal), "removedFrom": removal["block"]}
+        return found | {"status": status, "reason": await explain(client, removal), "removedFrom": removal["block"]}
     if receipt is None:
-        return found
+        return found | {"reason": await gap_before(client, sent)}
     block = int(receipt["blockNumber"], 16)
     depth = Heights(node["finalized"]["number"], node["height"]).depth(block)
     is_final = depth is None

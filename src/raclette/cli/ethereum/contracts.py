@@ -26,6 +26,7 @@ from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import Keeper
+from raclette.wallet.unique_signing import UniqueSigner
 
 # Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
 SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000
@@ -85,7 +86,9 @@ async def _transact(
         gas = given_gas or await _gas_with_margin(client, asked, fee)
 
         def sign(nonce: int) -> bytes:
-            return sign_transaction(key, chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee)
+            return sign_transaction(
+                UniqueSigner(key), chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee
+            )
 
         equal = None if keep.again else equal_request(to, wei, data)
         return await operations.send_next(client, key.address, sign, equal, keep)

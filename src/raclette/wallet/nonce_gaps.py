@@ -1,0 +1,39 @@
+"""Transactions that wait in a mempool behind an unused nonce, as after a fork that has removed an earlier payment."""
+
+from collections.abc import Mapping
+from itertools import count, takewhile
+from typing import Any
+
+from raclette.primitives.keys import checksum_address
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import RpcError
+
+
+async def gap_before(client: RpcClient, pooled: Mapping[str, Any]) -> str | None:
+    """Say which nonce keeps a pooled transaction, in JSON-RPC's format, out of blocks; None if none does."""
+    if "input" not in pooled:
+        return None
+    unused = await _first_unused(client, pooled["from"])
+    if int(pooled["nonce"], 16) <= unused:
+        return None
+    return (
+        f"it waits for an earlier transaction of the sender, with nonce {unused}, which the node lacks; "
+        "the sender's next transaction takes that nonce"
+    )
+
+
+async def released_by_next(client: RpcClient, sender: bytes) -> list[str]:
+    """Return the hashes of the waiting transactions that the sender's next one would make executable."""
+    who = checksum_address(sender)
+    try:
+        pool = await client.call("txpool_contentFrom", who)
+    except RpcError:  # an older node, or a page's port
+        return []
+    queued = {int(one["nonce"], 16): str(one["hash"]) for one in pool.get("queued", {}).values() if "input" in one}
+    if not queued:
+        return []
+    return [queued[nonce] for nonce in takewhile(queued.__contains__, count(await _first_unused(client, who) + 1))]
+
+
+async def _first_unused(client: RpcClient, sender: str) -> int:
+    return int(await client.call("eth_getTransactionCount", sender, "pending"), 16)
