@@ -275,6 +275,33 @@ def write(files):
         Path(name).write_text(text)
 
 
+@pytest.mark.parametrize(("name", "is_on_path"), [("rival", False), ("rival", True), ("other", False)])
+def test_helper_of_an_earlier_folder_is_refused_unless_it_is_shared(tmp_path, monkeypatch, name, is_on_path):
+    Path("knobs.py").unlink()
+    write({"1/rival.py": FORUM, "1/knobs.py": KNOBS, f"2/{name}.py": FORUM})
+    if is_on_path:
+        monkeypatch.syspath_prepend(tmp_path / "1")
+    monkeypatch.chdir("1")
+    measured_code(["rival"])
+    monkeypatch.chdir("../2")
+    with pytest.raises(ConfigError, match=r"uses /.*/1/knobs.py, a helper of a folder that was loaded earlier"):
+        measured_code([name])
+    monkeypatch.setenv("RACLETTE_PATH", "../1")
+    assert "knobs.py" in measured_code([name]).digests
+
+
+def test_protocol_with_a_wrong_helper_stays_refused_after_the_right_one_is_imported(tmp_path, monkeypatch):
+    write({"2/rival.py": FORUM, "2/knobs.py": KNOBS})
+    import_module("knobs")
+    monkeypatch.chdir("2")
+    find_protocol("rival")
+    monkeypatch.syspath_prepend(tmp_path / "2")
+    del sys.modules["knobs"]
+    import_module("knobs")
+    with pytest.raises(ConfigError, match=r"was loaded with /.*/knobs.py, not its sibling /.*/2/knobs.py"):
+        measured_code(["rival"])
+
+
 def two_packages(ending):
     for number in "12":
         write({f"{number}/rival/__init__.py": FORUM + ending, f"{number}/rival/knobs.py": f"PLAIN = {number}"})

@@ -17,7 +17,7 @@ from raclette.ledgers import BUILT_IN, LEDGERS, module_of
 from raclette.ledgers.samples import is_kit_registered
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import MINING_RULES, PROTOCOLS
-from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find, place_as_named, second_copy_of
+from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find, place_as_named, refuse_borrowed, second_copy_of
 from raclette.store.module_objects import has_changed, is_used_by_program
 from raclette.store.sources import Source, latest_sources_of, refuse_shadowed, sources_of
 from raclette.user_imports import digest_of
@@ -148,7 +148,8 @@ def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
         if place := place_as_named(module, name):
             folders = {place.parent.resolve(), place.resolve().parent}
             beside = (source for source in sources if not folders.isdisjoint(source.path.resolve().parents))
-            refuse_shadowed(place, (name for source in beside for name in source.imports))
+            refuse_shadowed(place, (name for source in beside for name in source.imports), sources)
+            refuse_borrowed(place, sources)
         found += sources
     return found
 

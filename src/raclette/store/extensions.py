@@ -32,6 +32,8 @@ from raclette.user_imports import FromSource
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
+    from raclette.store.sources import Source
+
 PATH_VARIABLE = "RACLETTE_PATH"
 # Largest module source that is parsed.
 SOURCE_BYTES_MAX = 1 << 20
@@ -43,6 +45,8 @@ _PREFIX = "raclette_own_"
 _places: dict[ModuleType, Path] = {}
 # The entries of `sys.modules` of each extension that a namesake from another folder has displaced.
 _displaced: dict[ModuleType, dict[str, ModuleType]] = {}
+# The folders that were appended to `sys.path` for an extension's siblings.
+_appended: set[Path] = set()
 
 
 class Kind(NamedTuple):
@@ -128,6 +132,22 @@ def second_copy_of(module: ModuleType, name: str) -> ModuleType | None:
         if other is not module and file and _place(Path(file).resolve()) == place_of(module):
             return other
     return None
+
+
+def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
+    """Raise ConfigError if the extension at `place` uses a helper that the load of another folder has left behind."""
+    searched = {place.parent.resolve(), place.resolve().parent, *map(Path.resolve, _folders())}
+    for source in sources:
+        folder = source.place.parent.resolve()
+        if folder in searched:
+            continue
+        is_only_appended = folder in _appended and sum(Path(entry).resolve() == folder for entry in sys.path) <= 1
+        has_namesake = any((other.parent, other.stem) == (folder, place.stem) for other in _places.values())
+        if is_only_appended or has_namesake:
+            raise ConfigError(
+                f"{place} uses {source.place}, a helper of a folder that was loaded earlier; measure each folder in "
+                f"a process of its own, or name a shared folder in ${PATH_VARIABLE}"
+            )
 
 
 def _is_name(name: str) -> bool:
@@ -253,6 +273,7 @@ def _run(file: Path, name: str) -> ModuleType:
     before = set(sys.modules) - {called}
     if str(place.parent) not in sys.path:
         sys.path.append(str(place.parent))
+        _appended.add(place.parent)
     try:
         with user_imports.loading():
             loader.exec_module(module)

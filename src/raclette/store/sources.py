@@ -34,6 +34,11 @@ class Source(NamedTuple):
     imports: tuple[str, ...]
     is_miscompiled: bool
 
+    @property
+    def place(self) -> Path:
+        """The file or folder of its top-level module."""
+        return (self.path, *self.path.parents)[self.name.count("/")]
+
     def is_edited(self) -> bool:
         """Return whether the file differs from what was loaded."""
         return digest_of(self.path) != self.digest
@@ -65,11 +70,13 @@ def latest_sources_of(module: ModuleType) -> Iterator[Source]:
             yield source._replace(digest=user_imports.digests.get((source.module, file), source.digest))
 
 
-def refuse_shadowed(place: Path, imports: Iterable[str]) -> None:
+def refuse_shadowed(place: Path, imports: Iterable[str], loaded: Iterable[Source] = ()) -> None:
     """Raise ConfigError if one of these imports names a sibling of the extension at `place`, but resolves elsewhere.
 
-    The siblings of a symbolic link come before those of its target.
+    The siblings of a symbolic link come before those of its target. `loaded` are the extension's sources, which it
+    keeps using when an import resolves differently later.
     """
+    bound = {source.module: source.place for source in loaded}
     folders = [str(place.parent), str(place.resolve().parent)]
     for name in sorted({*imports} - {"raclette", "__main__"}):
         siblings = _places_of(PathFinder.find_spec(name, folders))
@@ -80,6 +87,11 @@ def refuse_shadowed(place: Path, imports: Iterable[str]) -> None:
             raise ConfigError(
                 f"{place.name}: `import {name}` gives {used[0]}, not its sibling {siblings[0]}; rename the sibling, "
                 "or move it into a package with relative imports"
+            )
+        if name in bound and _is_shadowed(siblings[0], bound[name], place):
+            raise ConfigError(
+                f"{place.name} was loaded with {bound[name]}, not its sibling {siblings[0]}; measure each folder in a "
+                "process of its own"
             )
 
 
