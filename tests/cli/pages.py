@@ -39,7 +39,7 @@ NOT_RUN = {
     r"server-backups: |upgrade: (~|systemctl)": "needs a server; test_server_backups.py and `make server` run it",
     r"backups: raclette node restore ": "needs backups of two histories; server_lives.py makes and restores them",
     r"invitations-by-mail: ": "needs a mail server; test_election_mail.py runs the command with its own",
-    r"five-designs: ": "starts the network for a table; test_five_designs.py runs both",
+    r"five-designs: ": "starts a table's network, or sweeps; test_five_designs.py runs it",
     r"explorer: docker ": "needs Docker",
     r"rpc: curl ": "shows the format of a request, with a sample answer",
     r"[\w-]+: raclette (?!new network).* --(hosts|scheduler) ": "needs other machines or a cluster",

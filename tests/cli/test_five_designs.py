@@ -23,6 +23,7 @@ from raclette.deploy.kept_network import PersistentNetwork
 from raclette.deploy.local_network import NetworkPlan
 from raclette.lab.experiments import find
 from raclette.lab.scenario.library import scenario_names
+from raclette.lab.sweep.results import read_rows
 from raclette.ledgers import LEDGERS
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.protocols import PROTOCOLS
@@ -278,3 +279,13 @@ def test_peers_of_design_c_work_under_its_names() -> None:
 def test_voting_program_of_design_c_is_saved_as_the_page_says(shell: Shell) -> None:
     assert "`raclette docs voting.py > voting.py`" in SECTIONS["C"]
     assert shell("docs", "voting.py").out == (ROOT / "examples" / "voting.py").read_text("utf-8")
+
+
+@pytest.mark.slow
+def test_sweep_of_design_d_stalls_only_beyond_a_third(shell: Shell, tmp_path: Path) -> None:
+    [line] = [line for line in typed(FILE) if line.words[1] == "sweep"]
+    done = shell(*line.words[1:], "--workers", "0", "--metric", "unfinished", "--out", str(tmp_path / "out"))
+    assert done.code == 1, done.err
+    rows = read_rows(tmp_path / "out" / "results.parquet")
+    stalls = {(row["liars[0].nodes"], row["unfinished"] > 0) for row in rows}
+    assert stalls == {("15%", False), ("30%", False), ("45%", True)}

@@ -14,11 +14,12 @@ from cli.machines import install, stand_ins
 from raclette.cli.app import app
 from raclette.cli.testbed.faults import FaultPlan
 from raclette.cli.testbed.observe import RunObserver
-from raclette.cli.testbed.run import not_done
+from raclette.cli.testbed.skipped import applied, not_done
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.deploy.links import Loopback
 from raclette.deploy.local_network import LocalNode
 from raclette.deploy.ports import free_port
+from raclette.lab.scenario import Scenario, resolve, to_config
 from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig
@@ -122,6 +123,37 @@ def test_testbed_reports_unsupported_faults_as_skipped(tmp_path: Path) -> None:
     assert [at for at, _ in plan.acts] == [1, 1, 2, 2]
     config = SimConfig(liars={3: LiarSpec("twins")}, topology="regular", degree=2)
     assert [each.what for each in not_done(config)] == ["liar n03: twins", "topology regular"]
+
+
+@pytest.mark.parametrize(
+    "raw",
+    [
+        {"workload": {"mischief": 2}},
+        {"network": {"model": "wan"}},
+        {"machine": {"fsync": "1ms"}},
+        {"machine": {"slowness": 2}},
+        {"checkers": ["validity"]},
+        {"faults": [{"kind": "partition", "at": "1s", "for": "1s", "groups": ["50%", "rest"]}]},
+        {"workload": {"rate": 3}},
+        {"stake": {"kind": "zipf"}},
+        {"protocol": {"name": "nakamoto"}, "observers": 1},
+    ],
+)
+@pytest.mark.parametrize("emulates", [False, True])
+def test_setting_is_either_applied_or_listed_as_skipped(raw: dict[str, object], emulates: bool) -> None:
+    plain, config = (to_config(resolve(Scenario.model_validate(each), 1)) for each in ({}, raw))
+    is_same = applied(config, emulates=emulates) == applied(plain, emulates=emulates)
+    assert bool(not_done(config, emulates=emulates)) == is_same
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_processes_report_mischief_as_skipped_and_that_no_committee_was_elected(tmp_path: Path) -> None:
+    path = tmp_path / "scenario.toml"
+    path.write_text('nodes = 1\nprotocol = "hybrid"\n[workload]\ncount = 1\nmischief = 1\n[stop]\nseconds = 1\n')
+    found = json.loads(run(str(path), "--wires", "loopback", "--no-sim", "--json")[1])
+    assert [each["what"] for each in found["skipped"]] == ["workload.mischief"]
+    assert found["notes"][0].startswith("No committee was elected")
 
 
 def test_churn_restarts_nodes_one_after_another(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from cli.pages import ROOT, mentioned
 from cli.shell import Shell
-from raclette.cli.testbed import command
+from raclette.cli.testbed import command, namespaces
 from raclette.cli.testbed.kept_runs import MARKER, cleared, marking
 from raclette.cli.testbed.run import RunResult
 from raclette.cli.testbed.series import Forecast, clock
@@ -159,6 +159,13 @@ def test_row_of_a_run_says_which_property_it_broke(
         (("quiet-pbft", "--over", "nodes=4,7", "--sim"), "--sim has no effect with --over"),
         (("quiet-pbft", "--over", "nodes=4,seven"), "nodes: 'seven'"),
         (("quiet-pbft", "--over", "nods=4,7"), "nods"),
+        (("senate-silent", "--over", "liars[0].nodes=1,3", "--beyond"), "a real node runs honest code"),
+        (("quiet-pbft", "--over", "workload.mischief=0,5"), "only honest clients"),
+        (("quiet-pbft", "--over", "nodes=4,7", "--over", "machine.cpu=1ms,2ms"), "--over machine.cpu: different"),
+        (("quiet-pbft", "--over", "stop.warm_up=1,2"), "--over stop.warm_up: different"),
+        (("quiet-pbft", "--over", "network.model=lan,wan", "--wires", "loopback"), "emulates latency"),
+        (("pbft-partition", "--over", "faults[0].for=1s,2s", "--wires", "loopback"), "emulates network faults"),
+        (("hybrid-rotation", "--over", "faults[0].mode=clean,tear"), "done as a clean crash"),
     ],
 )
 def test_series_is_refused_before_its_first_run(
@@ -167,6 +174,34 @@ def test_series_is_refused_before_its_first_run(
     assert said in shell.refusal(2, "testbed", *words, "--out", str(tmp_path / "none"))
     assert runs == []
     assert not (tmp_path / "none").exists()
+
+
+@pytest.mark.slow
+def test_series_names_what_its_runs_skipped(
+    shell: Shell, runs: Runs, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    notes: list[str] = []
+    monkeypatch.setattr("raclette.lab.report.sweep.write_sweep_report", lambda *_, **to: notes.extend(to["notes"]))
+    tables = '[network]\nmodel = "wan"\n[[liars]]\nkind = "silent"\n'
+    (tmp_path / "small.toml").write_text(SCENARIO.replace("nodes = 2", "nodes = 4") + tables)
+    done = shell("testbed", str(tmp_path / "small.toml"), "--over", "nodes=4,5", "--out", str(tmp_path / "real"))
+    for text in (done.err, " ".join(notes)):
+        assert "Not done: network wan" in text
+        assert "Not done: liar" in text
+        assert "leave out a warm-up" not in text
+
+
+@pytest.mark.slow
+def test_series_over_the_network_does_not_fall_back_to_loopback(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: Any) -> None:
+        raise namespaces.WiresFailed("not permitted")
+
+    monkeypatch.setattr(namespaces, "why_not", lambda: "")
+    monkeypatch.setattr(namespaces, "open_namespaces", fail)
+    done = shell("testbed", "quiet-pbft", "--over", "network.model=lan,wan", "--out", str(tmp_path), "--json")
+    assert (done.code, done.json["errors"]) == (1, ["not permitted"] * 2)
 
 
 def test_forecast_learns_what_runs_take_beyond_their_scenarios() -> None:

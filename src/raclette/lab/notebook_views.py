@@ -14,6 +14,7 @@ from raclette.lab.report.run import Run, main_figures
 from raclette.lab.report.run_summary import answer
 from raclette.lab.report.sweep import sweep_overview, usual_metrics
 from raclette.lab.scenario import Outcome, Scenario
+from raclette.lab.scenario.idle_settings import seed_notes
 from raclette.lab.scenario.summary import summarise
 from raclette.lab.sweep.axes import Axis
 from raclette.lab.sweep.results import Row
@@ -35,6 +36,7 @@ def of_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence[str
 def of_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: Sequence[Row]) -> str:
     """Render runs of one scenario: their summary, the figures if their records were kept, and estimates."""
     sentences = answer([each.report for each in outcomes], [each.course for each in outcomes], scenario)
+    sentences += seed_notes(scenario, rows)
     runs = [Run(each.report, each.record) for each in outcomes if each.record is not None]
     estimates = [
         (name, *("-" if entry[key] is None else entry[key] for key in ("mean", "low", "high")), entry["unit"])
@@ -44,9 +46,10 @@ def of_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: 
     return _page(title, sentences, main_figures(*runs) if runs else [], table + _rows((), rows))
 
 
-def of_sweep(title: str, axes: Sequence[Axis], rows: Sequence[Row]) -> str:
-    """Render a sweep: its summary, and a figure for each usual metric that changes."""
-    return _page(title, *sweep_overview(rows, axes), _rows(axes, rows))
+def of_sweep(title: str, axes: Sequence[Axis], rows: Sequence[Row], notes: Sequence[str] = ()) -> str:
+    """Render a sweep: its summary, `notes`, and a figure for each usual metric that changes."""
+    sentences, figures = sweep_overview(rows, axes)
+    return _page(title, [*sentences, *notes], figures, _rows(axes, rows))
 
 
 def as_text(axes: Sequence[Axis], rows: Sequence[Row]) -> str:

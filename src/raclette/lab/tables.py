@@ -12,6 +12,7 @@ from raclette.lab import notebook_views
 from raclette.lab.measured_runs import run_confirmed
 from raclette.lab.python_values import read_axes, read_overrides, read_seeds, read_source, whole_number
 from raclette.lab.scenario import Outcome, Scenario, ScenarioFile, open_scenario, read_scenario, with_values
+from raclette.lab.scenario.idle_settings import seed_notes, sweep_notes
 from raclette.lab.scenario.named_files import named_files
 from raclette.lab.scenario.run import Job, outcome_of, run_job
 from raclette.lab.sweep.axes import Axis
@@ -40,13 +41,13 @@ class Run(dict[str, Any]):
     def __init__(
         self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: MeasuredCode | None = None
     ) -> None:
-        super().__init__({**values, "seed": job.seed} | row_of(job.scenario, outcome.report, outcome.metrics))
+        super().__init__({**values, "seed": job.seed} | row_of(job.scenario, outcome.report, outcome.numbers))
         self.report: dict[str, Any] = outcome.report | {"metrics": outcome.metrics}
         self._title, self._job, self._outcome = title, job, outcome
         self._code = code or MeasuredCode()
 
     def _repr_html_(self) -> str:
-        notes = []
+        notes = seed_notes(self._job.scenario, [self._outcome.numbers | self._outcome.report])
         if self._outcome.record is None and self.report["digest"]:
             try:
                 self._outcome = self._repeat_with_record()
@@ -72,7 +73,9 @@ class Table(list[Run]):
         if len(self) == 1:
             return self[0]._repr_html_()
         if self._axes or not self:
-            return notebook_views.of_sweep(self._title, self._axes, self)
+            keys = [key for axis in self._axes for key in axis.keys]
+            notes = sweep_notes(((run._job.scenario, run) for run in self), keys)
+            return notebook_views.of_sweep(self._title, self._axes, self, notes)
         return notebook_views.of_seeds(self._title, self[0]._job.scenario, [run._outcome for run in self], self)
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
@@ -168,7 +171,7 @@ def _run(
     work = [Job(point.scenario, seed, folder, len(cells) <= RECORDS_MAX) for point, seed in cells]
     finished = _execute(work, code, processes)
     outcomes = dict(_counted(finished, file.name, len(work)) if progress else finished)
-    title = points[0].scenario.title or file.name
+    title = file.heading(points[0].scenario.title, overrides)
     runs = (Run(title, point.values, work[i], outcomes[i], code) for i, (point, _) in enumerate(cells))
     return Table(title, axes, runs)
 

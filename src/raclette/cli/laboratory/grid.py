@@ -17,7 +17,8 @@ from raclette.version import software_on_disk
 
 if TYPE_CHECKING:
     from raclette.lab.scenario import Scenario, ScenarioFile
-    from raclette.lab.sweep import Axis, Journal, Plan
+    from raclette.lab.sweep import Axis, Cell, Journal, Plan
+    from raclette.lab.sweep.results import Row
 
 SHOWN_ERRORS_MAX = 5
 _EARLIER = "measured by another version of Raclette, whose defaults and metric definitions may differ"
@@ -30,7 +31,7 @@ class Grid:
 
     `plan` has a cell for every combination of values and seed. `metrics` are the columns to draw; empty for the
     defaults. `labels` name keys and metrics in the report. `former` are earlier forms of `raw`. `is_revised`: the
-    defaults of one of its protocols or fidelities have changed since the last model.
+    defaults of one of its protocols or fidelities have changed since the last model. `title` heads the report.
     """
 
     source: str
@@ -44,6 +45,12 @@ class Grid:
     labels: Mapping[str, str] = field(default_factory=dict)
     former: Sequence[Mapping[str, Any]] = ()
     is_revised: bool = False
+    title: str = ""
+
+    @property
+    def keys(self) -> list[str]:
+        """The keys of all axes."""
+        return [key for axis in self.axes for key in axis.keys]
 
     def scenario(self, values: Mapping[str, Any]) -> "Scenario":
         """Return the scenario of the cells with these values. Raises ConfigError."""
@@ -118,7 +125,8 @@ def read_grid(
     revisions = revisions_of([*protocols, *fidelities])
     code = measured_code(protocols, ledgers, files)
     plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=code)
-    return Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former, bool(revisions))
+    title = opened.heading(str(raw.get("title") or ""), put_in)
+    return Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former, bool(revisions), title)
 
 
 def run_grid(
@@ -128,15 +136,16 @@ def run_grid(
     *,
     command: str,
     json: bool,
+    skipped: "Callable[[Cell, Row], list[str]] | None" = None,
 ) -> None:
     """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
 
     Runs that did not finish count as missing. `command` reproduces the rows. Exits with VERDICT_FAILED if a run failed
     or broke a property unexpectedly. A folder with other defaults or unrecorded custom code is only reported; if it
     lacks runs, the exit code is USAGE. Raises ConfigError for a folder with rows of other custom code or data.
+    A testbed gives `skipped`, which returns notes on what a run left out.
     """
     from raclette.lab.report.sweep import write_sweep_report
-    from raclette.lab.scenario.notes import default_notes
     from raclette.lab.sweep import Journal, write_parquet
     from raclette.lab.sweep.results import SHEET, TABLE, write_csv
     from raclette.lab.sweep.scenario import check_found
@@ -159,15 +168,12 @@ def run_grid(
             interrupted(f"{kept}, and the same command goes on from there")
         rows = [journal.rows[cell.name] for cell in plan.cells if cell.name in journal.rows]
     check_found(grid.metrics, rows)
-    title = str(grid.raw.get("title") or grid.file.name)
-    points = {cell.values: None for cell in plan.cells}
-    notes = list(dict.fromkeys(note for values in points for note in default_notes(grid.scenario(dict(values)))))
     if caveat:
-        notes = [f"These {len(rows)} of {len(plan.cells)} runs were {caveat}."]
-        errors.print(notes[0], markup=False, soft_wrap=True)
-
-    for warning in _origin_warnings(journal, plan):
-        notes.append(warning)
+        defaults, warnings = list[str](), [f"These {len(rows)} of {len(plan.cells)} runs were {caveat}."]
+    else:
+        defaults, warnings = _notes(grid, plan, journal, skipped)
+    warnings += _origin_warnings(journal, plan)
+    for warning in warnings:
         errors.print(warning, markup=False, soft_wrap=True)
 
     def write() -> None:
@@ -177,12 +183,12 @@ def run_grid(
             rows,
             grid.axes,
             directory,
-            title=title,
+            title=grid.title,
             metrics=grid.metrics,
             scenario=grid.file.text,
             replay=command,
             labels=grid.labels,
-            notes=notes,
+            notes=[*warnings, *defaults],
         )
 
     unwritten = write_report(directory, write, again=True)
@@ -203,6 +209,22 @@ def run_grid(
         errors.print("The same command repeats the failed runs.")
     if found["failed"] or found["broken"]:
         raise typer.Exit(VERDICT_FAILED)
+
+
+def _notes(
+    grid: Grid, plan: "Plan", journal: "Journal", skipped: "Callable[[Cell, Row], list[str]] | None"
+) -> tuple[list[str], list[str]]:
+    """Return the notes on defaults, and those on settings that had no effect in the finished runs."""
+    from raclette.lab.scenario.idle_settings import gather, sweep_notes
+    from raclette.lab.scenario.notes import default_notes, process_notes
+
+    scenarios = {values: grid.scenario(dict(values)) for values in dict.fromkeys(cell.values for cell in plan.cells)}
+    runs = [(cell, row) for cell in plan.cells if (row := journal.rows.get(cell.name)) and not row["error"]]
+    idle = sweep_notes(((scenarios[cell.values], row) for cell, row in runs), grid.keys)
+    if skipped is not None:
+        idle += gather([(row, skipped(cell, row)) for cell, row in runs], grid.keys)
+    notes_of = default_notes if skipped is None else process_notes
+    return list(dict.fromkeys(note for scenario in scenarios.values() for note in notes_of(scenario))), idle
 
 
 def _check_own_code(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:

@@ -123,7 +123,7 @@ def check(
         "liars": {f"n{node:02d}": str(spec) for node, spec in resolved.liars.items()},
         "faults": len(resolved.faults),
         "on_processes": scenario.fidelity == "full"
-        and not (resolved.liars or scenario.changes)
+        and not (resolved.liars or scenario.changes or scenario.workload.mischief)
         and all(plan.fault.on_processes for plan in resolved.faults),
         "beyond": resolved.beyond,
     }
@@ -152,6 +152,7 @@ class ScenarioRequest:
         values = read_values(put)
         self.file: ScenarioFile = open_scenario(source)
         self.scenario: Scenario = read_scenario(self.file, values, beyond=beyond)
+        self.heading = self.file.heading(self.scenario.title, values)
         self._seeds: list[str] = []
         if seed is not None or seeds:
             first = self.scenario.seeds[0] if seed is None else seed
@@ -233,7 +234,7 @@ def tell_outcomes(
     if json:
         print_json(found | ({"page": str(screen.path)} if screen is not None and not unwritten else {}))
     else:
-        show_verdict(found, order.scenario, folder if whole and not unwritten else None)
+        show_verdict(found | {"title": order.heading}, order.scenario, folder if whole and not unwritten else None)
         if screen is None and found["failures"]:
             console.print("see it happen: the replay with --explore", markup=False)
         elif screen is not None and not unwritten:
@@ -390,7 +391,7 @@ def _write(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence
         write_run_report(
             runs,
             out,
-            title=order.scenario.title or order.file.name,
+            title=order.heading,
             scenario=order.file.text,
             replay=order.replay_all(),
             notes=notes,

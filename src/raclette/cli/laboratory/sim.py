@@ -307,7 +307,7 @@ def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None
             outcome.record,
             recorder,
             ended[0] if ended else None,
-            title=scenario.title or order.file.name,
+            title=order.heading,
             intro=scenario.about or order.file.introduction,
             command=order.replay(seed, options=["--explore"]),
         )

@@ -4,7 +4,7 @@ import asyncio
 import tempfile
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, TypeAlias
@@ -100,6 +100,7 @@ def run_testbed(
     command resumes.
     """
     from raclette.lab.scenario import resolve, to_config
+    from raclette.lab.scenario.idle_settings import seed_notes
     from raclette.sim.measured_code import measured_code
 
     order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
@@ -128,11 +129,12 @@ def run_testbed(
         real = _on_processes(lambda progress: bed.run(config, folder, profile, progress), screen)
     simulated, whole = _simulated(config, screen) if simulate else (None, True)
     found, unwritten = _result(real.report, simulated), ""
+    found["notes"] = seed_notes(order.scenario, [real.report])
     if profile is not None:
         found["profiles"] = str(profile)
     if out is not None:
         replay = order.replay(first, "lab testbed", bed.options() + ([] if simulate else ["--no-sim"]))
-        unwritten = write_report(out, partial(_write, order, real, simulated, out, replay))
+        unwritten = write_report(out, partial(_write, order, real, simulated, out, replay, notes=found["notes"]))
         if not unwritten:
             found["written"] = str(out / PAGE)
     if json:
@@ -206,7 +208,8 @@ def _run_series(
 ) -> None:
     """Run every combination of values and seed, after validating all of them."""
     from raclette.cli.testbed.inventory import place_nodes, read_inventory
-    from raclette.cli.testbed.series import Series
+    from raclette.cli.testbed.namespaces import why_not
+    from raclette.cli.testbed.series import Series, refuse_skipped_axes, skipped_axis
 
     need("pyarrow", *DRAWING)
     inventory = read_inventory(bed.hosts) if bed.hosts is not None else None
@@ -217,12 +220,16 @@ def _run_series(
         _check_fidelity(scenario)
         if inventory is not None:
             place_nodes(inventory.hosts, scenario.nodes)
+    emulates = bed.wires == "namespaces" or (bed.wires == "auto" and bed.hosts is None and not why_not())
+    refuse_skipped_axes(grid, bed.neighbours, emulates=emulates)
+    # A series over the network must not fall back to loopback.
+    used = replace(bed, wires="namespaces") if skipped_axis(grid, emulates=False) else bed
     grid.plan.code.send_to("real nodes")
-    series = Series(grid, bed.run, keep=keep, profiles=profile)
+    series = Series(grid, used.run, keep=keep, profiles=profile)
     options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *bed.options()]
     command = grid.command("lab testbed", order.put, options)
     directory = out or Path(f"testbed-{order.file.name}")
-    run_grid(grid, directory, series.work, command=command, json=json)
+    run_grid(grid, directory, series.work, command=command, json=json, skipped=partial(series.skipped, bed.neighbours))
 
 
 def _check_fidelity(scenario: "Scenario") -> None:
@@ -285,13 +292,20 @@ def _result(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
     return {**real, "side_by_side": table, "simulator_agreed": simulated.report["agreed"]}
 
 
-def _write(order: ScenarioRequest, real: "RunResult", simulated: "Run | None", out: Path, replay: str) -> None:
+def _write(
+    order: ScenarioRequest, real: "RunResult", simulated: "Run | None", out: Path, replay: str, *, notes: Sequence[str]
+) -> None:
     from raclette.lab.report import Run
     from raclette.lab.report.side_by_side import write_side_by_side
 
-    title = order.scenario.title or order.file.name
     write_side_by_side(
-        simulated, Run(real.report, real.record), out, title=title, scenario=order.file.text, replay=replay
+        simulated,
+        Run(real.report, real.record),
+        out,
+        title=order.heading,
+        scenario=order.file.text,
+        replay=replay,
+        notes=notes,
     )
 
 
@@ -305,6 +319,8 @@ def _show(found: Mapping[str, Any], simulated: "Run | None") -> None:
         print_table(f"{found['protocol']} on {found['wires']}", columns, cells, numbers=columns[1:])
     for each in found["skipped"]:
         remark("not done", f"{each['what']}: {each['why']}", "yellow")
+    for note in found["notes"]:
+        remark("note", note, "yellow")
     show_violations(found["violations"])
     if "profiles" in found:
         console.print(f"profiles: {found['profiles']}, for python -m pstats and snakeviz", markup=False)

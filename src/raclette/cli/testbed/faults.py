@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from raclette.deploy.links import Wires
@@ -21,16 +21,38 @@ class Skipped:
     why: str
 
 
+def split_faults(faults: Sequence[Fault], *, emulates: bool) -> tuple[list[Fault], list[Skipped]]:
+    """Return the faults as processes get them, and what is left out; `emulates` is that of the wires."""
+    done: list[Fault] = []
+    skipped = []
+    for fault in faults:
+        match fault:
+            case Partition() | CutLink() | SlowLink() | Impair() if not emulates:
+                skipped.append(Skipped(fault.kind, "only --wires namespaces emulates network faults"))
+            case _ if fault.on_processes:
+                done.append(fault)
+            case Crash():
+                why = "a killed process loses no write that the system has taken; done as a clean crash"
+                skipped.append(Skipped(f"{fault.kind} mode={fault.mode}", why))
+                done.append(replace(fault, mode="clean"))
+            case Standstill():
+                skipped.append(Skipped(f"{fault.kind} with suspended or cut", "done as a plain stop of the process"))
+                done.append(replace(fault, suspended=False, cut=False))
+            case _:
+                skipped.append(Skipped(fault.kind, "cannot be done to a process from outside"))
+    return done, skipped
+
+
 class FaultPlan:
     """Fault schedule: `acts` are (seconds since the start, action); `skipped` lists what cannot be injected."""
 
     def __init__(self, faults: Sequence[Fault], nodes: Sequence[LocalNode], wires: Wires) -> None:
         self.acts: list[tuple[float, Act]] = []
-        self.skipped: list[Skipped] = []
+        done, self.skipped = split_faults(faults, emulates=wires.emulates)
         self.crashes = 0
         self._nodes = nodes
         self._wires = wires
-        for fault in faults:
+        for fault in done:
             self._add(fault)
         self.acts.sort(key=lambda act: act[0])
 
@@ -48,9 +70,6 @@ class FaultPlan:
         end = fault.at + fault.lasting
         match fault:
             case Crash():
-                if fault.mode != "clean" and not fault.wipe:
-                    why = "a killed process loses no write that the system has taken; done as a clean crash"
-                    self.skipped.append(Skipped(f"{fault.kind} mode={fault.mode}", why))
                 self._crash(fault.node, fault.at, end if fault.lasting else None, wipe=fault.wipe)
             case Churn():
                 self._churn(fault)
@@ -68,12 +87,9 @@ class FaultPlan:
                 words |= {"reorder_ppm": fault.reorder_ppm, "late_ns": fault.late_ns}
                 self._on_wires(fault, {"do": "impair", **words, "nodes": fault.nodes, "link": fault.link})
             case _:
-                self.skipped.append(Skipped(fault.kind, "cannot be done to a process from outside"))
+                raise NotImplementedError(f"the fault {fault.kind} declares on_processes, but has no action")
 
     def _on_wires(self, fault: Fault, words: dict[str, Any]) -> None:
-        if not self._wires.emulates:
-            self.skipped.append(Skipped(fault.kind, f"{self._wires.name} cannot emulate network faults"))
-            return
         self._at(fault.at, lambda: self._command(words))
         if fault.lasting:
             self._at(fault.at + fault.lasting, lambda: self._command(words | {"undo": True}))

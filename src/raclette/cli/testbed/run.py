@@ -8,20 +8,22 @@ from pathlib import Path
 from typing import Any
 
 from raclette.cli.testbed.clients import Clients
-from raclette.cli.testbed.faults import FaultPlan, Skipped
+from raclette.cli.testbed.faults import FaultPlan
 from raclette.cli.testbed.kept_runs import cleared, marking
 from raclette.cli.testbed.observe import RunObserver, count_frames
+from raclette.cli.testbed.skipped import applied, not_done
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.deploy.links import Wires
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers.samples import sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols import find_protocol
+from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.censored_waits import Waits
 from raclette.sim.config import SimConfig, demand_of, make_alloc, workload_parameters
 from raclette.sim.faults import quiet_from
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, stretch_of
+from raclette.wallet.client import RpcError, Unreachable
 
 # Interval between checks of whether the network has settled.
 LOOK_S = 0.1
@@ -37,19 +39,6 @@ class RunResult:
 
     report: dict[str, Any]
     record: RunRecord
-
-
-def not_done(config: SimConfig, neighbours: str = "all") -> list[Skipped]:
-    """List the parts of a scenario that real processes cannot reproduce, given the tracker's `neighbours` policy."""
-    found = [
-        Skipped(f"liar n{node:02d}: {spec}", "a real node runs honest code") for node, spec in config.liars.items()
-    ]
-    found += [Skipped(f"setting {setting}", "a testbed runs the deployed settings") for setting in config.settings]
-    if config.hash_shares and len(set(config.hash_shares)) > 1:
-        found.append(Skipped("hash-power", "every miner has one thread of this machine"))
-    if config.topology != "full":
-        found.append(Skipped(f"topology {config.topology}", f"the tracker links newcomers with others: {neighbours}"))
-    return found
 
 
 async def run_on_processes(
@@ -105,7 +94,7 @@ class _Runner:
             regions=[model.region(node) for node in range(config.nodes)],
             honest=[True] * config.nodes,
             power=[1] * config.nodes,
-            faults=[stretch_of(fault) for fault in config.faults],
+            faults=[stretch_of(fault) for fault in applied(config, emulates=wires.emulates).faults],
         )
         self._seen = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
         load = config.workload
@@ -187,6 +176,14 @@ class _Runner:
         final = min(finals)
         return f"height {final} of {config.final_blocks} is final" if final < config.final_blocks else ""
 
+    async def _elections(self) -> dict[str, int]:
+        """Return the report's entry `elections`, if mining elects committees and a node answers."""
+        days = []
+        for node in self._network.nodes if declaration_of(self._config.protocol).rotation else ():
+            with suppress(Unreachable, RpcError):
+                days += [day["day"] for day in (await node.client.call("raclette_committees"))["days"]]
+        return {"elections": max(days) - 1} if days else {}
+
     async def _report(self, verdicts: Verdicts) -> dict[str, Any]:
         config, record = self._config, self._record
         lowest = min((self._seen.head(i) for i in range(record.nodes)), key=lambda b: record.blocks[b].height)
@@ -196,6 +193,7 @@ class _Runner:
         if self._wires.emulates:
             with suppress(asyncio.TimeoutError):
                 carried = await self._wires.command({"do": "count"})
+        skipped = not_done(config, self._network.plan.neighbours, emulates=self._wires.emulates)
         return {
             "protocol": config.protocol,
             "ledger": config.ledger,
@@ -218,7 +216,6 @@ class _Runner:
             "packets": dict(carried),
             "refused": dict(sorted(self._clients.refused.items())),
             "crashes": self._faults.crashes,
-            "skipped": [
-                vars(each) for each in (*not_done(config, self._network.plan.neighbours), *self._faults.skipped)
-            ],
+            "skipped": [vars(each) for each in skipped],
+            **await self._elections(),
         }

@@ -9,14 +9,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from raclette.cli.progress_bars import progress_bar
-from raclette.primitives.errors import RacletteError
+from raclette.cli.testbed.namespaces import Namespaces
+from raclette.cli.testbed.skipped import applied, not_done
+from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.units import SECOND
 from raclette.store.times import format_time
 
 if TYPE_CHECKING:
     from raclette.cli.laboratory.grid import Grid
     from raclette.cli.testbed.run import RunResult
-    from raclette.lab.sweep import Cell, Journal, Plan
+    from raclette.lab.sweep import Axis, Cell, Journal, Plan
     from raclette.lab.sweep.results import Row
     from raclette.sim.config import SimConfig
 
@@ -78,22 +80,56 @@ class Series:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raclette-testbed-")))
             if self._profiles is not None:
                 profiles = self._profiles / f"run-{number}"
-            real = asyncio.run(self._run(self._config(values, seed), folder, profiles))
+            real = asyncio.run(self._run(_config(self._grid, values, seed), folder, profiles))
         names = [name for name in scenario.metrics or metrics_of(race=False) if name not in _UNSEEN]
         row = row_of(scenario, real.report, measure(names, real.report, real.record))
         return row if profiles is None else {**row, "profiles": str(profiles)}
 
-    def _config(self, values: Iterable[tuple[str, Any]], seed: int) -> "SimConfig":
-        from raclette.lab.scenario import resolve, to_config
-
-        return to_config(resolve(self._grid.scenario(dict(values)), seed), self._grid.file.folder)
+    def skipped(self, neighbours: str, cell: "Cell", row: "Row") -> list[str]:
+        """Return a note for each part of the scenario that a finished run left out."""
+        config = _config(self._grid, cell.values, cell.seed)
+        found = not_done(config, neighbours, emulates=row["wires"] == Namespaces.name)
+        return [f"Not done: {each.what}: {each.why}." for each in found]
 
     def _seconds(self, cell: "Cell") -> float:
         """Return the scenario's duration in seconds."""
         from raclette.sim.faults import quiet_from
 
-        config = self._config(cell.values, cell.seed)
+        config = _config(self._grid, cell.values, cell.seed)
         return max(config.duration, quiet_from(config.faults), config.workload.end(config.seed)) / SECOND
+
+
+def refuse_skipped_axes(grid: "Grid", neighbours: str, *, emulates: bool) -> None:
+    """Raise ConfigError for an axis whose values differ only in what processes skip."""
+    if axis := skipped_axis(grid, emulates=emulates):
+        configs = (_config(grid, cell.values, cell.seed) for cell in grid.plan.cells)
+        reasons = {each.why: each.what for one in configs for each in not_done(one, neighbours, emulates=emulates)}
+        told = "; ".join(f"{what}: {why}" for why, what in reasons.items())
+        raise ConfigError(
+            f"--over {','.join(axis.keys)}: different values give the same run on processes"
+            f"{f' (not done: {told})' if told else ''}; simulate them with `raclette sweep`"
+        )
+
+
+def skipped_axis(grid: "Grid", *, emulates: bool) -> "Axis | None":
+    """Return an axis of which processes cannot tell any two points apart, or two that the simulator can."""
+    configs = [(dict(cell.values), _config(grid, cell.values, cell.seed)) for cell in grid.plan.cells]
+    for axis in grid.axes:
+        points = [
+            [config for values, config in configs if all(values[key] == value for key, value in point)]
+            for point in axis.settings()
+        ]
+        simulated = {repr(point) for point in points}
+        real = {repr([applied(config, emulates=emulates) for config in point]) for point in points}
+        if len(points) > 1 and len(real) < max(2, len(simulated)):
+            return axis
+    return None
+
+
+def _config(grid: "Grid", values: Iterable[tuple[str, Any]], seed: int) -> "SimConfig":
+    from raclette.lab.scenario import resolve, to_config
+
+    return to_config(resolve(grid.scenario(dict(values)), seed), grid.file.folder)
 
 
 class Forecast:

@@ -10,6 +10,8 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.outcomes import surprise
 from raclette.wallet.client import RpcError, Unreachable
 
+CHECKERS = ("agreement", "finality-kept", "exactly-once", "supply", "outcomes", "liveness", "progress")
+
 
 class Verdicts:
     """Collects violations in the form of `SimReport.violations`."""

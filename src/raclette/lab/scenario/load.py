@@ -59,6 +59,17 @@ class ScenarioFile:
         lines = takewhile(lambda line: line.startswith("#") and line.strip("# "), self.text.splitlines())
         return " ".join(line.strip("# ") for line in lines).replace("`", "")
 
+    def heading(self, title: str, values: Mapping[str, Any]) -> str:
+        """Return the title, or else the name, with the `values` that were set, since it describes only the file."""
+        changed = [
+            f"{key}={value}" if isinstance(value, str | int | float) else key
+            for key, value in values.items()
+            if key.partition(".")[0] not in ("seeds", "kernel")
+        ]
+        if not title or not changed or "title" in values:
+            return title or self.name
+        return f"{title} (changed: {', '.join(changed)})"
+
 
 def open_scenario(source: str | Path) -> ScenarioFile:
     """Open a file, or else the built-in scenario of that name. Raises ScenarioError if there is neither."""

@@ -57,6 +57,12 @@ def default_notes(scenario: Scenario) -> list[str]:
     return found
 
 
+def process_notes(scenario: Scenario) -> list[str]:
+    """Return what replaces `default_notes` for runs on real processes."""
+    warm_up = "Metrics of processes cover the whole run; stop.warm_up has no effect on them."
+    return [*power_notes(scenario), *stake_notes(scenario), warm_up]
+
+
 def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: int) -> list[str]:
     """Return `default_notes`, and warnings about the `metrics` that `summarise` made of `runs` runs."""
     found = default_notes(scenario)

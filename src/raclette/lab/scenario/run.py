@@ -11,6 +11,7 @@ from raclette.lab.report.committees import committees_of
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
 from raclette.lab.scenario.engine import prepare_light, run_light
+from raclette.lab.scenario.idle_settings import seed_notes
 from raclette.lab.scenario.instant import run_instant
 from raclette.lab.scenario.metrics import measure
 from raclette.lab.scenario.model import Scenario
@@ -52,6 +53,12 @@ class Outcome:
         """What the checkers found."""
         found: list[dict[str, Any]] = self.report["violations"]
         return found
+
+    @property
+    def numbers(self) -> dict[str, float]:
+        """The metrics, and the number of `elections` where mining elects committees."""
+        days = [day["day"] for day in self.committees.get("committees", ())]
+        return self.metrics | ({"elections": max(days) - 1} if days else {})
 
 
 def run_seed(
@@ -181,11 +188,12 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
         if metric in metrics:
             metrics[metric]["published"] = value
     digests = "".join(outcome.report["digest"] for outcome in outcomes)
+    idle = seed_notes(scenario, [outcome.numbers | outcome.report for outcome in outcomes])
     return single | {
         "scenario": name,
         "title": scenario.title,
         "answer": answer([o.report for o in outcomes], [o.course for o in outcomes], scenario),
-        "notes": notes(scenario, metrics, len(outcomes)),
+        "notes": [*idle, *notes(scenario, metrics, len(outcomes))],
         "protocol": scenario.protocol.name,
         "ledger": first["ledger"] if race else scenario.ledger,
         "nodes": first["nodes"] if race else scenario.nodes,

@@ -188,12 +188,15 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
 
 
 def _check_names(config: SimConfig) -> None:
-    """Raise ConfigError for checkers that do not apply. Builds a small simulation, which creates them."""
+    """Raise ConfigError for checkers that do not apply. Builds a simulation, a small one if that has them all."""
     asked = {key: value for key, value in config.parameters.items() if key == "idle_interval_ms"}
     small = SimConfig(
         protocol=config.protocol, ledger=config.ledger, parameters=asked, checkers=config.checkers, accounts=1
     )
-    Simulation(replace(small, workload=SimWorkload(count=0)))
+    try:
+        Simulation(replace(small, workload=SimWorkload(count=0)))
+    except ConfigError:  # calls, liars, faults, changes and settings bring further checkers
+        Simulation(config)
 
 
 def check_parameters(config: SimConfig) -> None:

@@ -22,7 +22,7 @@ def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], .
     folder = Path(given["folder"])
     scenario = scenario_from(with_values(given["scenario"], dict(values)), beyond=given["beyond"], folder=folder)
     outcome = run_seed(scenario, seed, folder)
-    return row_of(scenario, outcome.report, outcome.metrics)
+    return row_of(scenario, outcome.report, outcome.numbers)
 
 
 def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, float]) -> Row:

@@ -1,0 +1,68 @@
+"""Notes on settings that had no effect on a run, or not the one that their names suggest."""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from raclette.lab.report.liar_texts import say_empty_shares
+from raclette.lab.scenario.model import Scenario
+from raclette.lab.scenario.resolve import resolve
+from raclette.lab.scenario.summary import Row
+from raclette.sim.bad_clients.run_schedule import attacks_of
+
+# Throughput includes the wait for the last transaction, which lowers it by a sixth under a load of so many latencies.
+LOAD_LATENCIES_MIN = 5
+
+
+def seed_notes(scenario: Scenario, rows: Sequence[Row]) -> list[str]:
+    """Return the notes on runs of one scenario. A row has the keys of a run's report and its metrics."""
+    return gather([(row, _of_run(scenario, row)) for row in rows])
+
+
+def sweep_notes(runs: Iterable[tuple[Scenario, Row]], keys: Sequence[str]) -> list[str]:
+    """Return the notes on a sweep over `keys`. They include empty shares, which a run names in its summary."""
+    return gather([(row, [*_empty_shares(scenario, row), *_of_run(scenario, row)]) for scenario, row in runs], keys)
+
+
+def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) -> list[str]:
+    """Return each of the runs' notes once. One that only some have names the first of them, by `keys` and seed."""
+    rows_by_note: dict[str, list[Row]] = {}
+    for row, notes in runs:
+        for note in dict.fromkeys(notes):
+            rows_by_note.setdefault(note, []).append(row)
+    found = []
+    for note, rows in rows_by_note.items():
+        first = ", ".join(f"{key}={rows[0][key]}" for key in (*keys, "seed"))
+        extent = f" This concerns {len(rows):,} of {len(runs):,} runs, first {first}."
+        found.append(note + extent if len(rows) < len(runs) else note)
+    return found
+
+
+def _empty_shares(scenario: Scenario, row: Row) -> Iterator[str]:
+    if scenario.liars or scenario.faults:
+        yield from say_empty_shares([resolve(scenario, row["seed"])])
+
+
+def _of_run(scenario: Scenario, row: Row) -> Iterator[str]:
+    if scenario.workload.mischief and not attacks_of(scenario.ledger):
+        yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."
+    if scenario.protocol.name == "senate" and "malicious" in scenario.protocol.parameters:
+        yield (
+            "protocol.malicious makes no node misbehave, as [[liars]] does; it only sets when a node joins the "
+            "timeouts of others. Like any change of genesis, it redraws the lottery."
+        )
+    if row.get("elections") == 0:
+        yield (
+            "No committee was elected, so protocol.committee_size did not size any; only the validators of genesis "
+            "served. Lengthen the run and its load."
+        )
+    if _is_load_short(scenario, row):
+        yield (
+            f"The load was too short for a steady throughput: under {LOAD_LATENCIES_MIN} median latencies. Throughput "
+            "shows a limit only if a larger workload.count does not raise it."
+        )
+
+
+def _is_load_short(scenario: Scenario, row: Row) -> bool:
+    if not (row.get("throughput") and row.get("p50_ms")):
+        return False
+    load_ms = 1_000 * row["submitted"] / scenario.workload.rate
+    return bool(load_ms < LOAD_LATENCIES_MIN * row["p50_ms"])
