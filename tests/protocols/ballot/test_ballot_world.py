@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
+from raclette.lab.experiments.contract import no_progress
 from raclette.primitives.units import SECOND
-from raclette.protocols.ballot.lab.experiments.quorum import liar_share
+from raclette.protocols.ballot.lab.experiments.quorum import EXPERIMENT, LOW_FORKS, liar_share
 from raclette.protocols.ballot.lab.experiments.spenders import Spenders, config_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
@@ -88,3 +89,17 @@ def test_ballot_one_third_quorum_forks_in_partition() -> None:
     assert found.stale > 0, "the price of a low quorum"
     assert found.succeeded[1] > 0
     assert found.broken == (), "and yet every chain that remains is valid"
+
+
+@pytest.mark.parametrize(
+    ("chosen", "verdicts"),
+    [
+        pytest.param({"quorum": "0.3333333"}, ["pass"], marks=pytest.mark.long),
+        # One partition, which does not fork this chain.
+        ({"quorum": "0.49", "nodes": "4", "liars": "1", "blocks": "5"}, ["fail"]),
+        ({"quorum": "0.7", "nodes": "4", "liars": "1", "blocks": "5"}, []),
+    ],
+)
+def test_quorum_experiment_requires_a_fork_below_one_half(chosen: dict[str, str], verdicts: list[str]) -> None:
+    result = EXPERIMENT.run(EXPERIMENT.settings(chosen, seed=1, quick=True), no_progress)
+    assert [row.verdict for row in result.rows if row.quantity == LOW_FORKS] == verdicts

@@ -22,6 +22,7 @@ SAFETY = Paper("raclette docs ballot", "Safety by quorum")
 DENOMINATOR_MAX = 100
 HALF = Fraction(1, 2)
 FORKS, AUDIT = "blocks given up, of all adopted", "faults found by the audit and the checkers of agreement"
+LOW_FORKS = "blocks given up under quorums below 1/2"
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -31,6 +32,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         raise ConfigError(f"liars: {liars} of {nodes} nodes; accepted are at most a third")
     quorums = [Fraction(quorum).limit_denominator(DENOMINATOR_MAX) for quorum in settings.numbers("quorum")]
     rows: list[Row] = []
+    below_half: list[Found] = []
     stalled = 0
     for place, quorum in enumerate(quorums):
         found: list[Found] = []
@@ -40,6 +42,10 @@ def run(settings: Settings, progress: Progress) -> Result:
             found.append(_one(settings, quorum, number))
         rows += _point(settings, quorum, found)
         stalled += sum(1 for one in found if one.stalled)
+        if quorum < HALF:
+            below_half += found
+    if below_half:
+        rows.append(_low_forks(settings, below_half))
     share = liar_share(nodes, liars)
     notes = (
         f"The {liars} liars have {share} of the weight; by theory forks end at q = {(1 + share) / 2}.",
@@ -100,6 +106,23 @@ def _point(settings: Settings, quorum: Fraction, found: Sequence[Found]) -> list
         )
     )
     return rows
+
+
+def _low_forks(settings: Settings, found: Sequence[Found]) -> Row:
+    """Return the row that requires a reverted block in these runs, whose quorums are below one half."""
+    stale = sum(one.stale for one in found)
+    return bound(
+        LOW_FORKS,
+        {},
+        float(stale),
+        (float(stale), float(stale)),
+        at_least=1.0,
+        tolerance=0.0,
+        grounds="both sides of a partition can elect; a short chain or a quorum near 1/2 may need more `runs`",
+        trials=stale + sum(one.blocks for one in found),
+        seed=settings.seed,
+        source=str(SAFETY),
+    )
 
 
 def spends(confirmations: int) -> str:
@@ -175,7 +198,7 @@ EXPERIMENT = Experiment(
         Parameter("quorum", "part that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)),
         Parameter("nodes", "voters, each with another stake", 12, 4, 100, whole=True),
         Parameter("liars", "of them, who vote twice and pay twice", 2, 1, 33, whole=True),
-        Parameter("blocks", "length of each chain", 110, 5, 10_000, quick=15, whole=True),
+        Parameter("blocks", "length of each chain", 110, 5, 10_000, quick=40, whole=True),
         Parameter("confirmations", "after which a merchant delivers", (1, 3), 1, 50, whole=True),
         Parameter("runs", "chains for each quorum", 1, 1, 100, whole=True),
     ),
