@@ -100,3 +100,22 @@ def test_sweep_with_stake_divided_among_accounts_counts_as_earlier(protocol: str
     new = make_plan({}, [], [1], MODELS[-1] + revisions_of([protocol, "full"]))
     assert new.name != old.name
     assert earlier_plan(new, [], old.name) == old
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("scenario", "name"),
+    [
+        ("ballot-double-spenders", "38258c3c3f6afdc7"),
+        ("clock-skew", "4b6cb60748e8db36"),
+        ("ghost-fast-blocks", "88205bfd0fa04150"),
+        ("nakamoto-private-double-spend", "4863bece02011af0"),
+        ("pbft-twins", "76d98c6e32088c1f"),
+        ("pbft-wan-seven", "0dbd0ecf2cb1d9e4"),
+        ("pbft-withheld-votes", "5b885d5be180cd86"),
+        ("senate-silent", "9c98863185053523"),
+    ],
+)
+def test_sweep_knows_its_name_in_release_0_21_after_its_scenario_changed(scenario: str, name: str) -> None:
+    grid = read_grid(scenario, ["stop.blocks=5,6"], [], [1], beyond=False)
+    assert earlier_plan(grid.plan, grid.former, name) is not None

@@ -92,7 +92,7 @@ def read_grid(
     from raclette.lab.scenario.named_files import named_files
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
-    from raclette.lab.sweep.plan import FORMER_TABLES, MODELS, check_size, combinations, revisions_of
+    from raclette.lab.sweep.plan import MODELS, check_size, combinations, former_forms, revisions_of
     from raclette.lab.sweep.scenario import check_axes, check_columns
     from raclette.sim.measured_code import measured_code
 
@@ -106,7 +106,7 @@ def read_grid(
     raw = with_values(opened.raw, put_in)
     given = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
     check_size(axes, seeds)
-    former = [with_values({**opened.raw, **tables}, put_in) for tables in FORMER_TABLES.get(file, ())]
+    former = [with_values(form, put_in) for form in former_forms(file, opened.raw)]
 
     def scenario_of(values: Mapping[str, Any]) -> "Scenario":
         return scenario_from(with_values(raw, values), beyond=beyond, folder=opened.folder)

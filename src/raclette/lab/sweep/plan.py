@@ -31,15 +31,45 @@ FORMER_REVISIONS = (
     *map("".join, product(("", ", full 1"), ("", ", hotstuff 1"), ("", ", hybrid 1"), ("", ", senate 2"))),
 )
 _INTERNET = {"network": {"model": "internet-2019"}}
-# Tables that library scenarios had under earlier models, where they differ from today's.
+_SMALL_BLOCKS = {"workload": {"block_bytes": 250_000}}
+# Tables that library scenarios had under earlier models, where they differ from today's; None if absent.
 FORMER_TABLES: Mapping[str, Sequence[Mapping[str, Any]]] = {
     "ballot-two-thirds": [{"liars": [{"kind": "equivocate", "nodes": [node]}]} for node in (5, 0)],
     "ballot-partition-heals": [{"stake": {"kind": "zipf", "exponent": 1.0}}],
     "ballot-third-divided": [{"stake": {"kind": "zipf", "exponent": 1.0}}],
+    "ballot-double-spenders": [
+        {
+            "nodes": 12,
+            "metrics": ["height", "deepest-reorg", "stale-rate", "evidence", "finality-p50"],
+            "stake": {"kind": "zipf", "exponent": 1.0},
+            "workload": {"count": 40, "rate": 2, "mischief": 20},
+            "liars": [{"kind": "equivocate", "nodes": [7]}],
+            "faults": [{"kind": "partition", "at": "6s", "for": "15s", "groups": [[*range(6)], [*range(6, 12)]]}],
+            "stop": {"seconds": 50},
+        }
+    ],
+    "clock-skew": [
+        {
+            "faults": [
+                {"kind": "skew-clock", "at": "5s", "for": "30s", "node": 1, "skew": "6s"},
+                {"kind": "skew-clock", "at": "10s", "for": "20s", "node": 2, "skew": "-4s"},
+                {"kind": "drift-clock", "at": "0s", "for": "40s", "node": 3, "drift": "0.5%"},
+            ],
+            "stop": {"seconds": 45, "settle": "600s"},
+        }
+    ],
+    "ghost-fast-blocks": [
+        _SMALL_BLOCKS,
+        {**_SMALL_BLOCKS, **_INTERNET},
+        {**_SMALL_BLOCKS, **_INTERNET, "protocol": {"name": "nakamoto", "fork_choice": "ghost", "block_interval_s": 2}},
+    ],
+    "nakamoto-private-double-spend": [{"metrics": ["height", "liars-blocks", "stale-rate", "deepest-reorg"]}],
+    "pbft-twins": [{"network": None}],
+    "pbft-withheld-votes": [{"liars": [{"kind": "withhold-votes", "nodes": 1}]}],
+    "senate-silent": [{"faults": [{"kind": "partition", "at": "3s", "for": "3s", "groups": ["50%", "rest"]}]}],
     **{
         name: [_INTERNET, {**_INTERNET, "protocol": {"name": "nakamoto", **parameters}}]
         for name, parameters in (
-            ("ghost-fast-blocks", {"fork_choice": "ghost", "block_interval_s": 2}),
             ("nakamoto-internet", {"block_interval_s": 600}),
             ("rich-and-poor-miners", {"block_interval_s": 15}),
         )
@@ -108,6 +138,12 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
 def revisions_of(protocols: Iterable[str]) -> str:
     """Return the suffix of the model's name for a sweep of these protocols and fidelities; empty without a revision."""
     return "".join(f", {name} {REVISIONS[name]}" for name in sorted(REVISIONS.keys() & set(protocols)))
+
+
+def former_forms(name: str, raw: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the earlier forms of the library scenario `name`, which is `raw` today."""
+    forms = ({**raw, **tables} for tables in FORMER_TABLES.get(name, ()))
+    return [{key: value for key, value in form.items() if value is not None} for form in forms]
 
 
 def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], name: str) -> Plan | None:
