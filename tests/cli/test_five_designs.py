@@ -132,7 +132,7 @@ class Student:
             case [name] if name.startswith("["):  # a table of node.toml
                 (self._home / "node.toml").write_text(code)
                 load_config(NodeConfigFile, self._home / "node.toml")
-            case ["raclette", "sim", name, *_] | [name]:  # tests/lab/test_scenario_running.py runs every scenario
+            case ["raclette", "sim", name, *_] | [name]:  # tests/test_example_claims.py runs every scenario
                 assert name in {*scenario_names(), *PROTOCOLS, *LEDGERS}
             case ["raclette", "lab", "run", name, *_]:
                 tests = (file.read_text("utf-8") for file in (ROOT / "tests" / "lab").glob("test_*.py"))

@@ -13,11 +13,9 @@ from raclette.lab.scenario import (
     open_scenario,
     read_scenario,
     resolve,
-    run_scenario,
     run_seed,
     scenario_names,
     to_config,
-    verdict,
 )
 from raclette.lab.scenario.run import Outcome
 from raclette.lab.scenario.section import ScenarioError
@@ -25,49 +23,6 @@ from raclette.primitives.errors import InvariantBroken, Misuse
 from raclette.primitives.units import SECOND
 from raclette.sim.record import NEVER, RunRecord
 from raclette.sim.simulate import Simulation, simulate
-
-# What makes the largest scenarios of the library small enough for a test; the claim of each file still holds.
-SMALLER = {
-    "nakamoto-internet": {"nodes": 100, "stop.blocks": 20},
-    "pbft-hundred": {"nodes": 25, "stop.blocks": 3},
-    "bootstrap-only": {"nodes": 13, "protocol.seats": 13, "stop.seconds": 10},
-    "ballot-partition-heals": {"stop.seconds": 40},
-    "ballot-third-divided": {"stop.seconds": 50},
-    "ghost-fast-blocks": {"nodes": 60, "stop.blocks": 60},
-    "nakamoto-selfish": {"stop.blocks": 30},
-    "nakamoto-stubborn": {"stop.blocks": 30},
-    "tx-rate": {"nodes": 13, "protocol.seats": 13, "workload.count": 60, "stop.seconds": 4},
-    "tx-rate-random": {"nodes": 13, "protocol.seats": 13, "workload.count": 60, "stop.seconds": 4},
-    "tx-n-outputs": {"nodes": 13, "protocol.seats": 13, "workload.count": 60, "stop.seconds": 4},
-}
-
-
-# These cost more than two seconds each: `make long` runs them.
-LONG = {
-    "ballot-double-spenders",
-    "ballot-partition-heals",
-    "ballot-two-thirds",
-    "churn",
-    "double-spending-clients",
-    "flaky-network",
-    "full-disk",
-    "ghost-fast-blocks",
-    "nakamoto-balance",
-    "nakamoto-eclipse",
-    "nakamoto-majority",
-    "nakamoto-private-double-spend",
-    "nakamoto-stubborn",
-    "nakamoto-time-warp",
-    "pbft-crash-storm",
-    "pbft-partition",
-    "pbft-slow-disk",
-    "senate-silent",
-    "tx-n-outputs",
-    "tx-rate",
-    "tx-rate-random",
-}
-# tests/lab/test_hybrid_scenarios.py runs these, and asks more of them.
-ELSEWHERE = {"hybrid-rotation", "hybrid-vanish", "hybrid-complaints"}
 
 
 def run(text: str, seed: int = 1) -> Outcome:
@@ -83,24 +38,6 @@ def test_library_has_core_scenarios_and_all_have_titles() -> None:
         file = open_scenario(name)
         assert read_scenario(file).title
         assert file.text.startswith("# ")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "name",
-    [
-        pytest.param(name, marks=pytest.mark.long if name in LONG else ())
-        for name in scenario_names()
-        if name not in ELSEWHERE
-    ],
-)
-def test_every_scenario_of_the_library_finds_what_it_states(name: str) -> None:
-    file = open_scenario(name)
-    scenario = read_scenario(file, SMALLER.get(name, {}))
-    outcomes = run_scenario(scenario.model_copy(update={"seeds": scenario.seeds[:1]}), file.folder)
-    found = verdict(name, scenario, outcomes)
-    assert found["as_expected"], found["violations"][:3]
-    assert found["beyond"] == scenario.beyond
 
 
 MIXED = """
