@@ -160,6 +160,19 @@ def test_a_grant_whose_coin_went_elsewhere_is_signed_anew() -> None:
     assert town.balance(NEWCOMERS[0]) == ETHER
 
 
+def test_faucet_keeps_a_grant_whose_rival_is_only_pending(town: Town) -> None:
+    town.refuses = "node-failed"
+    assert refusal(town.opened(), NEWCOMERS[0], ETHER) == "node-failed"
+    (first,) = GrantBook(town.store).payments()
+    town.refuses = "replacement-underpriced"
+    assert refusal(town.opened(), NEWCOMERS[0], ETHER) == "replacement-underpriced"
+    town.refuses = ""
+    run(town.submit(first))  # it has won on another node
+    town.mine()
+    assert run(town.opened().give(NEWCOMERS[0], ETHER))["again"]
+    assert town.balance(NEWCOMERS[0]) == ETHER
+
+
 def test_what_the_ledger_refuses_is_not_counted() -> None:
     town = Town()
     town.refuses = "oversized"

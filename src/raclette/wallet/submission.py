@@ -46,7 +46,7 @@ def is_nonce_used(error: RpcError) -> bool:
     return any(words in str(error) for words in _NONCE_USED)
 
 
-def _has_rival(error: RpcError) -> bool:
+def has_rival(error: RpcError) -> bool:
     """Return whether a refusal says that a transaction has used the same nonce or coins."""
     return is_nonce_used(error) or (isinstance(error.data, dict) and error.data.get("reason") in _COIN_USED)
 
@@ -82,7 +82,7 @@ async def send_in_turn(
             try:
                 return await hand_over(client, sent.raw, sent["nonce"], keep, sender=address)
             except RpcError as error:
-                if not tries_left or error.is_of_repetition or not _has_rival(error):
+                if not tries_left or error.is_of_repetition or not has_rival(error):
                     raise
     raise AssertionError("unreachable: the last try returns or raises")
 
@@ -166,7 +166,7 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
     patience, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
     with suppress(RpcError, Unreachable):
         while not await is_known(client, sent):
-            if not _has_rival(refusal):
+            if not has_rival(refusal):
                 return False
             if sender is not None and await is_superseded(client, sender, sent, needs_final=now() < patience):
                 return False

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli import prompts
+from raclette.cli.accounts.funding import get_funds
 from raclette.cli.accounts.removals import Heights, heights_of, notices_of, show_depth
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
@@ -24,7 +25,7 @@ from raclette.cli.output import (
     print_table,
     readable,
 )
-from raclette.cli.sending import Sender, awaited, bidding, tell
+from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
@@ -210,7 +211,7 @@ def register(
         if wei is None:
             return await publish(client)
         registered = await operations.is_registered(client, key.address, name)  # before anything is paid
-        funded = await _funded(client, key.address, wei, name)
+        funded = await get_funds(client, key.address, wei, name)  # the registration pays its fee from them
         if "waits" in funded:
             return funded | {"funded": funded}
         if not json:
@@ -261,11 +262,6 @@ def _refuse_two_candidates(user_wallet: Wallet, name: str, rpc: str) -> None:
             f"both the account {name} and the default account {default.name} could get this permanent name; "
             f"accepted: --from {name} or --from {default.name}"
         )
-
-
-async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dict[str, Any]:
-    """Request faucet funds and wait for their block: a registration may have to pay its fee from them."""
-    return await awaited(client, await operations.fund(client, address, wei, name), is_funding=True)
 
 
 @examples("raclette inbox", "raclette inbox bob --json")

@@ -18,7 +18,8 @@ COINS_MAX = 1_000
 class CoinPayer:
     """A `payments.Payer` for coins. It spends the change of pending payments, so that many can wait at once."""
 
-    overtaken = frozenset({"unknown-output", "conflict", "replacement-underpriced"})
+    # A rival that is only pending may still lose on another node.
+    overtaken = frozenset({"unknown-output"})
 
     def __init__(self, view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> None:
         """Resume with the raw payments `paid` before a restart."""
