@@ -17,6 +17,7 @@ from raclette.live.deadlines import patient_timeout
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.dialer import DIALS_AT_ONCE, Dialer
 from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.link import Link
 from raclette.live.transport.tls import context_for
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.primitives.units import SECOND
@@ -63,6 +64,22 @@ def test_transport_tries_each_ip_address_of_a_host_name(monkeypatch: pytest.Monk
             await peer.stop()
 
     asyncio.run(story())
+
+
+def test_transport_announces_its_end_of_the_current_link_with_the_tracker(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def story() -> None:
+        tracker, own = transport_for(1), TlsTransport(bytes([2]) * 32, CHAIN, listen=("0.0.0.0", 0))
+        await tracker.start(Listener())
+        await own.start(Listener())
+        own.want(address_of(tracker))
+        await until(lambda: own.live_link(tracker.node_id) is not None, "a link comes up")
+        assert own.renew_address(tracker.node_id) == ("127.0.0.1", own.port)
+        monkeypatch.setattr(Link, "local_host", "10.77.0.22")  # as after a new lease
+        assert own.renew_address(tracker.node_id) == ("10.77.0.22", own.port)
+        await own.stop()
+        await tracker.stop()
+
+    uvloop.run(story())
 
 
 def test_node_that_listens_everywhere_tells_ipv4_addresses_as_such() -> None:
