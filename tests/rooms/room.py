@@ -176,8 +176,8 @@ class Room:
         host.plug_into(self._switch, self._next_address())
         return self._list(host)
 
-    def add_behind_nat(self, name: str, forwarded_port: int = 0) -> Host:
-        """Add a host with a router of its own, which may forward one port to it."""
+    def add_behind_nat(self, name: str, forwarded_port: int | str = 0) -> Host:
+        """Add a host with a router of its own, which may forward a port or a range, as "7044-7048", to it."""
         router, host = self._new_switch(f"nat-{name}"), Host(name, self._folder, self._ending)
         router.plug_into(self._switch, self._next_address())
         router.run("ip address add 192.168.1.1/24 dev ports")

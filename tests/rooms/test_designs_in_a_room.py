@@ -67,6 +67,15 @@ def test_design_b_pays_a_peer_by_name_with_a_message(hosts):
     soon(lambda: "for the cheese" in cem.run("raclette inbox"), "the message")
 
 
+def test_design_b_reaches_the_teacher_behind_forwarded_ports(room):
+    server, ann = room.add_behind_nat("server", "7044-7048"), room.add_behind_nat("ann")
+    create, tracker, own, join = (line.replace("SERVER", "10.77.0.1") for cell in ROWS["B"] for line in cell)
+    server.run(create)
+    server.start(tracker).shows("listening")
+    server.start(own).shows("JSON-RPC")
+    ann.start(typed(join, ann)).shows("Linked with teacher at 10.77.0.1:7045")
+
+
 def test_design_c_holds_one_election(hosts):
     server, *laptops = hosts
     (tracker, own), (vote,) = ROWS["C"]

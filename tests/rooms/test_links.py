@@ -72,6 +72,18 @@ def test_laptop_is_dialled_after_the_name_of_its_tracker_leads_to_ipv6(room):
 
 
 @pytest.mark.long
+def test_join_uses_ipv4_if_the_ipv6_address_of_a_name_drops_packets(room):
+    server, ann = hosts = room.add("server"), room.add("ann")
+    for number, host in enumerate(hosts, 1):
+        host.run(f"ip address add 2001:db8::{number}/64 dev eth0 nodad")
+    server.run("nft 'table ip6 silent { chain rules { type filter hook input priority 0; tcp dport 7044 drop; }; }'")
+    (ann.home / "hosts").write_text(f"2001:db8::1 server\n{server.address} server\n")
+    assert ann.run("getent ahosts server").startswith("2001:db8::1")
+    start_tracker(server)
+    assert ann.ask("raclette join server:7044")["new"]
+
+
+@pytest.mark.long
 def test_laptop_behind_nat_is_dialled_at_its_forwarded_port(room):
     server, ann, ben = room.add("server"), room.add_behind_nat("ann"), room.add_behind_nat("ben", 7045)
     start_tracker(server)

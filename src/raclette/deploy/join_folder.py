@@ -9,19 +9,21 @@ import re
 import secrets
 import socket
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from raclette.chain.genesis import Genesis
 from raclette.deploy.extension_files import copy_into, own_code
+from raclette.deploy.joined_nodes import CONFIG, DATA, GENESIS, JOINED, default_folder, reserved_ports
 from raclette.deploy.local_network import write_toml
 from raclette.deploy.network_folders import PEER_PORT, RPC_PORT, write_service
 from raclette.deploy.ports import claim_port
 from raclette.deploy.sample_faucet import sample_payer
 from raclette.deploy.state_sync import Display, Synced, SyncOptions, check_file, sync_state
-from raclette.live.addresses import host_and_port, parse_host_port
+from raclette.deploy.tracker_names import find_holder
+from raclette.live.addresses import host_and_port, parse_host_port, parse_peer
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.database_swap import finish_swap
 from raclette.live.keyfile import load_key, load_or_create_key
@@ -42,19 +44,16 @@ from raclette.protocols import find_protocol
 from raclette.protocols.terms import Border, has_terms
 from raclette.rpc.methods.terms import reset_id
 from raclette.store.database import open_existing
-from raclette.store.files import create_file, make_folder, sync_file, sync_folder, visible
+from raclette.store.files import create_file, make_folder, sync_file, sync_folder, visible, write_file
 from raclette.store.interpreters import python_program
-from raclette.store.text_files import read_toml
+from raclette.store.text_files import read_text
 from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pins import Pins
 
 # An account that is made because the wallet has none.
 ACCOUNT = "me"
-GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
 FAUCET_KEY = "sample-faucet.key"
-# In the wallet's folder: the folders that `join` has made, one a line. It only serves to choose unused ports.
-JOINED = "joined"
 # In the wallet's folder: the key of a node that a network has refused, until `join` succeeds with it.
 WAITING_KEY = "joining-node.key"
 _DRAFT = ".raclette-join-"
@@ -97,6 +96,7 @@ def join_network(
     sync: SyncOptions = SyncOptions(),  # noqa: B008
     user: Dialogue,
     wallet_folder: Path | None = None,
+    ask_name: Callable[[], str] | None = None,
 ) -> Joined:
     """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
 
@@ -104,6 +104,7 @@ def join_network(
     is refused, unless the folder has that one already. An existing node of the chain is returned, if the options fit
     it. Raises PeerFault ("wrong-genesis": another fingerprint), ConfigError, StoreRefused; then nothing is
     stored, except `WAITING_KEY`, and a node with block 0 only if the last step fails: `state_sync.sync_state`.
+    `ask_name` supplies another name for a new node if the tracker has given `name` to another account.
     """
     set_up_logs("warning", for_person=True)
     _check_name(name)
@@ -118,7 +119,8 @@ def join_network(
     if not is_trusted or (fingerprint and chain.genesis_hash != fingerprint):
         raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
     resets = [read_reset(file, chain.genesis_hash) for file in reset_files]
-    folder = folder or Path(f"chain-{chain.chain_id}")
+    successor = None if folder else chain
+    folder = folder or default_folder(chain)
     if sync.file is not None:
         check_file(sync.file, chain.genesis_hash)
     if _has_node(folder, chain, where):
@@ -127,11 +129,15 @@ def join_network(
         if not {*resets} <= {*joined.resets}:
             raise ConfigError(f"{folder} has a node that lacks a reset of this chain: see `raclette validators reset`")
         _check_resets(source, joined.resets, f"give it to `raclette validators reset --file` for {folder}")
+        joined = _follow_source(joined, source, user)
+        _take_address_back(joined, wallet)
         for warning in _address_warnings(joined, source):
             user.say(f"warning: {warning}")
         return _synced(joined, source, sync, user)
     _check_resets(source, resets, "add --reset FILE")
     _check_choice(wallet, account)
+    if name and ask_name is not None:
+        name, account = _free_name(source, wallet, name, account, user, ask_name)
     place = Path(os.path.realpath(folder))
     with _drafting(place) as draft:
         _write_service(draft, place)  # before the download, since it refuses some paths
@@ -150,7 +156,7 @@ def join_network(
             write_reset(draft / DATA, chain.genesis_hash, reset)
         name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
-        _write(draft, rules, source, name, owner, _configured_ports(wallet, place), trusted, mines=mines)
+        _write(draft, rules, source, name, owner, reserved_ports(wallet.folder, place, successor), trusted, mines=mines)
         load_config(NodeConfigFile, draft / CONFIG)
     if uses_waiting:
         waiting.unlink()
@@ -179,7 +185,7 @@ def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: D
     if not source.is_tracker and source.node.node_id not in known:
         user.say(
             f'If this node\'s peers lack the blocks that it needs, add "{source.node}" to network.peers in '
-            f"{joined.folder / CONFIG}; `join` does not change that file."
+            f"{joined.folder / CONFIG}; `join` adds no peers to that file."
         )
     return joined._replace(synced=synced)
 
@@ -268,17 +274,30 @@ def _check_unchanged(
         )
 
 
-def _configured_ports(wallet: Wallet, place: Path) -> set[int]:
-    """Return the ports of nodes that may be stopped now: those beside `place`, and those joined with this wallet."""
-    files, ports = set(visible(place.parent, f"*/{CONFIG}")), set()
-    with suppress(OSError):
-        files |= {Path(os.fsdecode(line), CONFIG) for line in (wallet.folder / JOINED).read_bytes().splitlines()}
-    for file in files:
-        with suppress(OSError, ValueError, ConfigError):
-            if file.is_file():
-                tables = [table for table in read_toml(file).values() if isinstance(table, dict)]
-                ports |= {parse_host_port(str(table["listen"]))[1] for table in tables if table.get("listen")}
-    return ports
+def _free_name(
+    source: GenesisSource, wallet: Wallet, name: str, account: str, user: Dialogue, ask_name: Callable[[], str]
+) -> tuple[str, str]:
+    """Return a node name that no other wallet has at the tracker, and the account: a new namesake is renamed too."""
+    tracker, chosen = _find_tracker(source)[0], name
+    own = {one.address for one in wallet.accounts()}
+    is_namesake = account == name and not wallet.has(account)
+    while tracker is not None:
+        holder = asyncio.run(find_holder(tracker, source.first.chain, source.seed, chosen))
+        if holder is None or holder.account in own:
+            break
+        user.say(f"The name {chosen} is taken: another key has joined the tracker with it.")
+        answer = ask_name()
+        try:
+            _check_name(answer)
+            if is_namesake and not wallet.has(answer):
+                wallet.check_free(answer)
+            chosen = answer or chosen
+        except ConfigError as error:
+            user.say(str(error))
+    account = chosen if is_namesake else account
+    if chosen != name:
+        user.say(f"In later commands, your name is {chosen}" + (f" and your account {account}." if account else "."))
+    return chosen, account
 
 
 def _check_name(name: str) -> None:
@@ -449,11 +468,54 @@ def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
     return tracker, EVERYWHERE if listen_host(source.ip) == EVERYWHERE else listen
 
 
+def _follow_source(joined: Joined, source: GenesisSource, user: Dialogue) -> Joined:
+    """Store the typed address for the configured tracker or peer that has proved its key there."""
+    network, file = joined.config.network, joined.folder / CONFIG
+    current = {source.node.node_id: source.node}
+    if any(peer.node_id == source.node.node_id and peer != source.node for peer in joined.config.peers):
+        tracker = _find_tracker(source)[0]
+        if tracker is not None and tracker.host == source.node.host:  # it has moved with the peer's machine
+            current[tracker.node_id] = tracker
+    for entry in filter(None, (network.tracker, *network.peers)):
+        old = parse_peer(entry)
+        new = current.get(old.node_id, old)
+        if new == old:
+            continue
+        before, now = host_and_port(old.host, old.port), host_and_port(new.host, new.port)
+        if _replace_string(file, entry, str(new)):
+            user.say(f"The node now dials {now} instead of {before}; {file} has the new address.")
+        else:
+            user.say(f'warning: the node still dials {before}, which `join` cannot change in {file}; set "{new}"')
+    return joined._replace(config=load_config(NodeConfigFile, file))
+
+
+def _replace_string(file: Path, old: str, new: str) -> bool:
+    """Replace a string in a TOML file, and keep its comments; return False if it lacks the string or is read-only."""
+    text, count = re.subn(f"[\"']{re.escape(old)}[\"']", lambda _: f'"{new}"', read_text(file))
+    try:
+        if count:
+            write_file(file, text)
+    except OSError:
+        return False
+    return count > 0
+
+
+def _take_address_back(joined: Joined, wallet: Wallet) -> None:
+    """Let the wallet expect a pinned chain at its node's address again, if a sample chain has had that meanwhile."""
+    pins, url, fingerprint = Pins(wallet.folder), f"http://{joined.config.rpc.listen}", joined.chain.genesis_hash
+    with suppress(ConfigError, OSError):  # the commands that need the pins report it
+        is_displaced = pins.find(fingerprint) is not None and pins.chain_at(url) not in (None, fingerprint)
+        if is_displaced and not pins.keeps_for_another(url, fingerprint):
+            pins.add(fingerprint, urls=[url])
+
+
 def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:
     """Yield the addresses of an existing folder that look outdated. They stay, since its user may have set them."""
     network, file = joined.config.network, joined.folder / CONFIG
     if not source.is_tracker:
         return
+    if network.tracker and parse_peer(network.tracker).node_id != source.node.node_id:
+        yield f'the node uses a tracker with another key; to use this one, set tracker = "{source.node}" in {file}'
     if network.advertise and parse_host_port(network.advertise)[0] != source.own_ip:
         yield (
             f"the node announces {network.advertise}, but reaches the tracker from {source.own_ip}; unless you have "

@@ -1,5 +1,7 @@
 """What `raclette up --open` tells its user about the other machines."""
 
+from ipaddress import ip_address
+
 from raclette.deploy.lan import own_addresses
 from raclette.deploy.local_network import LocalNetwork
 from raclette.deploy.sample_faucet import sample_payer
@@ -41,6 +43,8 @@ def laptop_instructions(network: LocalNetwork) -> list[str]:
     lines = [OPEN_WARNING, f"This machine's firewall must admit TCP ports {ports}."]
     if others := network.plan.open_at[1:]:
         lines.append(f"Machines in its other networks use their address of it: {', '.join(others)}.")
+    if not ip_address(address := network.plan.open_at[0]).is_global:
+        lines.append(f"{address} is private: from outside a cloud or router, use the public address instead.")
     lines += ["On each laptop, with a NAME of its own in lower case:", f"  {join}"]
     if then:
         lines += ["In a second terminal there, get money and pay OTHER, who has joined too:"]

@@ -11,7 +11,7 @@ import ssl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import IO
+from typing import IO, Any
 
 from raclette.live.transport.bootstrap import RESETS_BYTES_MAX, GenesisPart, decode_part
 from raclette.live.transport.contract import PeerAddress
@@ -27,6 +27,8 @@ from raclette.primitives.units import KIBIBYTE
 GENESIS_BYTES_MAX = 1 << 30
 # Timeout of a TCP connection or an answer.
 ANSWER_SECONDS = 10.0
+# Wait for one of a name's addresses before the next is tried beside it (RFC 8305).
+NEXT_ADDRESS_SECONDS = 0.25
 # Connections in a row without a whole part, before the node counts as lost. The size asked for falls each time.
 ATTEMPTS_MAX = 6
 PAUSE_SECONDS = 1.0
@@ -195,10 +197,13 @@ def _read_answer(tag: int, payload: bytes, expected: int) -> bytes:
 @asynccontextmanager
 async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connection]:
     """Open a TLS connection. Raises PeerFault, or Interrupted if the other side closes it at once."""
+    options: dict[str, Any] = {}
+    if isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):  # as in `join`; uvloop lacks the option
+        options["happy_eyeballs_delay"] = NEXT_ADDRESS_SECONDS
     try:
         async with asyncio.timeout(ANSWER_SECONDS):
             reader, writer = await asyncio.open_connection(
-                host, port, ssl=context_for(seed, server=False), server_hostname=SERVER_NAME
+                host, port, ssl=context_for(seed, server=False), server_hostname=SERVER_NAME, **options
             )
     except ssl.SSLError as error:
         raise PeerFault("no-peer-port", error.reason or "no TLS") from error
