@@ -54,6 +54,19 @@ def test_newcomers_join_get_money_and_pay_by_the_lines_that_up_prints(hosts, des
     soon(lambda: coins(cem) > 11 and "error" not in cem.ask(f"raclette chain tx {sent['hash']}"), "the payment at cem")
 
 
+def test_ten_laptops_of_design_d_that_ask_at_once_all_get_money(room):
+    server, laptops = room.add("server"), [room.add(f"user{number}") for number in range(10)]
+    (up,), (join,) = ROWS["D"]
+    server.start(f"{up} --nodes 1").shows("After a kill")
+    for laptop in laptops:
+        laptop.start(typed(join, laptop)).shows("JSON-RPC").shows("Linked with node-")
+    asking = [laptop.start(typed("raclette register NAME --from NAME --fund 10", laptop)) for laptop in laptops]
+    for terminal in asking:
+        terminal.shows(": in block")
+    balances = laptops[0].ask(f"raclette balance {' '.join(laptop.name for laptop in laptops)}")
+    assert [round(int(wei) / 10**18) for wei in balances.values()] == [10] * 10
+
+
 def test_design_b_pays_a_peer_by_name_with_a_message(hosts):
     server, ann, _, cem = hosts
     (create, tracker, own), (join,) = ROWS["B"]
