@@ -346,3 +346,11 @@ def test_private_key_field_is_ignored_unless_it_matches_its_account() -> None:
     for remark in remarks:
         genesis = replace(GENESIS, alloc={"0x" + PAYER.address.hex(): {"balance": "1", "privateKey": remark}})
         assert [found.address for found in keys_of(genesis)] == [PAYER.address] * (remark in remarks[:3])
+
+
+def test_instance_id_outlasts_a_restart_but_not_a_reset() -> None:
+    store = MemoryStore()
+    first, dev = open_dev(store).instance_id, open_dev(store)
+    assert dev.instance_id == first
+    dev.reset()
+    assert first != dev.instance_id == open_dev(store).instance_id

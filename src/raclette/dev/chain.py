@@ -5,6 +5,7 @@ from its parent and the edits, state roots are correct, and a revert is an ordin
 """
 
 import json
+import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
@@ -125,6 +126,8 @@ class DevChain:
         self._shift = None if shift is None else int(shift)
         # Settings, and hashes of waiting transactions, as the store has them.
         self._settings = read_settings(self.store)
+        # Tools tell chains apart by this id. It lasts until a reset, also across restarts.
+        self.instance_id: str = self._settings.get("instanceId") or secrets.token_hex(32)
         self._waiting: dict[bytes, None] = {}
         self._arrivals = 0
         self._resume()
@@ -351,6 +354,7 @@ class DevChain:
 
     def reset(self) -> Sequence[Header]:
         """Return to genesis with the current time, and drop all snapshots."""
+        self.instance_id = secrets.token_hex(32)
         self._snapshots.clear()
         genesis = self.chain.genesis
         self.clock.shift = 0
@@ -467,6 +471,7 @@ class DevChain:
         settings = {
             "coinbase": self.coinbase.hex(),
             "gasLimit": self.ledger.chosen_gas_limit,
+            "instanceId": self.instance_id,
             "leastPrice": self.least_price,
             "step": self.clock.step or 0,
             "sameTime": self.clock.step == 0,

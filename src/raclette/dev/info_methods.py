@@ -1,7 +1,6 @@
 """Test-only RPC methods for node information, logging, the fork URL and `anvil_reset`."""
 
 import platform
-import secrets
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import wraps
@@ -42,7 +41,6 @@ class About:
 
     def __init__(self, backend: DevBackend, plan: Plan, tell: Callable[[str], None]) -> None:
         self._backend, self._plan, self._tell = backend, plan, tell
-        self._instance = secrets.token_hex(32)
 
     @property
     def _dev(self) -> DevChain:
@@ -82,7 +80,7 @@ class About:
         found = {
             "clientVersion": self.client_version(context),
             "chainId": dev.ledger.chain_id,
-            "instanceId": f"0x{self._instance}",
+            "instanceId": f"0x{dev.instance_id}",
             "latestBlockNumber": dev.head.number,
             "latestBlockHash": hex_data(dev.head.hash),
             "snapshots": dev.snapshots(),
@@ -134,16 +132,15 @@ class About:
         dev = self._dev
         if wanted is None and dev.origin is None:
             if isinstance(dev.store, MemoryStore) and dev.head.number > WAY_BACK_MAX:
-                await self._begin(dev.anew())
+                await self._backend.begin(dev.anew())
                 return
-            self._instance = secrets.token_hex(32)
             self._backend.left(dev.reset())
             return
         if not isinstance(dev.store, MemoryStore):
             raise invalid_parameters("invalid argument 0: a chain in a folder cannot change its fork; start another")
         plan = replace(self._plan, chain_id=self._plan.chain_id or dev.ledger.chain_id)
         if wanted is None:
-            await self._begin(DevChain(make_genesis(plan)))
+            await self._backend.begin(DevChain(make_genesis(plan)))
             return
         url = wanted.url or (dev.origin and dev.origin.node and dev.origin.node.url)
         if not url:
@@ -153,11 +150,7 @@ class About:
             genesis, origin = await begin(OtherNode(url, self._tell), block, self._plan, tell=self._tell)
         except (ConfigError, Elsewhere) as wrong:
             raise _refusal(wrong) from None
-        await self._begin(DevChain(genesis, origin=origin))
-
-    async def _begin(self, dev: DevChain) -> None:
-        self._instance = secrets.token_hex(32)
-        await self._backend.begin(dev)
+        await self._backend.begin(DevChain(genesis, origin=origin))
 
     def register(self, table: MethodTable) -> None:
         """Add these methods."""
