@@ -18,9 +18,10 @@ from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport.contract import Role, Service
-from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.limits import NAME_BYTES_MAX, TransportLimits
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Connected, Lane
+from raclette.primitives.account_names import claimants_in
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Signer
@@ -230,6 +231,37 @@ def test_peer_whose_name_is_taken_joins_under_another_one() -> None:
         await until(lambda: alice.linked == [other.node.node_id], "both are linked")
         await other.stop()
         await alice.stop()
+        await host.stop()
+
+    uvloop.run(story())
+
+
+@pytest.mark.parametrize("name", ["Cem", "é" * (NAME_BYTES_MAX // 2)])
+def test_late_peer_learns_of_absent_namesakes_from_a_restarted_tracker(name: str) -> None:
+    async def story() -> None:
+        store, accounts = MemoryStore(), [AccountKey(bytes([number]) * 32) for number in (1, 2)]
+        host = tracker(store)
+        await host.start()
+        for number, account in enumerate(accounts, 1):
+            peer = Peer(number, tracker_transport(host))
+            await peer.host.start()
+            membership = Membership(peer.tracker, CHAIN.chain_id, name, account.public_key)
+            peer.client = TrackerClient(membership, Ed25519Signer(bytes([number]) * 32), peer.transport, peer.store)
+            peer.host.tracker_handler = peer.client
+            peer.client.start()
+            await until(lambda peer=peer: peer.client.joined, "a namesake joins")
+            await peer.stop()
+        await host.stop()
+
+        host = tracker(store)
+        await host.start()
+        late = Peer(3, tracker_transport(host))
+        await late.start()
+        await until(lambda: late.client.joined, "the late peer joins")
+        found = claimants_in(await late.client.whois(name.upper()))
+        assert [record["account"] for record in found] == [f"0x{account.address.hex()}" for account in accounts]
+        assert len(claimants_in(await late.client.whois(found[1]["name"]))) == 1
+        await late.stop()
         await host.stop()
 
     uvloop.run(story())

@@ -13,12 +13,13 @@ import httpx
 import pytest
 from cli.shell import PASSPHRASE, MiningBackend, Outcome, Shell, serve
 from further_seeds import further
+from waiting import PATIENCE_S
 
 import raclette.cli
 from raclette.chain.presets import sample_key
 from raclette.cli import prompts
 from raclette.explorer import Explorer
-from raclette.live.tracker.client import _with_id
+from raclette.live.tracker.namesakes import with_id
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import name_key
 from raclette.rpc.errors import INVALID_PARAMETERS, LIMIT_EXCEEDED
@@ -45,9 +46,11 @@ class TrackedBackend(MiningBackend):
     def join(self, wanted: str, index: int, state: str = "linked") -> str:
         """Add a peer that is linked, listed or absent; return the name that it gets."""
         node_id = bytes([len(self.known_peers) + 1]) * 32
-        name = _with_id(wanted, node_id) if name_key(wanted) in self.known_peers else wanted
+        name = with_id(wanted, node_id) if name_key(wanted) in self.known_peers else wanted
         account = {"account": address(index).lower(), "account_key": f"0x{sample_key(index).public_key.hex()}"}
         record = self.known_peers[name_key(name)] = {"name": name, "node_id": node_id.hex()} | account
+        if name != wanted:
+            self.known_peers[name_key(wanted)].setdefault("namesakes", []).append(record)
         if state != "absent":
             self.listed.append(record)
         if state == "linked":
@@ -93,7 +96,9 @@ def at_terminal(shell: Shell, *words: str, typed: str) -> Outcome:
 
 
 def explore(shell: Shell, place: str) -> httpx.Response:
-    return httpx.get(f"{str(shell.env['RACLETTE_RPC']).rstrip('/')}/explorer/{place}", trust_env=False)
+    return httpx.get(
+        f"{str(shell.env['RACLETTE_RPC']).rstrip('/')}/explorer/{place}", trust_env=False, timeout=PATIENCE_S
+    )
 
 
 def refuse(monkeypatch: pytest.MonkeyPatch, code: int, is_refused: Any) -> None:
@@ -118,7 +123,7 @@ def test_each_printed_name_leads_back_to_its_account(shell, people, net, tmp_pat
         assert strangers[index]("register", name).code == 0
     claims = [(draw.choice([*pool, address(1)]), draw.choice(indices)) for _ in range(7)]
     for name, index in claims:
-        states = ["linked", "linked", "listed", *([] if name_key(name) in net.known_peers else ["absent"])]
+        states = ["linked", "linked", "listed", "absent"]
         net.join(draw.choice([name, name.upper()]), index, draw.choice(states))
 
     printed: list[tuple[str, str]] = []

@@ -31,7 +31,7 @@ from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.ledgers.traits import PAYMENTS
 from raclette.live.transport.limits import NAME_BYTES_MAX
 from raclette.node.view import Located
-from raclette.primitives.account_names import Meaning, PeerNames, Source, meanings_in, ranked
+from raclette.primitives.account_names import Meaning, PeerNames, Source, claimants_in, meanings_in, ranked
 from raclette.primitives.amounts import UNITS
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Misuse, RacletteError
@@ -279,8 +279,9 @@ class Reader:
     async def meanings(self, name: str) -> list[Meaning]:
         """Return all accounts that a name can mean, ignoring case, in order of precedence."""
         asks = self._peers.has_tracker and len(name) <= NAME_BYTES_MAX and not is_like_address(name)
-        holder = await self.context.backend.find_peer(name) if asks else None  # it may be absent, and so not listed
-        return ranked([*self._given(name), *meanings_in(holder), *self._peers.called(name)])
+        found = await self.context.backend.find_peer(name) if asks else None  # absent peers are not listed
+        at_tracker = [meaning for record in claimants_in(found) for meaning in meanings_in(record)]
+        return ranked([*self._given(name), *at_tracker, *self._peers.called(name)])
 
     def needs_address(self, address: bytes) -> bool:
         """Return whether an account has no `name`, or one that also means another account."""

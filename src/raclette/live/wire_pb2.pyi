@@ -233,12 +233,14 @@ class Resolve(_message.Message):
     def __init__(self, question: _Optional[int] = ..., name: _Optional[str] = ...) -> None: ...
 
 class Resolved(_message.Message):
-    __slots__ = ("question", "record")
+    __slots__ = ("question", "record", "namesakes")
     QUESTION_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
+    NAMESAKES_FIELD_NUMBER: _ClassVar[int]
     question: int
     record: PeerRecord
-    def __init__(self, question: _Optional[int] = ..., record: _Optional[_Union[PeerRecord, _Mapping]] = ...) -> None: ...
+    namesakes: _containers.RepeatedCompositeFieldContainer[PeerRecord]
+    def __init__(self, question: _Optional[int] = ..., record: _Optional[_Union[PeerRecord, _Mapping]] = ..., namesakes: _Optional[_Iterable[_Union[PeerRecord, _Mapping]]] = ...) -> None: ...
 
 class List(_message.Message):
     __slots__ = ("question", "after")

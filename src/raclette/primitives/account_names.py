@@ -62,6 +62,11 @@ class PeerNames:
                 self._by_name.setdefault(name_key(name), []).append(meaning)
 
 
+def claimants_in(found: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
+    """Return the records with an account in a tracker's answer for a name: its holder's, then its namesakes'."""
+    return [record for record in (found, *found.get("namesakes", ())) if record["account"]] if found else []
+
+
 def meanings_in(record: Mapping[str, Any] | None) -> list[Meaning]:
     """Return the account in a peer's record, if any. Raises ValueError if the public key is another account's."""
     if not record or not record.get("account"):

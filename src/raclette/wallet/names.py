@@ -159,7 +159,7 @@ class Names:
             return [Meaning(key, Source.DIRECTORY, parse_address(known["address"]), _key(known["public_key"]))]
 
     async def _at_tracker(self, name: str, *, is_registered: bool) -> list[Meaning]:
-        """Return the peer that holds a name at the tracker, even if it is absent. A page's port tells of none."""
+        """Return the peers that claim a name at the tracker, even absent ones. A page's port tells of none."""
         try:
             found = await self._client.call("raclette_resolve", name, *([True] if is_registered else []))
         except RpcError as error:
@@ -172,7 +172,12 @@ class Names:
         if found is None:
             return []
         source = Source.PEER if found.get("source") == "tracker" else Source.DIRECTORY
-        return [Meaning(name, source, parse_address(found["address"]), _key(found["publicKey"]))]
+        claims = [found | {"name": name}, *found.get("namesakes", ())]
+        with refusing_malformed("raclette_resolve", DecodeError):
+            return [
+                Meaning(str(one["name"]), source, parse_address(one["address"]), _key(one["publicKey"]))
+                for one in claims
+            ]
 
     async def _peers(self) -> PeerNames:
         if self._peer_names is None:

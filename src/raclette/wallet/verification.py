@@ -173,6 +173,11 @@ def _check_pool(_: Sequence[Any], pool: _Json) -> None:
             _check_pending(sender, transactions)
 
 
+def _check_claims(_: Sequence[Any], found: Mapping[str, Any]) -> None:
+    for claim in (found, *found.get("namesakes", ())):
+        _check_key(claim["address"], claim["publicKey"])
+
+
 def _check_removals(_: Sequence[Any], answer: _Json) -> None:
     for removal in answer["removals"]:
         _check_transaction(removal["transaction"]["hash"], removal["transaction"])
@@ -187,7 +192,7 @@ _CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
     "raclette_query": _check_query,
     "raclette_removal": lambda asked, found: _check_transaction(asked[0], found["transaction"]),
     "raclette_removalsOf": _check_removals,
-    "raclette_resolve": lambda _, found: _check_key(found["address"], found["publicKey"]),
+    "raclette_resolve": _check_claims,
     "txpool_content": _check_pool,
     "txpool_contentFrom": _check_pool_of,
 }

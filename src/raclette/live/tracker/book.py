@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from google.protobuf.message import DecodeError as ProtobufError
 
 from raclette.live import wire_pb2 as wire
+from raclette.live.tracker.namesakes import NAMESAKES_MAX, stem_of, wanted_by
 from raclette.live.tracker.records import PeerRecord, name_key
 from raclette.primitives import rlp
 from raclette.primitives.errors import PeerFault, StoreDamaged
@@ -59,6 +60,8 @@ class PeerBook:
         """Load the stored pages. Raises StoreDamaged."""
         self._pages: dict[bytes, PeerEntry] = {}
         self._names: dict[str, bytes] = {}
+        # The renamed peers, by `wanted_by`.
+        self._renamed: dict[str, set[bytes]] = {}
         self._listed: list[bytes] = []
         # Answered pings -> the absent newcomers with that many, in order of leaving.
         self._away: dict[int, dict[bytes, None]] = {}
@@ -96,6 +99,13 @@ class PeerBook:
         """Return the record with this name, present or away."""
         node_id = self._names.get(name_key(name))
         return self._pages[node_id].record if node_id is not None else None
+
+    def namesakes(self, name: str) -> list[PeerRecord]:
+        """Return a record for each account whose peer was renamed because this name was taken, present or away."""
+        if (holder := self.by_name(name)) is not None and wanted_by(holder) is not None:
+            return []  # a name with its id means one peer, even if it is so long that its stem is shared
+        records = map(self.record, sorted(self._renamed.get(name_key(stem_of(name)), ())))
+        return list({record.account: record for record in records if record.account}.values())[:NAMESAKES_MAX]
 
     def listed(self) -> tuple[bytes, ...]:
         """Return the present peers, sorted by node id."""
@@ -189,6 +199,8 @@ class PeerBook:
     def _add(self, page: PeerEntry) -> None:
         self._pages[page.record.node_id] = page
         self._names[name_key(page.record.name)] = page.record.node_id
+        if (wanted := wanted_by(page.record)) is not None:
+            self._renamed.setdefault(wanted, set()).add(page.record.node_id)
         if page.listed:
             insort(self._listed, page.record.node_id)
         elif page.answers < ANSWERS_MIN:
@@ -199,6 +211,10 @@ class PeerBook:
         # Two names that were different once may be the same by today's rules (`name_key`): one of them has it.
         if self._names.get(name := name_key(page.record.name)) == page.record.node_id:
             del self._names[name]
+        if (wanted := wanted_by(page.record)) is not None:
+            self._renamed[wanted].remove(page.record.node_id)
+            if not self._renamed[wanted]:
+                del self._renamed[wanted]
         if page.listed:
             del self._listed[bisect_left(self._listed, page.record.node_id)]
         elif page.answers < ANSWERS_MIN:

@@ -11,6 +11,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from random import SystemRandom
 from typing import Any
@@ -21,11 +22,11 @@ from raclette.live.logs import Logger
 from raclette.live.peer_addresses import is_loopback
 from raclette.live.tracker.book import PeerBook
 from raclette.live.tracker.messages import NEIGHBOURS_MAX, PAGE_RECORDS, encode, parse
+from raclette.live.tracker.namesakes import NAMESAKES_MAX, stem_of, wanted_by, with_id
 from raclette.live.tracker.neighbours import PLACES, Neighbours, in_random_order
 from raclette.live.tracker.policy import THIRD_MIN, NeighbourPolicy
 from raclette.live.tracker.records import PeerRecord, leave_digest, name_key
 from raclette.live.transport.contract import PeerAddress, PeerHello, Role, Service
-from raclette.live.transport.limits import NAME_BYTES_MAX
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Lane
 from raclette.primitives import rlp
@@ -184,23 +185,27 @@ class TrackerClient:
         }
 
     async def whois(self, name: str) -> dict[str, Any] | None:
-        """Resolve a name; return the record in JSON-able form."""
-        record = await self.resolve(name)
-        return None if record is None else _shown(record)
+        """Return the first peer that claims a name, with the further ones in `namesakes`; JSON-able."""
+        holder, namesakes = await self._claimants(name)
+        shown = [_shown(record) for record in (holder, *namesakes) if record is not None]
+        return shown[0] | {"namesakes": shown[1:]} if shown else None
 
     async def resolve(self, name: str) -> PeerRecord | None:
         """Resolve a name at the tracker, or in the local directory if that does not answer."""
+        holder, _ = await self._claimants(name)
+        return holder
+
+    async def _claimants(self, name: str) -> tuple[PeerRecord | None, list[PeerRecord]]:
+        """Return the holder of a name and the peers that were renamed from it, whether they are present or away."""
         answer = await self._ask(resolve=wire.Resolve(question=next(self._numbers), name=name))
         if answer is not None:
-            if not answer.resolved.HasField("record"):
-                return None
-            try:
-                record = PeerRecord.from_wire(answer.resolved.record, self.membership.chain_id)
-            except PeerFault:
-                record = None
-            if record is not None and name_key(record.name) == name_key(name):
-                return record
-        return self._book.by_name(name)
+            said, chain_id = answer.resolved, self.membership.chain_id
+            with suppress(PeerFault):
+                holder = PeerRecord.from_wire(said.record, chain_id) if said.HasField("record") else None
+                others = [PeerRecord.from_wire(one, chain_id) for one in said.namesakes[:NAMESAKES_MAX]]
+                if holder is None or name_key(holder.name) == name_key(name):
+                    return holder, [one for one in others if wanted_by(one) == name_key(stem_of(name))]
+        return self._book.by_name(name), self._book.namesakes(name)
 
     async def refresh(self) -> int:
         """Read the tracker's whole list into the directory, from a random place on; how many records came."""
@@ -320,13 +325,13 @@ class TrackerClient:
             self._join()
             return
         if said.refused == "name-taken" and self.name == self.membership.name:
-            self.refusal, self.name = said.refused, _with_id(self.name, self._signer.public_key)
+            self.refusal, self.name = said.refused, with_id(self.name, self._signer.public_key)
             why = "another key has joined with the name: start from the same folder each time, or choose another name"
             _log.warning("tracker-name-taken", name=self.membership.name, instead=self.name, why=why)
             self._join()
             return
         if said.refused == "name-taken":  # on purpose, since the id is public: take a name that no peer can foresee
-            self.name = _with_id(self.membership.name, os.urandom(NAME_ID_DIGITS))
+            self.name = with_id(self.membership.name, os.urandom(NAME_ID_DIGITS))
         if said.refused:
             self.refusal, self._told = said.refused, f"{said.refused}: {said.detail}" if said.detail else said.refused
             _log.warning("tracker-refused", reason=said.refused, detail=said.detail)
@@ -543,12 +548,6 @@ def _read_policy(text: str) -> NeighbourPolicy | None:
         return NeighbourPolicy.parse(text)
     except (ConfigError, ValueError):  # ValueError: a number of thousands of digits
         return None
-
-
-def _with_id(name: str, node_id: bytes) -> str:
-    """Return the name with the beginning of a node id: no other peer has it, and people still recognise it."""
-    ending = f"-{node_id.hex()[:NAME_ID_DIGITS]}"
-    return name.encode()[: NAME_BYTES_MAX - len(ending)].decode(errors="ignore").rstrip() + ending
 
 
 def _shown(record: PeerRecord) -> dict[str, Any]:

@@ -311,7 +311,8 @@ class TrackerMachine:
     def _resolve(self, peer: bytes, said: wire.Resolve) -> None:
         record = self.book.by_name(said.name)
         found = record.to_wire() if record is not None else None
-        self._say(peer, resolved=wire.Resolved(question=said.question, record=found))
+        namesakes = [one.to_wire() for one in self.book.namesakes(said.name)]
+        self._say(peer, resolved=wire.Resolved(question=said.question, record=found, namesakes=namesakes))
 
     def _list(self, peer: bytes, said: wire.List) -> None:
         listed = self.book.listed_after(said.after, PAGE_RECORDS + 1)

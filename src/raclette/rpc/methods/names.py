@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from raclette.primitives.account_names import claimants_in
 from raclette.primitives.errors import Misuse
 from raclette.primitives.spelling import name_key
 from raclette.rpc.parameter_types import BOOLEAN, TEXT
@@ -12,16 +13,19 @@ async def resolve(context: Context, name: str, peers_only: bool = False) -> dict
     """Resolve a name in the chain's directory, else among the tracker's peers, ignoring case; null if unknown.
 
     `publicKey` is null if unknown; `source` is "directory" or "tracker". Directory names are agreed by consensus and
-    permanent. Tracker names are self-declared: pay them only if you trust the tracker.
+    permanent. Tracker names are self-declared: pay them only if you trust the tracker. If further peers claim the
+    name, present or not, `namesakes` lists up to 16 of them with `name`, `address` and `publicKey`.
     """
     # A custom ledger's directory may have capitals.
     known = None if peers_only else _whois(context, name) or _whois(context, name_key(name))
     if known is not None:
         return {"address": known["address"], "publicKey": known["public_key"], "source": "directory"}
-    peer = await context.backend.find_peer(name)
-    if peer is None or peer["account"] is None:
+    peers = claimants_in(await context.backend.find_peer(name))
+    if not peers:
         return None
-    return {"address": peer["account"], "publicKey": peer["account_key"], "source": "tracker"}
+    found = {"address": peers[0]["account"], "publicKey": peers[0]["account_key"], "source": "tracker"}
+    namesakes = [{"name": one["name"], "address": one["account"], "publicKey": one["account_key"]} for one in peers[1:]]
+    return found | ({"namesakes": namesakes} if namesakes else {})
 
 
 def _whois(context: Context, name: str) -> Any:
