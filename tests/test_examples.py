@@ -171,6 +171,16 @@ def test_voting_program_names_a_wrong_argument_in_one_line(arguments: list[str])
     assert (done.returncode, done.stderr[:7], done.stderr.count("\n")) == (1, "error: ", 1)
 
 
+@pytest.mark.slow
+def test_shop_learns_of_its_lost_sale_and_repeats_it(example: Example) -> None:
+    assert example("shop.py").splitlines()[-4:] == [
+        "market: sale 1 has lost",
+        "shop: delivery 2 is accepted",
+        "market: sale 1 is accepted",
+        "wheels left: 2",
+    ]
+
+
 def test_every_example_is_tested() -> None:
     text = Path(__file__).read_text()
     untested = [path.name for path in EXAMPLES.glob("*.py") if f'"{path.name}"' not in text]

@@ -67,7 +67,7 @@ class World:
 
     def close(self):
         self._wait(self._server.stop())
-        self.backend.close()
+        self._loop.call_soon_threadsafe(self.backend.close)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join(20)
         self._client.close()

@@ -1,8 +1,6 @@
 """Tests of what becomes of accepted values in forks and restarts, and of what their program is told."""
 
-import runpy
 from collections import Counter
-from pathlib import Path
 
 import pytest
 from waiting import PATIENCE_S
@@ -125,14 +123,3 @@ def test_lost_values_of_format_1_open_in_order_and_stay_bounded(monkeypatch):
     store.write(batch)
     LostValues(store).add(b"0" * 32, "too-old")
     assert list(LostValues(store).reasons.items()) == [(b"a" * 32, "rule: gruyère"), (b"0" * 32, "too-old")]
-
-
-def test_shop_example_learns_of_its_lost_sale_and_repeats_it(capsys):
-    runpy.run_path(str(Path(__file__).parents[2] / "examples/shop.py"), run_name="__main__")
-    said = capsys.readouterr()
-    assert said.out.splitlines()[-4:] == [
-        "market: sale 1 has lost",
-        "shop: delivery 2 is accepted",
-        "market: sale 1 is accepted",
-        "wheels left: 2",
-    ]

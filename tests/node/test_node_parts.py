@@ -54,11 +54,11 @@ def test_time_never_runs_backwards_inside_the_node() -> None:
 def test_promises_survive_a_restart_in_the_order_in_which_they_were_made() -> None:
     store = MemoryStore()
     promises = PromisedTransactions(store)
-    for number, now in ((5, 30), (1, 10), (3, 20)):
+    for number, now in ((5, 30), (1, 10), (3, 20)):  # the ageing clock goes back while a node has no link
         promises.keep(transaction(number), now)
     promises.settle([transaction(1).hash, transaction(9).hash])
     again = PromisedTransactions(store)
-    assert again.recover(1_000) == [transaction(3).raw, transaction(5).raw]
+    assert again.recover(1_000) == [transaction(5).raw, transaction(3).raw]
     assert len(again) == 2
 
 
