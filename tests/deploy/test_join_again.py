@@ -31,8 +31,8 @@ def laptop(tmp_path, monkeypatch):
     monkeypatch.setattr(join_folder, "claim_port", lambda first, taken: min(set(range(first, first + 9)) - taken))
 
 
-def sample_genesis(name, protocol="pbft"):
-    file = make_genesis(Path(name), chain_id=7, protocol=protocol)
+def sample_genesis(name, protocol="pbft", chain_id=7):
+    file = make_genesis(Path(name), chain_id=chain_id, protocol=protocol)
     file.write_text(json.dumps(replace(read_genesis(file), extra_data=SAMPLE_MARK).to_json()))
     return file
 
@@ -59,6 +59,14 @@ def test_join_leaves_folder_and_port_to_a_chain_that_is_no_sample(shell):
     assert join(shell, make_genesis(Path("bank"), chain_id=7)).json["rpc"] == USUAL_RPC
     assert "chain-7 has data of chain" in join(shell, sample_genesis("monday")).err
     assert join(shell, make_genesis(Path("shop"))).json["rpc"] != USUAL_RPC
+
+
+@pytest.mark.parametrize(
+    ("chain_id", "options"), [(8, ()), (7, ("--folder", "chain-7-mine")), (7, ("--folder", "elsewhere/chain-7"))]
+)
+def test_join_leaves_its_ports_to_a_sample_chain_that_may_run_beside_the_new_one(shell, chain_id, options):
+    assert join(shell, sample_genesis("first", chain_id=chain_id), *options).json["rpc"] == USUAL_RPC
+    assert join(shell, sample_genesis("second")).json["rpc"] != USUAL_RPC
 
 
 def test_join_refuses_while_the_node_of_the_last_sample_chain_runs(shell, monkeypatch):

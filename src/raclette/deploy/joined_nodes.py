@@ -34,7 +34,7 @@ def default_folder(chain: ChainIdentity) -> Path:
     own = Path(f"{usual}-{chain.genesis_hash.hex()[:_FINGERPRINT_DIGITS]}")
     if not own.exists() and not _has_other_sample(usual, chain):
         return usual
-    for folder in (usual, *visible(Path(), f"{usual}-*")):
+    for folder in _default_folders(Path(), chain):
         if (process := lock_holder(folder / DATA / "db")) and _has_other_sample(folder, chain):
             raise StoreRefused(
                 f"the node in {folder} still runs on another sample chain, as process {process}; stop it with Ctrl-C "
@@ -46,17 +46,26 @@ def default_folder(chain: ChainIdentity) -> Path:
 def reserved_ports(wallet: Path, place: Path, successor: ChainIdentity | None) -> set[int]:
     """Return the ports of nodes that may be stopped now: those beside `place`, and those joined with this wallet.
 
-    The nodes of other sample chains leave their ports to a `successor`.
+    Other sample chains in the default folders of a `successor` leave their ports to it.
     """
     files, ports = set(visible(place.parent, f"*/{CONFIG}")), set()
     with suppress(OSError):
         files |= {Path(os.fsdecode(line), CONFIG) for line in (wallet / JOINED).read_bytes().splitlines()}
+    if successor is not None:
+        folders = _default_folders(place.parent, successor)
+        files -= {folder / CONFIG for folder in folders if _has_other_sample(folder, successor)}
     for file in files:
         with suppress(OSError, ValueError, ConfigError):
-            if file.is_file() and not (successor and _has_other_sample(file.parent, successor)):
+            if file.is_file():
                 tables = [table for table in read_toml(file).values() if isinstance(table, dict)]
                 ports |= {parse_host_port(str(table["listen"]))[1] for table in tables if table.get("listen")}
     return ports
+
+
+def _default_folders(parent: Path, chain: ChainIdentity) -> list[Path]:
+    """Return the folders that `default_folder` may have chosen for chains with this id."""
+    usual = f"chain-{chain.chain_id}"
+    return [parent / usual, *visible(parent, f"{usual}-{'[0-9a-f]' * _FINGERPRINT_DIGITS}")]
 
 
 def _has_other_sample(folder: Path, chain: ChainIdentity) -> bool:
