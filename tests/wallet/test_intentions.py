@@ -6,14 +6,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from cli.repeating_proxy import repeating
 from cli.shell import MiningBackend
-from rpc_world import CHAIN_ID, FakeBackend
+from rpc_world import BALANCE, CHAIN_ID, FakeBackend
 
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.cli import prompts
 from raclette.cli.output import REFUSED, WAITS
 from raclette.primitives.errors import Refused
-from raclette.wallet import submission
+from raclette.wallet import sending, submission
 from raclette.wallet.client import RpcClient
 from wallet.test_sending import PAY, SHOP, SIGNING, mine, node, paid, prepared, quick, submit  # noqa: F401
 
@@ -55,6 +55,21 @@ def test_copies_of_a_wallet_behind_a_repeating_proxy_pay_once_for_each_success(
         before_next_submission(monkeypatch, overtake)
         assert (shell(*march).code, mine(world, final=is_final), paid(shell)) == (0, 1, 10)
         assert (shell(*march).code, shell(*april).code, mine(world), paid(shell)) == (0, 0, 0, 10)
+
+
+@pytest.mark.parametrize("later_blocks", [0, 1, 3])
+@pytest.mark.parametrize("is_final", [True, False])
+def test_payment_that_loses_a_block_reward_to_a_copy_is_signed_anew(later_blocks, is_final, shell, copy, monkeypatch):
+    monkeypatch.setattr(submission, "PATIENCE_S", 0)
+    monkeypatch.setattr(submission, "INCLUSION_TIMEOUT_S", 0)
+    monkeypatch.setattr(sending, "RECENT_BLOCKS", 2)
+    monkeypatch.setattr("rpc_world.MINER", sample_key(0).address)
+    monkeypatch.setattr("rpc_world.no_reward", lambda number: 2 * BALANCE if number == 1 else 0)
+    with node(shell, "coins", FakeBackend) as world, repeating(shell):
+        for _ in range(1 + later_blocks):
+            mine(world, final=is_final)
+        before_next_submission(monkeypatch, lambda: (shell(*PAY, "--no-wait", *copy), mine(world, final=is_final)))
+        assert (shell(*PAY, "--no-wait").code, mine(world), paid(shell)) == (0, 1, 10)
 
 
 @pytest.mark.parametrize("command", ["deploy", "call", "do"])

@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from raclette.ledgers.coins.execution import genesis_hash
-from raclette.ledgers.coins.transaction import decode_spend
+from raclette.ledgers.coins.execution import coinbase_hash, genesis_hash
+from raclette.ledgers.coins.transaction import Coin, decode_spend
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.chain_facts import genesis_of, height_of, status_of
@@ -176,28 +176,39 @@ async def is_superseded(client: RpcClient, account: bytes, sent: Sent, *, needs_
 
     The questions go in one batch, so that one node answers them behind a load balancer, too. The last asks for the
     transaction itself: if it has used its nonce or coins, the node knows it by then. A node that prunes
-    forgets old transactions, so there the nonce must have been used, or the coin created, in a block that it keeps.
+    forgets old transactions, so there the nonce or coin must have been used in a block that it keeps.
     Without `needs_final`, any block of the node's chain counts.
     """
     if sent["nonce"] is not None:
         return await is_nonce_superseded(client, account, sent, "finalized" if needs_final else "latest")
-    itself = ("eth_getTransactionByHash", [sent["hash"]])
     try:
         coins = decode_spend(sent.raw, int(await client.call("eth_chainId"), 16), names=True).coins
     except (DecodeError, Refused):  # an entry, which nothing supersedes
         return False
     height = await _final_height(client) if needs_final else await height_of(client)
     for coin in coins:
-        creation = ("eth_getTransactionReceipt", ["0x" + coin.hash.hex()])
-        output = ("raclette_query", ["output", ["0x" + coin.outpoint.hex()], hex(height)])
-        receipt, unspent, known, status = await client.batch([creation, output, itself, _STATUS])
-        if isinstance(receipt, dict) and isinstance(status, dict):
-            has_existed = first_in(status) <= int(receipt["blockNumber"], 16) <= height
-        else:
-            has_existed = _has_all(status) and coin.hash == genesis_hash(account)
-        if has_existed and unspent is None and known is None:
+        if await _is_spent_by_another(client, account, sent, coin, height):
             return True
     return False
+
+
+async def _is_spent_by_another(client: RpcClient, account: bytes, sent: Sent, coin: Coin, height: int) -> bool:
+    """Return whether one node lacks both `sent` and its coin at `height`, and keeps the block that has spent that."""
+    recent, outpoint = max(0, height - RECENT_BLOCKS), "0x" + coin.outpoint.hex()
+    creation = ("eth_getTransactionReceipt", ["0x" + coin.hash.hex()])
+    before = ("raclette_query", ["output", [outpoint], hex(recent)])
+    after = ("raclette_query", ["output", [outpoint], hex(height)])
+    itself = ("eth_getTransactionByHash", [sent["hash"]])
+    receipt, held, unspent, known, status = await client.batch([creation, before, after, itself, _STATUS])
+    if unspent is not None or known is not None or not isinstance(status, dict):
+        return False
+    if isinstance(held, dict):  # the node has the blocks above any state that it shows
+        return True
+    if isinstance(receipt, dict):
+        return first_in(status) <= int(receipt["blockNumber"], 16) <= height
+    # Rewards and genesis balances have no receipt.
+    rewards = {coinbase_hash(number, account) for number in range(max(recent, first_in(status)), height + 1)}
+    return coin.hash in rewards or (_has_all(status) and coin.hash == genesis_hash(account))
 
 
 async def is_nonce_superseded(client: RpcClient, account: bytes, sent: Sent, block: str = "finalized") -> bool:
