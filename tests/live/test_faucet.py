@@ -173,6 +173,15 @@ def test_faucet_keeps_a_grant_whose_rival_is_only_pending(town: Town) -> None:
     assert town.balance(NEWCOMERS[0]) == ETHER
 
 
+def test_faucet_pays_a_lost_grant_besides_an_equal_later_one(town: Town) -> None:
+    town.refuses = "node-failed"
+    assert refusal(town.opened(), NEWCOMERS[0], ETHER, request="lunch") == "node-failed"
+    town.refuses = ""
+    for request, total in (("dinner", 1), ("lunch", 2), ("dinner", 2), ("lunch", 2)):
+        run(town.opened().give(NEWCOMERS[0], ETHER, request=request))
+        assert town.balance(NEWCOMERS[0]) == total * ETHER
+
+
 def test_what_the_ledger_refuses_is_not_counted() -> None:
     town = Town()
     town.refuses = "oversized"

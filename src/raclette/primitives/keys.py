@@ -90,7 +90,7 @@ class AccountKey:
         return signature + bytes((y_parity,))
 
     def _extra_entropy(self) -> bytes | None:
-        """Return what a signature's nonce depends on besides key and digest; only a wallet's payments add anything."""
+        """Return what a signature's nonce depends on besides key and digest; only payments add anything."""
         return None
 
     def shared_secret(self, public_key: bytes) -> bytes:

@@ -10,6 +10,7 @@ from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from
 from raclette.ledgers.traits import CONTRACTS, OUTPUTS, has_own_entries
+from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.primitives.sealed_memos import open_sealed, seal
@@ -39,7 +40,6 @@ from raclette.wallet.submission import is_nonce_used as is_nonce_used
 from raclette.wallet.submission import next_nonce as next_nonce
 from raclette.wallet.submission import send_in_turn
 from raclette.wallet.submission import send_next as send_next
-from raclette.wallet.unique_signing import UniqueSigner
 from raclette.wallet.verification import is_impersonated, read_bytes
 
 

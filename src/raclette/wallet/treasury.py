@@ -15,6 +15,7 @@ from raclette.ledgers.community.treasury.actions import (
 )
 from raclette.ledgers.community.treasury.queries import PAGE
 from raclette.ledgers.traits import TREASURY
+from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
@@ -26,7 +27,6 @@ from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
 from raclette.wallet.sending import Keeper
-from raclette.wallet.unique_signing import UniqueSigner
 
 # Queries in one request. Twenty pages of members are about 300 kB.
 _BATCH = 20

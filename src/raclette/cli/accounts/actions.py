@@ -14,6 +14,7 @@ from raclette.cli.values import argument_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.kit import ACTIONS, encode_action, sign_action
+from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.wallet import operations
@@ -21,7 +22,6 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import Keeper
-from raclette.wallet.unique_signing import UniqueSigner
 
 # Queries of Raclette's own ledgers that take an address, and which of their arguments it is.
 _ADDRESS_AT = {

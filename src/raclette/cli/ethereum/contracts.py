@@ -18,6 +18,7 @@ from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.ledgers.traits import CONTRACTS
+from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
@@ -26,7 +27,6 @@ from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import Keeper
-from raclette.wallet.unique_signing import UniqueSigner
 
 # Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
 SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000

@@ -12,6 +12,7 @@ from raclette.chain.ledger import StateReader
 from raclette.live.addresses import network_of
 from raclette.live.faucet.grants import DAY, REMEMBERED, Grant, GrantBook, request_id
 from raclette.live.faucet.payments import make_payer
+from raclette.live.unique_signer import UniqueSigner
 from raclette.node.view import NodeView
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import Refused
@@ -63,7 +64,7 @@ class Faucet:
 
     def __init__(self, host: FaucetHost, key: AccountKey, book: GrantBook, limits: FaucetLimits | None = None) -> None:
         """Open the faucet. Raises ConfigError if the ledger has no payments."""
-        self._payer = make_payer(host.view, key, book.payments())
+        self._payer = make_payer(host.view, UniqueSigner(key), book.payments())
         self.limits = limits or FaucetLimits()
         self._host = host
         self._key = key
