@@ -28,11 +28,18 @@ async def _nothing() -> None:
     pass
 
 
+def _report_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Log an unhandled error, except a lost connection in the future that uvloop abandons when a dial is cancelled."""
+    if type(context.get("future")) is not asyncio.Future or not isinstance(context.get("exception"), ConnectionError):
+        loop.default_exception_handler(context)
+
+
 class Background:
     """An event loop on a daemon thread. After `close`, waiting and later calls raise NotRunning."""
 
     def __init__(self, name: str) -> None:
         self._loop = uvloop.new_event_loop()
+        self._loop.set_exception_handler(_report_loop_error)
         self._closed = False
         self._process = os.getpid()
         # Held while work is handed over: the loop does not stop in between.
