@@ -14,7 +14,10 @@ pytestmark = pytest.mark.slow
 CHEAP = {"difficulty_rule": "fixed", "initial_difficulty": 16}
 
 
-@pytest.mark.parametrize(("result", "warnings"), [(-1, 1), ((False, "why"), 1), ("no", 1), (1, 0), (0, 0), (None, 0)])
+@pytest.mark.parametrize(
+    ("result", "warnings"),
+    [(-1, 1), ((False, "why"), 1), ("no", 1), (b"no", 1), ({"why"}, 1), (1, 0), (0, 0), (None, 0)],
+)
 def test_true_result_that_may_mean_invalid_is_accepted_with_one_warning(result, warnings, capsys):
     def rule(record, past):
         return result
@@ -22,6 +25,15 @@ def test_true_result_that_may_mean_invalid_is_accepted_with_one_warning(result, 
     chain = Blockchain(valid=rule, parameters=CHEAP)
     assert bool(chain.add_data("brie")) == bool(chain.mine_block()) == bool(result)
     assert capsys.readouterr().err.count(f"The rule has returned {result!r}") == warnings
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_async_rule_accepts_everything_with_a_warning(capsys):
+    async def rule(record, past):
+        return False
+
+    assert Blockchain(valid=rule, parameters=CHEAP).add_data("brie")
+    assert "The rule has returned <coroutine" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("true_runs", [1, 2, 3])

@@ -4,7 +4,7 @@ A chain with a rule rejects all other bytes, so the rule sees only values, and n
 without a rule, white space after the JSON makes a repeated value a new entry.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from inspect import signature
@@ -28,7 +28,7 @@ DEPTH_MAX = 254
 # The digits 0 and 1 as white space of JSON.
 _BLANKS = b" \t"
 # Types of true results by which a rule may mean "invalid", such as -1 and (False, "why").
-_MISTAKABLE = (int, float, str, tuple, list, dict, Exception, Iterator)
+_MISTAKABLE = (int, float, str, bytes, tuple, list, set, dict, Exception, Iterator, Coroutine)
 
 
 @dataclass(frozen=True, slots=True)
