@@ -1,6 +1,7 @@
 """Tests of what becomes of accepted values in forks and restarts, and of what their program is told."""
 
 from collections import Counter
+from unittest.mock import Mock
 
 import pytest
 from waiting import PATIENCE_S
@@ -8,6 +9,10 @@ from waiting import PATIENCE_S
 from raclette import Answer, Blockchain, Identity, MemoryStore, Peer
 from raclette.library import Status, lost_values
 from raclette.library.lost_values import LostValues
+from raclette.node.host import Connected, Fired
+from raclette.node.peers import gossip_handler
+from raclette.node.pool import transactions
+from raclette.node.pool.relayed_transactions import WORTHLESS_MAX
 from raclette.store.contract import Batch, Table
 
 pytestmark = pytest.mark.slow
@@ -106,6 +111,22 @@ def test_dependent_values_cost_a_constant_number_of_runs_each():
     assert all(chain.add_data({"step": step}) for step in range(300))
     assert len(mine_all(chain)) == 300
     assert max(runs[step] for step in range(1, 300)) == 3  # two at admission, and one for the block
+
+
+def test_sweep_repeats_the_first_entries_and_too_few_for_a_penalty(monkeypatch):
+    chain = Blockchain(parameters=CHEAP)
+    node, now = chain._node, chain._clock()
+    monkeypatch.setattr(chain, "_clock", lambda: now)
+    hashes = [chain.add_data(number).hash for number in range(WORTHLESS_MAX)]
+    node.handle(Connected(now, Identity().node_id))
+    send, announce = Mock(wraps=transactions.encode_transactions), Mock(wraps=gossip_handler.encode_announcement)
+    monkeypatch.setattr(transactions, "encode_transactions", send)
+    monkeypatch.setattr(gossip_handler, "encode_announcement", announce)
+    node.handle(Fired(now + transactions.SWEEP_INTERVAL, "transactions/sweep"))
+    sent = [node.decode(raw).hash for call in send.call_args_list for raw in call.args[0]]
+    announced = [item for call in announce.call_args_list for item in call.args[2]]
+    assert sent == announced == hashes[: len(sent)]
+    assert 0 < len(sent) + len(announced) < WORTHLESS_MAX
 
 
 def test_side_block_is_not_mined_again_after_a_restart():

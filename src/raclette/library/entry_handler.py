@@ -5,7 +5,7 @@ from itertools import islice
 
 from raclette.chain.ledger import Transaction
 from raclette.gossip.events import Topic
-from raclette.library.entry_pool import EntryPool
+from raclette.library.entry_pool import REPEATED_MAX, EntryPool
 from raclette.library.fates import Fates
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.primitives.errors import Refused
@@ -75,6 +75,9 @@ class EntryHandler(TransactionHandler):
         transaction = self._decode(raw)
         self._mempool.restore(transaction, self._age)
         return transaction
+
+    def _publish_again(self, ids: Sequence[bytes]) -> None:
+        super()._publish_again(self._mempool.in_order(ids)[:REPEATED_MAX])
 
     def _payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
         return super()._payloads(self._mempool.in_order(ids))

@@ -21,6 +21,10 @@ from raclette.primitives.randomness import Random
 
 _log = Logger("peer")
 
+# Entries that one sweep announces again, and that it sends again. A peer up to release 0.21 refuses those that need a
+# pending one, and penalises over 1,000 refusals between two sweeps.
+REPEATED_MAX = 400
+
 _UNSTABLE = "the rule has given it two verdicts on the same records; a rule must change no variable and read no clock"
 
 
@@ -58,6 +62,10 @@ class EntryPool(Mempool):
         """Return those of the hashes that are pooled, in the pool's order."""
         entries = sorted(filter(None, map(self._entry, hashes)), key=lambda entry: entry.arrival)
         return [entry.transaction.hash for entry in entries]
+
+    def waiting_since(self, is_due: Callable[[int], bool]) -> list[bytes]:
+        """Return the first of the entries that are due for another announcement."""
+        return super().waiting_since(is_due)[:REPEATED_MAX]
 
     # Adding
 
