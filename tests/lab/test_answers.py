@@ -49,14 +49,22 @@ def test_answer_names_violation_and_responsible_nodes() -> None:
     assert answer([CALM, run | {"seed": 7}])[-1] == "Responsible with seed 7: n01 and n03."
 
 
-def test_answer_gives_recovery_time_after_crash() -> None:
-    """Payments come every 100 ms and take 10; one waits until there is a new leader."""
+@pytest.mark.parametrize("crash_ms", [800, 1_000, 1_600])
+def test_answer_gives_the_longest_pause_without_dating_it_from_the_crash(crash_ms: int) -> None:
+    """Payments come every 100 ms and take 10; one waits from 1,000 to 1,700 ms."""
     orders = [TransactionTimes(at * MILLISECOND, (at + 10) * MILLISECOND) for at in range(0, 3000, 100)]
     orders[10] = TransactionTimes(SECOND, SECOND + 700 * MILLISECOND)
     orders[11:17] = []
-    fault = FaultPeriod(SECOND, 2 * SECOND, "crash", "node=0 mode=lose wipe=False")
+    fault = FaultPeriod(crash_ms * MILLISECOND, crash_ms * MILLISECOND + SECOND, "crash", "node=0 mode=lose wipe=False")
     record = RunRecord("pbft", 1, 4, end=3 * SECOND, honest=[True] * 4, orders=orders, faults=[fault])
-    assert answer([CALM], [follow(record)])[0] == "Node 0 lost power for 1 s, and after 700 ms the others went on."
+    crash, *_ = answer([CALM], [follow(record)])
+    assert crash == "Node 0 lost power for 1 s, and the others went on with pauses of at most 700 ms."
+
+
+def test_answer_claims_no_unfinished_work_if_only_a_node_is_down() -> None:
+    down = [{"checker": "liveness", "detail": "nodes [1] are down", "time_ms": 5, "node": -1}]
+    run = CALM | {"agreed": False, "violations": down}
+    assert answer([run])[-1] == "The network has not settled in time: nodes [1] are down."
 
 
 def test_answer_says_whether_partitioned_network_made_progress() -> None:

@@ -131,8 +131,6 @@ def _effect(trouble: FaultEffect, course: RunAnalysis) -> str:
     if not trouble.executed:
         return ", and none of the workload was executed in that time"
     others = "the others" if trouble.what in _BEFALLS else "transactions"
-    if trouble.still < _NOTABLE * course.pace:
+    if trouble.went_on or trouble.still < _NOTABLE * course.pace:
         return f", and {others} went on with pauses of at most {still}"
-    if trouble.went_on:
-        return f", and after {still} {others} went on"
     return f", and for {still} none of the workload was executed"
