@@ -13,7 +13,7 @@ import pytest
 from cli.shell import Shell
 from raclette.cli.laboratory.grid import read_grid
 from raclette.lab.sweep import read_rows
-from raclette.lab.sweep.plan import MODELS, earlier_plan, has_current_model, make_plan, revisions_of
+from raclette.lab.sweep.plan import earlier_plan, has_current_model, make_plan
 
 
 @pytest.fixture(autouse=True)
@@ -94,12 +94,25 @@ def test_sweep_knows_the_names_that_the_first_release_gave_its_cells() -> None:
     assert earlier_plan(plan, [], "ed670b346e15247b") is not None
 
 
-@pytest.mark.parametrize(("protocol", "suffix"), [("senate", ", full 1, senate 2"), ("ballot", ", full 1")])
-def test_sweep_with_stake_divided_among_accounts_counts_as_earlier(protocol: str, suffix: str) -> None:
-    old = make_plan({}, [], [1], "raclette 0.1.0, model 2" + suffix)
-    new = make_plan({}, [], [1], MODELS[-1] + revisions_of([protocol, "full"]))
-    assert new.name != old.name
-    assert earlier_plan(new, [], old.name) == old
+@pytest.mark.parametrize(
+    ("name", "put", "suffix", "is_continued"),
+    [
+        ("quiet-pbft", ["protocol.name=senate"], ", full 1, senate 2", True),
+        ("quiet-pbft", ["protocol.name=senate", "stake.kind=zipf"], ", full 1, senate 2", False),
+        ("quiet-pbft", ["protocol.name=ballot"], ", full 1", True),
+        ("quiet-pbft", ["protocol.name=ballot", "stake.kind=zipf"], ", full 1", False),
+        ("quiet-pbft", ["stake.kind=zipf"], ", full 1", True),
+        ("pbft-withheld-votes", [], ", full 1", False),
+        ("nakamoto-private-double-spend", [], ", full 1", False),
+    ],
+)
+def test_sweep_of_0_21_is_continued_unless_its_results_have_changed(
+    name: str, put: list[str], suffix: str, is_continued: bool
+) -> None:
+    new = read_grid(name, [], put, [1], beyond=False).plan
+    old = make_plan(new.scenario, [], [1], "raclette 0.1.0, model 2" + suffix)
+    assert (new.name == old.name) == is_continued
+    assert earlier_plan(new, [], old.name) is not None
 
 
 @pytest.mark.slow

@@ -31,7 +31,7 @@ class Grid:
 
     `plan` has a cell for every combination of values and seed. `metrics` are the columns to draw; empty for the
     defaults. `labels` name keys and metrics in the report. `former` are earlier forms of `raw`. `is_revised`: the
-    defaults of one of its protocols or fidelities have changed since the last model. `title` heads the report.
+    results of a part that it uses have changed since the last model (`REVISIONS`). `title` heads the report.
     """
 
     source: str
@@ -90,6 +90,7 @@ def read_grid(
     from raclette.lab.scenario import open_scenario, scenario_from, with_values
     from raclette.lab.scenario.metrics import METRICS
     from raclette.lab.scenario.named_files import named_files
+    from raclette.lab.scenario.stake import is_divided_among_voters
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
     from raclette.lab.sweep.plan import MODELS, check_size, combinations, former_forms, revisions_of
@@ -111,7 +112,7 @@ def read_grid(
     def scenario_of(values: Mapping[str, Any]) -> "Scenario":
         return scenario_from(with_values(raw, values), beyond=beyond, folder=opened.folder)
 
-    protocols, ledgers, fidelities = set(), set(), set()
+    protocols, ledgers, features = set(), set(), set()
     files: set[Path] = set()
     for values in combinations(axes):
         scenario = scenario_of(dict(values))
@@ -119,10 +120,12 @@ def read_grid(
         protocols.add(scenario.protocol.name)
         ledgers.add(scenario.ledger)
         files |= named_files(with_values(raw, dict(values)), scenario, opened.folder)
-        if where is None:  # simulated: a testbed has no fidelity
-            fidelities.add(scenario.fidelity)
+        if is_divided_among_voters(scenario):
+            features.add("stake")
+        if where is None:  # simulated: a testbed has no fidelity and no liars
+            features |= {scenario.fidelity, *(group.kind for group in scenario.liars)}
     check_axes(axes, scenario_of)
-    revisions = revisions_of([*protocols, *fidelities])
+    revisions = revisions_of([*protocols, *features])
     code = measured_code(protocols, ledgers, files)
     plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=code)
     title = opened.heading(str(raw.get("title") or ""), put_in)

@@ -23,6 +23,14 @@ def divide_stake(scenario: Scenario, seed: int) -> tuple[int, ...]:
     return tuple(amount * voters for amount in amounts) + (sum(amounts),) * (accounts - voters)
 
 
+def is_divided_among_voters(scenario: Scenario) -> bool:
+    """Return whether `divide_stake` can differ from a division among the workload's accounts."""
+    voters, accounts = scenario.nodes - scenario.observers, scenario.workload.accounts
+    if not declaration_of(scenario.protocol.name).enrolls or not _describes_voters(scenario):
+        return False
+    return voters > accounts or scenario.stake.kind != "equal"
+
+
 def _describes_voters(scenario: Scenario) -> bool:
     """Return False if the file sets too few accounts, lists them all, or has shares that the voters cannot hold."""
     how, voters = scenario.stake, set(range(scenario.nodes - scenario.observers))

@@ -21,9 +21,10 @@ CELLS_MAX = 1_000_000
 # The models that are hashed into cells' names, the current one last. Add one when a default or a metric's definition
 # changes, so that no folder mixes rows from before and after the change. A release alone leaves the names as they are.
 MODELS = ("raclette 0.1.0", "raclette 0.1.0, model 2")
-# Protocols and fidelities whose defaults have changed since the last model, with the number of the change. Only the
-# names of their sweeps change. Whole nodes ("full") once ran without the settings of deployed ones.
-REVISIONS = {"ballot": 1, "full": 1, "hotstuff": 1, "hybrid": 1, "senate": 3}
+# Protocols, fidelities and liars whose results have changed since the last model, with the number of the change. Only
+# the names of their sweeps change. Whole nodes ("full") once ran without the settings of deployed ones, and unequal
+# "stake" that votes was once divided among all accounts.
+REVISIONS = {"full": 1, "hotstuff": 1, "hybrid": 1, "private-chain": 1, "senate": 2, "stake": 1, "withhold-votes": 1}
 # The suffixes that releases have given to the last model before today's revisions.
 FORMER_REVISIONS = (
     ", senate 1",
@@ -136,7 +137,7 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
 
 
 def revisions_of(protocols: Iterable[str]) -> str:
-    """Return the suffix of the model's name for a sweep of these protocols and fidelities; empty without a revision."""
+    """Return the suffix of the model's name for a sweep with these keys of `REVISIONS`; others are ignored."""
     return "".join(f", {name} {REVISIONS[name]}" for name in sorted(REVISIONS.keys() & set(protocols)))
 
 
