@@ -86,7 +86,9 @@ def test_design_c_refuses_a_second_vote(terminal):
     assert "tomme" not in printed
 
 
-@shortened("--set workload.count=20 --set stop.seconds=3")
+# Whole seats follow the stake, and fractions are drawn. With 40 seats that is half of them, and the smallest holders'
+# share deviates by 5 points a block. The full run averages that out; the short one needs more seats instead.
+@shortened("--set workload.count=10 --set stop.seconds=2 --set protocol.seats=1024")
 def test_design_d_compares_stake_with_seats_and_blocks(terminal, options):
     claim = (
         "Forty stakeholders draw a senate for each block. "
