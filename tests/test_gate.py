@@ -28,6 +28,16 @@ def files_of(area):
 
 
 @pytest.mark.slow
+def test_each_line_of_the_gate_selects_a_test(request):
+    """A line selects nothing if its tests are quick, or marked `long`."""
+    lines = [line for line in (ROOT / "tests/gate.txt").read_text().splitlines() if not line.startswith("--")]
+    if not set(lines) <= set(request.config.args):
+        pytest.skip("only a run of the gate has collected its lines")
+    names = [item.nodeid for item in request.session.items]
+    assert [line for line in lines if not any(map(re.compile(rf"{re.escape(line)}(?!\w)").match, names))] == []
+
+
+@pytest.mark.slow
 def test_every_test_file_is_in_exactly_one_area():
     assert sorted(file for area in AREAS for file in files_of(area)) == sorted(ROOT.glob("tests/**/test_*.py"))
 

@@ -39,16 +39,11 @@ class Elector(Member):
         self.open(address)
         self.sees(*texts)
 
-    def type(self, values):
-        """Replace the texts of fields by their labels."""
-        for label, text in values.items():
-            self.focus(label, is_whole=True)
-            self.call("Input.dispatchKeyEvent", type="keyDown", commands=["selectAll", "deleteBackward"])
-            self.call("Input.insertText", text=text)
-
     def code(self, place=0):
         """Return a text that the open sheet, or else the page, offers to copy."""
-        return self.ask(f"{SHOWN}.querySelectorAll('.copyable code')[{place}].textContent")
+        code = self.ask(f"{SHOWN}.querySelectorAll('.copyable code')[{place}].textContent")
+        assert not any(code in text for text in self.exposed())
+        return code
 
     def sign_in(self, *then):
         self.sees("Sign in as organiser")
@@ -134,7 +129,9 @@ class Elector(Member):
 
     def cast(self, *then):
         """Check and cast the ticked answers, and wait for the texts `then`."""
+        ticked = self.ask("[...document.querySelectorAll('input:checked')].map(one => one.labels[0].textContent)")
         self.use("Check my choice", "Cast my vote")
+        assert not set(ticked) & set(self.exposed())
         self.look("ballot-check")
         self.use("Cast my vote", *then)
 

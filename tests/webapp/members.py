@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -24,7 +25,16 @@ _FOCUSED = """(element => element.tabIndex < 0 ? "" :
 )(document.activeElement)"""
 _REPORT_POLICY = "addEventListener('securitypolicyviolation', event => reportError(event.violatedDirective))"
 _TOO_WIDE = "[...document.querySelectorAll('html, dialog')].filter(one => one.scrollWidth > one.clientWidth).length"
+# What a browser's services may get: texts and labels that it may translate, and fields whose spelling it may check.
+_EXPOSED = """[...document.querySelectorAll("title, body *")].flatMap(one => [
+    one.translate && [one.getAttribute("title"), one.ariaLabel, ...[...one.childNodes].map(node => node.data)],
+    one.spellcheck && one.matches("input, textarea") && one.value,
+]).flat().filter(Boolean)"""
+# Labels of the fields whose values are private, and a mail address.
+_PRIVATE_FIELDS = ("Message", "Voting code", "Your secret", "Private key")
+_ADDRESS = re.compile(r"\w@\w")
 TABS_MAX = 40
+WORD_MAX = 8
 # The folder in which `make pictures` collects screens. The walks then use English and plain texts instead of markup.
 SCREENSHOTS = os.environ.get("SCREENSHOTS")
 
@@ -73,11 +83,12 @@ class Member(Page):
     """A new browser profile on a phone's screen. Violations of the content security policy count as `errors`.
 
     With `pseudo`, pages are in the pseudo-language. The methods still take and return English, and each screen that
-    `sees` has awaited must be translated and fit.
+    `sees` has awaited must be translated and fit. No screen may expose a text of `private` to the browser's services.
     """
 
     def __init__(self, folder, scheme="light", locale="en-US", *, pseudo=False, flags=""):
         self.pseudo = pseudo and not SCREENSHOTS
+        self.private = set()
         self.scheme, self.downloads = scheme, folder / "downloads"
         super().__init__(folder / "profile", width=390, height=800, flags=f"--kiosk --accept-lang=en-US {flags}")
         self.call("Emulation.setLocaleOverride", locale=locale)
@@ -125,10 +136,29 @@ class Member(Page):
             eventually(lambda: all(map(self.text().__contains__, texts)), str(texts), seconds=60, every=0.05)
         except AssertionError as error:
             raise AssertionError(f"{error}; the page says: {self.text()}; errors: {self.errors}") from None
+        if texts:
+            self.check_privacy()
         if self.pseudo and texts:
             forgotten = untranslated(self.ask(ALL_TEXTS))
             assert not forgotten, f"the screen with {texts} does not translate {forgotten}"
             assert not self.is_too_wide(), f"the screen with {texts} scrolls sideways"
+
+    def exposed(self):
+        """Return the texts that a translator or spell checker may get."""
+        try:
+            return self.ask(_EXPOSED)
+        except AssertionError as error:
+            if "navigated" not in str(error):
+                raise
+            return []
+
+    def check_privacy(self):
+        for text in self.exposed():
+            assert not _ADDRESS.search(text), f"the browser's services may get the address in {text!r}"
+            for value in self.private:
+                # A short value can also be a word of the page's own sentences.
+                is_exposed = value in text if len(value) > WORD_MAX else value == text.strip()
+                assert not is_exposed, f"the browser's services may get {value!r} in {text!r}"
 
     def press(self, key):
         event = {"key": key, "windowsVirtualKeyCode": _KEY_CODES[key]}
@@ -150,12 +180,19 @@ class Member(Page):
         self.press("Enter")
         self.sees(*then)
 
-    def enter(self, values, *then):
-        """Replace the texts of fields by their labels, press Enter, and wait for the texts `then`."""
+    def type(self, values):
+        """Replace the texts of fields by their labels."""
         for label, text in values.items():
+            if text and label in _PRIVATE_FIELDS:
+                self.private.add(text)
             self.focus(label, is_whole=True)
             self.call("Input.dispatchKeyEvent", type="keyDown", commands=["selectAll", "deleteBackward"])
             self.call("Input.insertText", text=text)
+
+    def enter(self, values, *then):
+        """Type into fields, press Enter, and wait for the texts `then`."""
+        self.type(values)
+        self.check_privacy()
         self.press("Enter")
         self.sees(*then)
 

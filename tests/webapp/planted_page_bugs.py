@@ -76,7 +76,13 @@ BUGS = {
     "used-link-hides-unsent-ballot": Bug(
         "voter",
         "does not say that",
-        [Edit("booth/voter.js", 'if (unsent && status.phase !== "voting")', "if (false)")],
+        [
+            Edit(
+                "booth/voter.js",
+                'if (unsent?.details.replaces === voter.receipt && status.phase !== "voting")',
+                "if (false)",
+            )
+        ],
     ),
     "payment-sends-twice-its-amount": Bug(
         "member",

@@ -74,6 +74,9 @@ def check(voter, *answers):
     for answer in answers:
         voter.tick(answer)
     voter.use("Check my choice", "Your choice, not yet cast")
+    exposed = voter.exposed()
+    assert set(answers).isdisjoint(exposed)
+    assert QUESTIONS[0].text in exposed
     return voter.ask("[...document.querySelectorAll('dd')].map(one => one.innerText)")
 
 

@@ -70,8 +70,7 @@ def test_each_role_continues_from_the_storage_of_an_earlier_release(tmp_path):
 
         browser.visit(links["recorded"], "Your vote is recorded", "Cast on", STORED["receipt"], STORED["voting_code"])
         browser.ask(f"localStorage.setItem({NOTE_KEY!r}, JSON.stringify({json.dumps(NOTE)}))")
-        browser.visit(f"{network.page}/elections", "has not been sent")
-        browser.visit(links["recorded"], "Your earlier ballot counts")
+        browser.visit(links["recorded"], "Your earlier ballot counts", "You confirmed it on")
         browser.use("Dismiss", "Your vote is recorded")
         browser.use("Vote again", "Check my choice")
         browser.tick("Yes")

@@ -230,8 +230,11 @@ def test_motion_is_carried_without_its_abstentions_and_has_no_run_off(page, yes,
             {"answers": ["Ida", "Enthaltung"], "max": 1, "blank": True},
             'Counted as an abstention: "Enthaltung" and a blank vote.',
         ),
-        ({"answers": ["Ida", "Jon", "Enthaltung"], "max": 2}, "No answer counts as an abstention."),
-        ({"answers": ["Abstain from the merger", "Astenuto", "李"], "max": 1}, "No answer counts as an abstention."),
+        ({"answers": ["Ida", "Jon", "Enthaltung"], "max": 2}, "None of the answers counts as an abstention."),
+        (
+            {"answers": ["Abstain from the merger", "Astenuto", "李"], "max": 1},
+            "None of the answers counts as an abstention.",
+        ),
     ],
 )
 def test_previews_name_the_abstention(page, question, note):

@@ -306,21 +306,23 @@ FILL_STORAGE = """for (let size = 2 ** 23, filler = ""; size >= 1; size /= 2) {
 } 0"""
 
 
-@pytest.mark.parametrize("has_left", [False, True])
-def test_waiting_payment_is_cancelled_with_full_storage(browser, proxy, invitation, name, has_left):
+@pytest.mark.parametrize(("has_left", "is_reloaded"), [(False, False), (False, True), (True, True)])
+def test_waiting_payment_is_cancelled_with_full_storage(browser, proxy, invitation, name, has_left, is_reloaded):
+    """After a reload the page cannot know that nothing was sent: a crash may have lost the browser's last writes."""
     join(browser, invitation, name)
     browser.preview("sample-0", "6")
     browser.sees("Balance after")
     proxy.blocked, proxy.sent = {SEND if has_left else "page_chain"}, []
     browser.use("Pay 6", "is on its way")
     eventually(lambda: bool(proxy.sent) == has_left, "the first attempt")
-    browser.reload()
+    if is_reloaded:
+        browser.reload()
     browser.sees("is on its way")
     browser.ask(FILL_STORAGE)
-    browser.use("Cancel", "is being cancelled" if has_left else "Nothing was sent")
+    browser.use("Cancel", "is being cancelled" if is_reloaded else "Nothing was sent")
     browser.open("about:blank")
     proxy.blocked = set()
-    browser.visit(proxy.url, "Transaction cancelled" if has_left else "Activity", "Balance 20.00")
+    browser.visit(proxy.url, "Transaction cancelled" if is_reloaded else "Activity", "Balance 20.00")
     eventually(lambda: "/outbox/" not in browser.ask("Object.keys(localStorage).join()"), "the outcome")
 
 
@@ -405,7 +407,9 @@ def test_unsent_ballot_is_named_until_it_is_repeated_or_dismissed(browser, proxy
     [note] = notes(browser)
     assert note.keys() == {"id", "time", "from", "kind", "election", "details"}
     assert note["details"] == {"replaces": receipt}
-    browser.visit(f"{proxy.url}/elections", UNSENT)
+    for page in ("/elections", f"/elections/{name}"):  # their reader may be another voter
+        browser.visit(proxy.url + page, "Raise the fee?")
+        assert UNSENT not in browser.text()
     browser.visit(link, "Your earlier ballot counts")
     browser.use("Dismiss", RECORDED)
     assert notes(browser) == []
@@ -434,12 +438,54 @@ def test_ballot_that_another_tab_dismisses_is_not_sent(browser, proxy, link):
     assert proxy.sent == []
 
 
-def test_overview_names_a_waiting_ballot(browser, proxy, link, name):
+def test_unsent_ballot_is_not_named_after_a_later_one_from_another_device(browser, proxy, link, club, name):
     browser.visit(link)
-    proxy.blocked = {SEND}
-    cast(browser, ON_ITS_WAY)
-    browser.visit(f"{proxy.url}/elections", f"Your ballot in “{name}” is signed", "Raise the fee?")
-    check(browser, "overview-with-waiting-ballot")
+    check_choice(browser)
+    interrupt(browser, proxy, "Cast my vote")
+    browser.sees(UNSENT)
+    club.run("election", "vote", link, "no")
+    browser.visit(link, "already used", "ballot no. 1 of this link", "Cast on")
+    check(browser, "link-used")
+    assert UNSENT not in browser.text()
+    club.run("election", "close", name)
+    browser.visit(link, "already used")
+    assert "not been recorded" not in browser.text()
+
+
+def test_consent_ages_from_the_confirmation(browser, proxy, link):
+    browser.visit(link)
+    signing = proxy.hold("eth_getTransactionCount")
+    cast(browser, "Working")
+    browser.ask("{ const now = Date.now; Date.now = () => now() + 301_000; } 0")
+    signing.set()
+    browser.sees("Do you still want to send it?")
+    assert proxy.sent == []
+    browser.use("Send now", RECORDED)
+
+
+@pytest.mark.parametrize(("answer", "shown"), [("Discard", "no. 2. It"), ("Send now", "no. 3. It")])
+def test_ballot_replaces_one_that_its_voter_has_not_seen_only_on_request(browser, proxy, link, club, answer, shown):
+    phone = browser.tab
+    browser.visit(link)
+    cast(browser, RECORDED)
+    code = browser.code(1)
+    browser.use("Vote again")
+    check_choice(browser)
+    # The phone's next request leaves only when the laptop has voted.
+    browser.ask("""{ const send = fetch, awake = new Promise(done => { window.wake = done; });
+        window.fetch = (address, options) => awake.then(() => send(address, { ...options, signal: null })); } 0""")
+    browser.use("Cast my vote", "Working")
+    browser.new_tab()
+    browser.visit(link.replace(proxy.url, club.page), "Voting code")
+    browser.enter({"Voting code": code})
+    browser.use("Vote again")
+    cast(browser, RECORDED, "no. 2")
+    browser.tab, proxy.sent = phone, []
+    browser.ask("wake()")
+    browser.sees("Your ballot would replace one that was cast meanwhile")
+    check(browser, "ballot-would-replace")
+    assert proxy.sent == []
+    browser.use(answer, shown)
 
 
 def test_organisers_unsent_acts_are_named_and_a_signed_removal_is_finished(browser, proxy, link, name):

@@ -409,7 +409,8 @@ def store_record(member, **changes):
         const fields = {chainId: chain.chainId, nonce: 0, to: m.POLL, gas: 21000, maxFee: 10n ** 11n, value: 1n};
         window.record = {...m.signTransaction(key, fields), from: key.address, to: m.POLL, nonce: 0, value: "1",
             genesisHash: chain.genesisHash, anchor: chain.finalized, input: "0x", state: "waiting", ...changes};
-        localStorage[`raclette/1/outbox/${record.from}/${record.hash}`] = JSON.stringify(record);
+        if (record.isUnsent) m.store(record);
+        else localStorage[`raclette/1/outbox/${record.from}/${record.hash}`] = JSON.stringify(record);
     }"""
     run(member, script, changes)
 

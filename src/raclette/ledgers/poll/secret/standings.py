@@ -48,7 +48,9 @@ def abstention_note(question: Mapping[str, Any]) -> str:
     named = [f'"{answer}"' for answer in abstentions_of(question)]
     if question.get("blank"):
         named.append("a blank vote")
-    return f"Counted as an abstention: {' and '.join(named)}." if named else "No answer counts as an abstention."
+    return (
+        f"Counted as an abstention: {' and '.join(named)}." if named else "None of the answers counts as an abstention."
+    )
 
 
 def standings_of(status: Mapping[str, Any]) -> Iterator[Standings]:

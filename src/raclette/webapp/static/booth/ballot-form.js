@@ -52,7 +52,9 @@ export function questionPart(question, place) {
   const { answers, min, max, blank } = question;
   // Without `autocomplete`, browsers save the ticks with the tab's history.
   const attributes = { type: max === 1 ? "radio" : "checkbox", name: `question-${place}`, autocomplete: "off" };
-  const options = answers.map((answer, value) => tick(h("span.text", answer), { ...attributes, value }));
+  const options = answers.map((answer, value) =>
+    tick(h("span.text", { translate: "no" }, answer), { ...attributes, value }),
+  );
   if (blank || !min) options.push(tick(noAnswerLabel(question), { ...attributes, value: NO_ANSWER }));
   const warning = h("p.problem", { role: "alert" });
   const legend = h("legend", h("h2.text", { tabindex: -1 }, question.question), h("small", ruleOf(question)));
@@ -125,8 +127,9 @@ function secrecyOf(status) {
 
 /** @type {(question: Question, numbers: number[]) => HTMLElement} */
 function inWords(question, numbers) {
-  const answers = numbers.map(place => h("dd.text", question.answers[place]));
-  return h("div", h("dt.muted.text", question.question), answers.length ? answers : h("dd", noAnswerLabel(question)));
+  const answers = numbers.map(place => h("dd.text", { translate: "no" }, question.answers[place]));
+  const none = h("dd", { translate: "no" }, noAnswerLabel(question));
+  return h("div", h("dt.muted.text", question.question), answers.length ? answers : none);
 }
 
 /**

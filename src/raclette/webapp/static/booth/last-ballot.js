@@ -1,10 +1,11 @@
 // Whether a voter's last ballot is the one that counts. The browser keeps the last one that it has shown as recorded,
 // in case the chain loses it, and the last one that it has signed, in case the chain never records it.
+import { h } from "../lib/dom.js";
 import { unsettled } from "../lib/outbox.js";
 import { call, chainInfo, NodeError } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
-import { ask, FINAL } from "./chain.js";
+import { ask, FINAL, LATEST } from "./chain.js";
 import { isSecret, linkKey } from "./links.js";
 import { when } from "./parts.js";
 import { isLinkedChain, linkedSecret } from "./pins.js";
@@ -56,6 +57,37 @@ export function unrecordedBallot(election, address, voter) {
   if (signed.receipt !== voter?.receipt) return signed;
   forgetSigned(election, address);
   return null;
+}
+
+/**
+ * Return whether a ballot with this nonce would replace another than the one that its voter saw at the confirmation.
+ * @param {import("../lib/attempts.js").Note | null} note
+ * @param {number} nonce The account's next one, counting pending transactions.
+ */
+export async function wouldReplaceUnseen(note, nonce) {
+  if (note?.kind !== "ballot" || !note.election) return false;
+  // Each ballot uses a nonce. Only if more are used than by the ballots seen, the node must tell whether they failed.
+  const seen = storage.load(keyOf(note.election, note.from));
+  if (nonce === (seen?.receipt === note.details.replaces ? seen.ballots : 0)) return false;
+  const [executed, voter] = await Promise.all([
+    call("eth_getTransactionCount", note.from, LATEST),
+    ask(LATEST, "voter", note.election, note.from),
+  ]);
+  return Number(executed) !== nonce || voter?.receipt !== note.details.replaces;
+}
+
+/**
+ * Return the sentences that describe a link's ballot to a reader who may not have cast it.
+ * @param {Cast} voter
+ * @param {number[]} times
+ */
+export function describeUsedLink(voter, times) {
+  const [, time] = describeBallot(voter, times);
+  return h(
+    ".which-ballot",
+    h("b", t("It is ballot no. {number} of this link.", { number: voter.ballots })),
+    h("p", time),
+  );
 }
 
 /**

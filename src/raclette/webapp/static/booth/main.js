@@ -34,7 +34,10 @@ async function lookUp() {
   return false;
 }
 
-addEventListener("hashchange", () => location.reload()); // another link was opened in this tab
+addEventListener("hashchange", () => { // another link was opened in this tab, perhaps by the next voter
+  root.remove();
+  location.reload();
+});
 const page = await import(name ? PAGES[role] : new URLSearchParams(location.search).has("new") ? "./announce.js" : "./overview.js");
 document.getElementById("app").replaceChildren(root); // until here, `start.js` handles a missing file
 drawNotices({ election: role ? name : undefined });

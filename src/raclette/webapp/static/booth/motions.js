@@ -65,5 +65,5 @@ export function abstentionNote(question) {
   if (question.blank) named.push(t("a blank vote"));
   return named.length
     ? t("Counted as an abstention: {answers}.", { answers: listOf(named) })
-    : t("No answer counts as an abstention.");
+    : t("None of the answers counts as an abstention.");
 }

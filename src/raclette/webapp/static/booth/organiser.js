@@ -207,7 +207,7 @@ export function manage(name, key) {
   function voterRow(voter) {
     const link = validLink(voter, enrolled), found = enrolled.get(link?.account);
     const detail = [voter.name && voter.email, found && isWeighted(status) && t("weight {weight}", { weight: number(found.weight) })].filter(Boolean).join(" · ");
-    return h("li", h("span.about", h("b.text", nameOf(voter)), h("small.text", detail)),
+    return h("li", h("span.about", h("b.text", { translate: "no" }, nameOf(voter)), h("small.text", detail)),
       link && isOpen(status) && h("button.link", { "aria-label": t("Link for {name}", { name: nameOf(voter) }), "data-key": link.account, onclick: () => openVoter(voter, link) }, t("Link")),
       found?.ballots ? h("span.pill.good", t("Voted")) : h("span.pill", found ? t("Not voted") : t("No valid link")));
   }

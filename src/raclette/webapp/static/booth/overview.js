@@ -31,7 +31,7 @@ export function start() {
     await followChain();
     if (readIn !== epoch) return void refresh();
     const entry = status => row({
-      href: pathOf(status), key: status.id, picture: h(".badge", icon("vote")), title: h("bdi", status.title),
+      href: pathOf(status), key: status.id, picture: h(".badge", icon("vote")), title: h("bdi", { translate: "yes" }, status.title),
       detail: t("{voted} of {voters} voted", { voted: number(status.voted), voters: number(status.voters) }), end: phasePill(status),
     });
     fill(list, h(".card.list", names.length ? latest.map(name => entry(known.get(name))) : empty("vote", t("No elections yet"), t("When an organiser opens one, it appears here."))),

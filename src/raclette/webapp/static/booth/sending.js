@@ -8,13 +8,14 @@ import { toHex } from "../lib/bytes.js";
 import { banner, toast } from "../lib/components.js";
 import { consentAt } from "../lib/consent.js";
 import { fill, h } from "../lib/dom.js";
-import { electionTitle, fullTitle, subjectOf } from "../lib/election-titles.js";
-import { allUnsettled, settle, unsettled } from "../lib/outbox.js";
+import { electionTitle, fullTitle } from "../lib/election-titles.js";
+import { settle, unsettled } from "../lib/outbox.js";
 import { awaitOutcome, Cover, pendingBanner, pendingScreen, unsentBanner } from "../lib/pending.js";
 import { call, chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { signTransaction } from "../lib/transactions.js";
-import { actBanner, card, content, failures, notices, textButton, title } from "./parts.js";
+import { wouldReplaceUnseen } from "./last-ballot.js";
+import { actBanner, card, content, failures, notices, textButton, title, when } from "./parts.js";
 import { epoch, poll } from "./polling.js";
 
 /**
@@ -73,7 +74,7 @@ function release() {
 /**
  * @import {Note, Subject} from "../lib/attempts.js"
  * @typedef {object} Reader
- * @property {string} [election] Other accounts' acts in it are left out, since several people may share a device.
+ * @property {string} [election] The one whose notes the page can `explain`.
  * @property {() => string[]} [accounts] Those whose acts the page sends.
  * @property {(note: Note) => string | null} [explain] Returns a further sentence on an own note, or null to hide it.
  */
@@ -86,35 +87,21 @@ const isOwn = ({ from }) => reader.accounts?.().includes(from);
 
 /** @param {Note} note */
 function noteBanner(note) {
-  if (note.election !== reader.election) return unsentBanner(note, fullTitle(note));
-  const more = isOwn(note) ? reader.explain?.(note) : null;
-  return more !== null && unsentBanner(note, fullTitle(note), more);
+  const more = note.election === reader.election ? reader.explain?.(note) : "";
+  return more !== null && unsentBanner(note, fullTitle(note), more, when(note.time));
 }
 
-/** @param {Subject} subject */
-const waitingBanner = subject =>
-  banner("warn", [
-    t("{title} is signed, but its outcome is not known yet.", { title: fullTitle(subject) }),
-    " ",
-    t("To finish it, open the link or page on which you confirmed it."),
-  ]);
-
 /**
- * Name, above the page, the acts that were never sent or that wait for another page to send them.
+ * Name, above the page, its reader's acts that were never sent. Several people may share a device.
  * @param {Reader} [learned] What the page now knows of its reader.
  */
 export function drawNotices(learned) {
   Object.assign(reader, learned);
-  const unsent = unsentNotes().filter(note => note.election);
-  const waiting = allUnsettled()
-    .filter(record => record.to === POLL && !record.block)
-    .map(subjectOf)
-    .filter(subject => subject.election !== reader.election && !isOwn(subject));
-  fill(notices, unsent.map(noteBanner), waiting.map(waitingBanner));
+  const own = unsentNotes().filter(note => note.election && isOwn(note));
+  fill(notices, own.map(noteBanner));
 }
 
 watchNotes(drawNotices);
-addEventListener("storage", () => drawNotices());
 
 /** @type {(error: Error, record?: Outgoing) => string} */
 const failureText = ({ message }, record) => (record ? `${electionTitle(record)}: ${message}` : message);
@@ -232,13 +219,16 @@ async function signAndStore(attempt, key, make) {
     ...outrun.map(settle), // or a reload would report them as the last act
   ]);
   const nonce = Number(count);
+  const replacesUnseen = await wouldReplaceUnseen(attempt.note, nonce);
   if (waitingActs(from).length) throw new Error(BUSY);
   if (unsettled(from).some(record => record.genesisHash === genesisHash && record.nonce >= nonce))
     throw new Error(IN_WALLET);
   const { data, gas } = make(nonce);
   const signed = signTransaction(key, { chainId, nonce, to: POLL, gas, data, isUnique: true });
   const fields = { from, to: POLL, nonce, input: toHex(data), value: "0", fee: "0" };
-  return attempt.store({ ...signed, ...fields, genesisHash, anchor: finalized, consent: consentAt(time) });
+  // A record without a consent is held, and the page asks again.
+  const permission = replacesUnseen ? { replacesUnseen } : { consent: consentAt(time) };
+  return attempt.store({ ...signed, ...fields, genesisHash, anchor: finalized, ...permission });
 }
 
 /**

@@ -11,7 +11,7 @@ import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.j
 import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt } from "./chain.js";
 import { exposureOf, rollOfWeights } from "./exposure.js";
-import { ballotTimes, describeBallot, forgetBallot, forgetSigned, lossOf, noteBallot, noteSigned, unrecordedBallot, verdictOf } from "./last-ballot.js";
+import { ballotTimes, describeBallot, describeUsedLink, forgetBallot, forgetSigned, lossOf, noteBallot, noteSigned, unrecordedBallot, verdictOf } from "./last-ballot.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
 import { button, card, frame, heading, isUncounted, isWeighted, markSample, outcome, pathOf, publicLink, show, textButton, title, voidNotice, when } from "./parts.js";
 import { paceOfVoter, stageOf } from "./polling.js";
@@ -66,7 +66,7 @@ export function start(name, lookedUp) {
       askAt(read, "voter", key.address),
       read.phase === "voting" ? rollOfWeights(read) : [],
       hasArrived(failed, read.height),
-      storage.load(slot()) ? ballotTimes(name, key.address) : [], // without the code, no receipt is shown
+      storage.load(slot()) ? ballotTimes(name, key.address) : null, // without the code, the link is mostly unused
       !status && markSample(read.organiser)] });
     const [found, roll, arrived, readTimes] = checked.answers;
     if (arrived && failed === failure && failed !== disproved) expected = found?.receipt;
@@ -75,13 +75,13 @@ export function start(name, lookedUp) {
     const isComing = !found && await ask(LATEST, "voter", name, key.address);
     exposure = exposureOf(roll, found?.weight);
     loss = await lossOf(name, key.address, found);
+    castTimes = readTimes ?? (found?.ballots ? await ballotTimes(name, key.address) : []);
     voter = found;
-    castTimes = readTimes;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
   }, { accounts: () => [key.address], pace: () => paceOfVoter(status, voter), report });
-  // A failure before the signing has its own banner, and after the end no ballot can be repeated.
-  drawNotices({ explain: () => ((failure && !failure.hash) || (status ?? lookedUp).phase !== "voting" ? null : "") });
+  // A failure before the signing has its own banner, a later ballot outdates a note, and after the end none can be repeated.
+  drawNotices({ explain: ({ details }) => ((failure && !failure.hash) || details.replaces !== voter?.receipt || status.phase !== "voting" ? null : "") });
   watchNotes(() => voter && draw());
 
   function draw() {
@@ -97,7 +97,7 @@ export function start(name, lookedUp) {
     const credential = storage.load(slot());
     const unsent = unsentNotes().find(note => note.from === key.address && note.election === name);
     if (voter.ballots && !(credential && fits(credential))) {
-      if (unsent && status.phase !== "voting") fill(lost, banner("bad", t("Voting has ended, and your new choice has not been recorded.")));
+      if (unsent?.details.replaces === voter.receipt && status.phase !== "voting") fill(lost, banner("bad", t("Voting has ended, and your new choice has not been recorded.")));
       return screen("used", () => [lost, used()]);
     }
     if (voter.ballots) noteBallot(name, key.address, voter);
@@ -115,7 +115,7 @@ export function start(name, lookedUp) {
       storage.save(slot(), credential);
       return refresh();
     };
-    return [outcome("alert", t("This link is already used"), t("A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees.")),
+    return [outcome("alert", t("This link is already used"), t("A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees."), describeUsedLink(voter, castTimes)),
       status.phase !== "voting" ? publicLink(status) : card(t("Voted on another device?"),
         form(t("Continue"), restore, field(t("Voting code"), { name: "credential" }, t("It is in your saved receipt file. With it, you can vote again."))))];
   }
@@ -141,14 +141,18 @@ export function start(name, lookedUp) {
       hasFailed: Boolean(failure && failure !== disproved) || unrecorded?.replaces === voter.receipt,
       isChanging: changing === voter.receipt,
     });
+    const again = mayChange && button(t("Vote again"), () => [changing = voter.receipt, failure = null, draw()]);
+    // If the voter's last choice does not count, repeating it is the main action.
+    const isMain = again && verdict[0] === "alert";
+    if (isMain) again.className = "primary";
     return [
-      outcome(...verdict,
+      outcome(...verdict, isMain && again,
         h(".which-ballot", h("b", description[0]), h("p", description[1])),
-        copyable(voter.receipt, t("Copy the receipt")), h("button.primary", { onclick: save }, icon("save"), t("Save receipt")),
+        copyable(voter.receipt, t("Copy the receipt")), h(isMain ? "button.secondary" : "button.primary", { onclick: save }, icon("save"), t("Save receipt")),
         h("a.secondary", { href: page }, status.result ? t("See the result") : t("Find it on the election's page"))),
       mayChange && card(t("Changed your mind?"), h("p.muted", t("You can vote again until {time}; only your last ballot counts. On another device you need your link and this voting code.", { time: when(status.closes_at) })),
         h(".stack.tight", h("b", t("Voting code: keep it secret")), copyable(credential, t("Copy the voting code"))),
-        button(t("Vote again"), () => [changing = voter.receipt, failure = null, draw()])),
+        !isMain && again),
       status.phase === "voting" && !mayChange && banner("info", t("You have cast {max} ballots, which is the limit. The last one counts.", { max: BALLOTS_MAX })),
       textButton(t("Remove my code from this device"), forget)];
   }

@@ -91,7 +91,9 @@ export class Attempt {
    */
   store(record) {
     if (this.note && !this.#hasNote()) throw new Error(t("Another tab has stopped sending it."));
-    const stored = store(record);
+    // The tab may have slept between the confirmation and the signing.
+    const consent = record.consent && { ...record.consent, device: this.note?.time ?? record.consent.device };
+    const stored = store({ ...record, consent });
     this.handle("store");
     return stored;
   }

@@ -27,7 +27,7 @@ export function sheet(title, ...children) {
   const dialog = h("dialog.sheet", { "aria-labelledby": heading.id, onclose },
     h("header", heading, h("button.round", { "aria-label": t("Close"), onclick: close }, icon("close"))), body);
   const show = (text, ...content) => {
-    heading.textContent = text;
+    fill(heading, text);
     body.replaceChildren(...h("div", content).childNodes);
     (body.querySelector("[autofocus]") ?? heading).focus();
   };

@@ -1,10 +1,12 @@
 // DOM building. Strings always become text nodes, and the content security policy forbids `innerHTML`.
+import { protect } from "./privacy.js";
+
 function build(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
     else if (value !== false && value != null) element.setAttribute(name, value === true ? "" : value);
   }
-  element.append(...present(children));
+  element.append(...protect(element, present(children)));
   return element;
 }
 

@@ -28,7 +28,8 @@ import { signTransaction } from "./transactions.js";
  * @property {string} genesisHash
  * @property {{number: number, hash: string}} anchor A block that was final at the signing.
  * @property {import("./consent.js").Consent} [consent]
- * @property {boolean} [isUnsent] Whether the bytes are known not to have left the browser.
+ * @property {boolean} [isUnsent] Removed by the tab that first sends the bytes: see `hasNeverLeft`.
+ * @property {boolean} [replacesUnseen] Whether it is a ballot that would replace one which its voter had not seen.
  * @property {State} [state]
  * @property {number} [block]
  * @property {string} [problem]
@@ -78,13 +79,20 @@ export const cancellationOf = record => storage.load(cancellationKey(record));
 /** @type {(address: string, block: string) => Promise<number>} */
 const nonceAt = async (address, block) => Number(await call("eth_getTransactionCount", address, block));
 
+/** @type {Set<string>} The hashes that this page has stored since it was loaded. */
+const storedHere = new Set();
+/**
+ * Return whether the bytes are known not to have left the browser. A crash can undo the removal of `isUnsent`, so only
+ * the page that stored it may trust it.
+ * @param {Outgoing} record
+ */
+const hasNeverLeft = record => storedHere.has(record.hash) && Boolean(storage.load(keyOf(record))?.isUnsent);
+
 /**
  * Return the account's stored transactions, whose outcome is open.
  * @type {(address: string) => Outgoing[]}
  */
 export const unsettled = address => storage.keys(`outbox/${address}/`).map(storage.load).filter(Boolean);
-/** @type {() => Outgoing[]} Return those of all accounts. */
-export const allUnsettled = () => storage.keys("outbox/").map(storage.load).filter(Boolean);
 
 /**
  * Sign a transaction at today's fees.
@@ -127,7 +135,9 @@ export async function prepare(key, { to, value = 0n, data = new Uint8Array(), is
  * @param {Outgoing} record
  */
 export function store(record) {
-  const { isUnsent } = storage.load(keyOf(record)) ?? { isUnsent: true };
+  const earlier = storage.load(keyOf(record));
+  if (!earlier) storedHere.add(record.hash);
+  const { isUnsent } = earlier ?? { isUnsent: true };
   /** @type {Outgoing} */
   const stored = { ...record, isUnsent, state: "waiting" };
   storage.save(keyOf(record), stored);
@@ -157,7 +167,7 @@ export const keepWithoutConsent = record => storage.trySave(keyOf(record), { ...
  * @param {Outgoing} record
  */
 export function cancel(record) {
-  const state = cancellationOf(record) ?? (storage.load(keyOf(record))?.isUnsent ? "cancelled" : "cancelling");
+  const state = cancellationOf(record) ?? (hasNeverLeft(record) ? "cancelled" : "cancelling");
   // The signed bytes are never sent again, so they can make room in a full storage.
   if (!storage.trySave(cancellationKey(record), state)) {
     update(record, { raw: "" });
@@ -174,7 +184,7 @@ export function cancel(record) {
  * @param {Outgoing} record
  */
 export function discard(record) {
-  const isUnsent = Boolean(storage.load(keyOf(record))?.isUnsent);
+  const isUnsent = hasNeverLeft(record);
   storage.trySave(cancellationKey(record), "cancelled");
   storage.remove(keyOf(record));
   return isUnsent;
@@ -290,12 +300,13 @@ async function submit(record, nodeTime, isPooled) {
   if (cancellation) return { state: cancellation };
   const { consent, isUnsent } = storage.load(keyOf(record)) ?? record;
   if (!isPooled && !isCurrent(consent, nodeTime)) return { state: "held" };
+  const isFirst = hasNeverLeft(record);
   if (isUnsent) update(record, { isUnsent: undefined });
   try {
     if (!isPooled) await call("eth_sendRawTransaction", record.raw);
   } catch (error) {
     if (error instanceof NodeError && !UNDECIDED.has(error.reason)) {
-      const caution = !isUnsent && Number(record.value) ? `. ${ELSEWHERE}` : "";
+      const caution = !isFirst && Number(record.value) ? `. ${ELSEWHERE}` : "";
       // The node may refuse bytes because it has executed them. Browsers and proxies repeat even a first attempt.
       return lookUp(record, {
         state: "failed",

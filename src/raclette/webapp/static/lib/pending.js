@@ -22,7 +22,7 @@ const KEEP_OPEN = t(
 );
 
 /** @param {Act} act */
-function sentenceOf({ record: { state, consent }, title }) {
+function sentenceOf({ record: { state, consent, replacesUnseen }, title }) {
   if (state === "cancelling") {
     return t(
       "{title} is being cancelled. It may have reached the node, so it can still go through: wait before you pay in another way. On a chain with fees, cancelling costs one.",
@@ -30,6 +30,12 @@ function sentenceOf({ record: { state, consent }, title }) {
     );
   }
   if (state !== "held") return t("{title} is on its way", { title });
+  if (replacesUnseen) {
+    return t(
+      "{title} would replace one that was cast meanwhile, perhaps on another device. Do you still want to send it?",
+      { title },
+    );
+  }
   if (!consent) return t("{title} did not reach the chain. Do you still want to send it?", { title });
   const date = dateTime(consent.device);
   return t("{title} did not reach the chain on {date}. Do you still want to send it?", { title, date });
@@ -62,8 +68,8 @@ export const pendingBanner = act => banner(isStopped(act) ? "warn" : "info", sen
  * @param {import("./attempts.js").Note} note
  * @param {string} title
  */
-export function unsentBanner(note, title, more = "") {
-  const advice = t("You confirmed it on {date}. Repeat it if you still want it.", { date: dateTime(note.time) });
+export function unsentBanner(note, title, more = "", date = dateTime(note.time)) {
+  const advice = t("You confirmed it on {date}. Repeat it if you still want it.", { date });
   const attributes = { type: "button", onclick: () => dismissNote(note), "data-key": note.id };
   const text = [h("b", t("{title} has not been sent.", { title })), " ", advice, more && ` ${more}`];
   return banner("bad", text, h("button.link", attributes, t("Dismiss")));

@@ -4,6 +4,7 @@ import { carryOut } from "../lib/attempts.js";
 import { concat, toHex, utf8 } from "../lib/bytes.js";
 import { proceed, sheet } from "../lib/components.js";
 import { consentAt, isCurrent } from "../lib/consent.js";
+import { privately } from "../lib/privacy.js";
 import { t } from "../lib/texts.js";
 import { findRecipient } from "./contacts.js";
 import { preparePayment, reviewPayment } from "./pay.js";
@@ -43,7 +44,9 @@ export function chatSender(peer) {
       });
     }
     const record = attempt.store(await preparePayment(recipient, 0n, text));
-    delivery = submit(record).catch(error => notify(`${error.message} ${t("Your message was “{text}”.", { text })}`));
+    delivery = submit(record).catch(error =>
+      notify(`${error.message} ${t("Your message was “{text}”.", { text: privately(text) })}`),
+    );
   }
 
   return (text, isShown) => {

@@ -72,7 +72,7 @@ export function chatView(peer) {
   composer.className = "composer";
   composer.querySelector("button").className = "round gold";
   const bubble = item => h(item.isOwn ? ".bubble.own" : ".bubble", h("span.unseen", `${item.isOwn ? t("You") : labelOf(peer)}: `),
-    item.amount !== 0n && h("p.paid", coins(item.amount, signed(item.amount))), item.text && h(item.isDamaged ? "i" : "p.text", item.text), h("small", when(item)));
+    item.amount !== 0n && h("p.paid", coins(item.amount, signed(item.amount))), item.text && h(item.isDamaged ? "i" : "p.text", { translate: "no" }, item.text), h("small", when(item)));
   const update = () => {
     const all = items().filter(item => item.peer === peer && (item.kind === "message" || item.kind === "payment"));
     const shown = rows.cut(all).reverse(), similar = lookalikeWarning({ name: knownName(peer), address: peer });

@@ -124,7 +124,7 @@ function activityRow(item) {
     onclick: () => openDetails(item),
     picture: title ? badge(picture) : isFaucet(item.peer) ? badge("down", "good") : identicon(item.peer),
     title: title ?? peerTitle(item.peer),
-    detail: item.author ? t("By {name}", { name: labelOf(item.author) }) : title ? item.kind === "name" && item.detail : h("bdi", item.text ?? direction),
+    detail: item.author ? t("By {name}", { name: labelOf(item.author) }) : title ? item.kind === "name" && item.detail : item.text ? h("bdi", item.text) : direction,
     end: [item.amount !== 0n && h(item.amount > 0n ? "b.good" : "b", signed(item.amount)), h("small", when(item))],
   });
 }
@@ -134,7 +134,7 @@ function openDetails({ kind, author, peer, isOwn, amount, fee, text, time, block
   const opened = sheet(KINDS[kind]?.[1] ?? directionOf({ isOwn, block }),
     amount !== 0n && h(".stack.tight.centre.large", peer && identicon(peer), h("p.sum", signed(amount, showAmount))),
     facts(author && [t("From"), labelOf(author)], author && [t("Address"), h("code", author)],
-      peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", text)],
+      peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", { translate: "no" }, text)],
       [t("Status"), STATES[state] ?? (state === "safe" ? t("Confirmed by later blocks") : t("Final"))], time && [t("Time"), fullTime(time)], block && [t("Block"), block], fee > 0n && [t("Fee"), showAmount(fee)]),
     copyable(hash, t("Copy transaction hash")), record && choicesOf(actOf(record, () => opened.close())));
 }

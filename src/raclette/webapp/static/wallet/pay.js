@@ -50,7 +50,7 @@ export async function reviewPayment(opened, recipient, value, text, back, reques
     title: t("Preview"),
     label: value ? t("Pay {amount}", { amount: coins(value) }) : t("Send message"),
     top: h(".stack.tight.centre.large", identicon(address), value > 0n && h("p.sum", showPrice(value)), h("p", rich("to {name}", { name: h("b", label) }))),
-    details: [[t("Address"), h("code", address)], text && [t("Message"), h("p.text", text)]],
+    details: [[t("Address"), h("code", address)], text && [t("Message"), h("p.text", { translate: "no" }, text)], [t("From"), session.name || shortAddress(session.key.address)]],
     warnings: isFirst && banner("info", first),
     doubts,
     check: () => {
@@ -58,7 +58,7 @@ export async function reviewPayment(opened, recipient, value, text, back, reques
       remember(recipient);
     },
     done: () => [value ? t("Paid") : t("Sent"), [value > 0n && h("p.sum", showPrice(value)), h("p", rich("to {name}", { name: h("b", label) })),
-      h("small", t("{time} · reference {hash}", { time: dateTime(Date.now() / 1000), hash: shortAddress(record.hash) }))]],
+      h("small", t("{time} · reference {hash}", { time: dateTime(session.chain.time), hash: shortAddress(record.hash) }))]],
   });
   if (back) opened.dialog.querySelector("form").append(h("button.link", { type: "button", onclick: back }, t("Edit")));
 }

@@ -64,7 +64,12 @@ export function openReceive() {
     opened.show(
       t("Your request"),
       arrivals(opened, value),
-      h(".stack.centre", qrCode(link, t("QR code of your request")), h("p.sum", price(value)), h("p.text", message)),
+      h(
+        ".stack.centre",
+        qrCode(link, t("QR code of your request")),
+        h("p.sum", price(value)),
+        h("p.text", { translate: "no" }, message),
+      ),
       shareable(link),
     );
   }

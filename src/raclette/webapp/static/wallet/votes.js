@@ -51,7 +51,7 @@ function card(election) {
   const { id, question, choices, phase, secret, tally, ballot } = election;
   const counts = new Map(Object.entries(tally.counts ?? {})), total = [...counts.values()].reduce((all, one) => all + one, 0);
   const result = choice => h(".stack.tight",
-    h(".spread", h("span.option", h("span.text", choice), ballot?.choice === choice && h("span.pill.good", icon("check"), t("Your vote")),
+    h(".spread", h("span.option", { translate: "no" }, h("span.text", choice), ballot?.choice === choice && h("span.pill.good", icon("check"), t("Your vote")),
       tally.winners?.includes(choice) && h("span.pill", tally.winners.length > 1 ? t("Tied") : t("Winner"))), h("b.number", counts.get(choice) ?? 0)),
     h("progress", { max: total || 1, value: counts.get(choice) ?? 0, "aria-hidden": "true" }));
   const end = phase === "voting" && (election.closes_at ? t("until {time}", { time: fullTime(election.closes_at) }) : election.closes && t("until block {number}", { number: election.closes }));
@@ -70,11 +70,11 @@ function openBallot({ id, question, choices }) {
     review(opened, await prepareOwn(vote(id, Number(choice))), {
       title: t("Preview"),
       label: t("Cast vote"),
-      top: h(".stack.tight.centre", h("p.muted.text", question), h("p.sum.text", choices[choice])),
+      top: h(".stack.tight.centre", h("p.muted.text", question), h("p.sum.text", { translate: "no" }, choices[choice])),
       warnings: banner("warn", t("This vote is public, and cannot be changed.")),
-      done: () => [t("Vote cast"), h("p", rich("You voted for {answer}.", { answer: h("b.text", choices[choice]) }))],
+      done: () => [t("Vote cast"), h("p", rich("You voted for {answer}.", { answer: h("b.text", { translate: "no" }, choices[choice]) }))],
     });
   };
-  const option = (choice, value) => h("label.choice", h("input", { type: "radio", name: "choice", value }), h("span.text", choice));
+  const option = (choice, value) => h("label.choice", h("input", { type: "radio", name: "choice", value }), h("span.text", { translate: "no" }, choice));
   const opened = sheet(t("Vote"), form(t("Preview"), next, h("fieldset", h("legend.question.text", question), h(".stack.tight", choices.map(option)))));
 }

@@ -147,12 +147,12 @@ export class ListTable {
     });
     tick.indeterminate = state === "open";
     const cells = this.content.roles.map((role, column) =>
-      h(role === "unused" ? "td.unused" : "td", { title: row.cells[column] }, row.cells[column]),
+      h(role === "unused" ? "td.unused" : "td", { title: row.cells[column], translate: "no" }, row.cells[column]),
     );
     return h(
       `tr.${state}`,
       h("th", { scope: "row" }, h("label", tick, row.line)),
-      h("td", { title: entry.name }, h("b", entry.name)),
+      h("td", { title: entry.name, translate: "no" }, h("b", entry.name)),
       cells,
       hasNotes && h("td.note", note),
     );
