@@ -72,6 +72,14 @@ def test_payment_that_loses_a_block_reward_to_a_copy_is_signed_anew(later_blocks
         assert (shell(*PAY, "--no-wait").code, mine(world), paid(shell)) == (0, 1, 10)
 
 
+def test_copies_of_a_wallet_both_pay_at_a_node_that_mines_on_request(shell, copy, monkeypatch):
+    monkeypatch.setattr(submission, "PATIENCE_S", 0)
+    with node(shell, kind=FakeBackend) as world, repeating(shell):
+        monkeypatch.setattr(world.backend, "consensus", lambda: {"mines_on_request": True})
+        before_next_submission(monkeypatch, lambda: shell(*PAY, "--id", "april", *copy))
+        assert (shell(*PAY, "--id", "march").code, mine(world), paid(shell)) == (0, 2, 10)
+
+
 @pytest.mark.parametrize("command", ["deploy", "call", "do"])
 def test_equal_calls_of_two_wallets_are_two_transactions(command, shell, prepared, copy, monkeypatch):  # noqa: F811
     words, hashes = (command, *SIGNING[command][2].split(), "--json"), set()

@@ -25,7 +25,7 @@ from raclette.wallet.pending_transactions import (
 )
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
-from raclette.wallet.sending import is_known, is_superseded
+from raclette.wallet.sending import is_known, is_nonce_superseded, is_superseded
 
 # Signing attempts when other programs use the same account, and the refusals that may call for another.
 NONCE_TRIES = 20
@@ -170,7 +170,11 @@ async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refu
                 return False
             if sender is not None and await is_superseded(client, sender, sent, needs_final=now() < patience):
                 return False
-            if now() >= deadline or await why_halted(client) or (now() >= patience and await mines_on_request(client)):
+            if now() >= patience and await mines_on_request(client):  # no block will decide, so the mempool does
+                if sender is None or sent["nonce"] is None:
+                    return None
+                return False if await is_nonce_superseded(client, sender, sent, "pending") else None
+            if now() >= deadline or await why_halted(client):
                 return None
             await asyncio.sleep(POLL_S)
         return True
