@@ -4,7 +4,7 @@ import { carryOut } from "../lib/attempts.js";
 import { concat, toHex, utf8 } from "../lib/bytes.js";
 import { proceed, sheet } from "../lib/components.js";
 import { consentAt, isCurrent } from "../lib/consent.js";
-import { privately } from "../lib/privacy.js";
+import { privately } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
 import { findRecipient } from "./contacts.js";
 import { preparePayment, reviewPayment } from "./pay.js";
