@@ -123,6 +123,7 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
 
         network.run("election", "open", "feast", f"Where? {MARKUP}", "-cHut", f"-c{LAKE}", "-vmaria,jonas")
         for member, choice in ((maria, "Hut"), (jonas, LAKE)):
+            member.private.discard(MARKUP)  # the public question has it too
             member.use("Votes", f"Where? {MARKUP}")
             member.use("Vote", "Preview")
             member.tick("Hut")
