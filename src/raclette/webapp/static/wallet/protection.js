@@ -1,4 +1,4 @@
-// Sheets that change how this browser keeps the open account: its passphrase, and its removal.
+// How this browser protects the open account: its passphrase, the lock of a hidden tab, and its removal.
 import { banner, field, form, percent, sheet, toast } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { decryptKey } from "../lib/keystore.js";
@@ -10,6 +10,32 @@ import { forgetHistory } from "./history.js";
 import { session } from "./session.js";
 
 /** @import {Submit} from "../lib/components.js" */
+
+const LOCK_MS = 300_000;
+
+/** @param {() => boolean} hasPassphrase */
+export function lockWhenHidden(hasPassphrase) {
+  let hiddenAt = Date.now();
+  /** @type {number | undefined} */
+  let timer;
+
+  function lock() {
+    if (!hasPassphrase()) return;
+    document.body.replaceChildren(); // a slow reload must not leave the account usable
+    location.reload();
+  }
+
+  function follow() {
+    // A phone stops the timers of a hidden tab, so the clock is compared too.
+    if (timer !== undefined && Math.abs(Date.now() - hiddenAt) >= LOCK_MS) lock();
+    clearTimeout(timer);
+    hiddenAt = Date.now();
+    timer = document.hidden ? setTimeout(lock, LOCK_MS) : undefined;
+  }
+
+  document.addEventListener("visibilitychange", follow);
+  follow();
+}
 
 export function openPassphrase() {
   const { keystore } = session.account;
