@@ -173,6 +173,21 @@ def test_list_that_is_loaded_again_adds_only_its_new_voter(page, tmp_path):
     page.sees("New voters 1", "Listed already 1")
 
 
+def test_preview_hides_shortened_and_mistyped_addresses_from_a_translator(page, tmp_path):
+    rows = (
+        "name,street,email",
+        "Maria Magdalena Rossi,Lindenstrasse 12 in Bern,hidden1970@x.ch",  # its excerpt ends before the @
+        "Carl,Weg 1,hidden(at)x.ch",
+        ",Weg 2,hidden @x.ch",
+    )
+    (tmp_path / "list").write_text("\n".join(rows))
+    preview(page, tmp_path / "list")
+    exposed = " ".join(page.exposed())
+    assert "not one valid mail address" in exposed
+    assert "hidden" not in exposed
+    assert "\ufdd0" not in page.ask("document.body.outerHTML")
+
+
 def test_page_names_an_outdated_row_and_checks_a_correction(page, tmp_path):
     ann = ANN | {"links": [{"secret": "2" * 22}], "former": ['["ann","typo@x.ch"]']}
     link = f"https://x.ch/elections/a/vote#{'2' * 22}"

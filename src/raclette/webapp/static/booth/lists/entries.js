@@ -1,4 +1,5 @@
 // The rows of a list as voters, under a layout, each with the doubts about it.
+import { privately } from "../../lib/dom.js";
 import { t } from "../../lib/texts.js";
 import { compareRows } from "./doubts.js";
 import { columnsOf, isAddress, isComment, isTitle, mailbox, means, titlesOf } from "./layout.js";
@@ -136,6 +137,7 @@ function* ofValues({ name, email, weight }, written) {
   }
   if (!name && !email) yield { kind: "empty", text: t("has neither a name nor a mail address"), isFault: true };
   if (email && !isAddress(email)) {
-    yield { kind: "bad-address", text: t("has {cell}, which is not one valid mail address", { cell: quoted(email) }) };
+    const cell = privately(quoted(email));
+    yield { kind: "bad-address", text: t("has {cell}, which is not one valid mail address", { cell }) };
   }
 }

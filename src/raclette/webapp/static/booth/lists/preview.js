@@ -1,6 +1,6 @@
 // The preview of one sheet: the organiser chooses its header, the roles of its columns, and its rows.
 import { banner, facts } from "../../lib/components.js";
-import { fill, h } from "../../lib/dom.js";
+import { fill, h, privately } from "../../lib/dom.js";
 import { listOf, t } from "../../lib/texts.js";
 import { demand } from "../belenios/group.js";
 import { described, isNewAddress } from "../details.js";
@@ -24,7 +24,7 @@ const action = (label, key, onclick) => h("button.link", { type: "button", "data
 const excerpt = row => row.cells.filter(Boolean).join(" · ").slice(0, 60);
 
 /** @param {Reviewed} entry */
-const nameOf = entry => entry.name || entry.email || excerpt(entry.row);
+const nameOf = entry => privately(entry.name || entry.email || excerpt(entry.row));
 
 /** @param {{weight: number}[]} voters */
 const weightOf = voters => voters.reduce((all, voter) => all + voter.weight, 0);
@@ -49,7 +49,13 @@ export class SheetPreview {
     this.table = new ListTable({ onRole: this.setRole.bind(this), onDecide: this.decide.bind(this) });
     const lines = rows
       .slice(0, HEADERS_MAX)
-      .map(row => h("option", { value: row.line }, t("Row {line}: {row}", { line: row.line, row: excerpt(row) })));
+      .map(row =>
+        h(
+          "option",
+          { value: row.line, translate: "no" },
+          t("Row {line}: {row}", { line: row.line, row: excerpt(row) }),
+        ),
+      );
     const onchange = () => this.setHeader(Number(this.header.value));
     this.header = h("select", { onchange }, h("option", { value: 0 }, t("None")), lines);
     const refilter = () => {
@@ -201,7 +207,7 @@ export class SheetPreview {
       titles.map(row =>
         h(
           "small.text",
-          t("Row {line} is left out as a title or comment: {row}", { line: row.line, row: excerpt(row) }),
+          t("Row {line} is left out as a title or comment: {row}", { line: row.line, row: privately(excerpt(row)) }),
         ),
       ),
       caution(exposureOf([...this.enrolled, ...fresh])),

@@ -135,12 +135,14 @@ export class ListTable {
       this.draw();
       this.cells.querySelector('[tabindex="0"]').focus();
     };
-    const note = state === "listed" ? t("is listed already") : doubtsOf(entry);
+    const note = h("td.note", state === "listed" ? t("is listed already") : doubtsOf(entry));
+    const summary = `${entry.name || entry.email} ${note.textContent}`.trim();
     const tick = h("input", {
       type: "checkbox",
       checked: state === "in",
       tabindex: place === this.cursor ? 0 : -1,
-      "aria-label": t("Row {line}: {row}", { line: row.line, row: `${entry.name || entry.email} ${note}`.trim() }),
+      "aria-label": t("Row {line}: {row}", { line: row.line, row: summary }),
+      translate: "no",
       "data-key": `row-${row.line}`,
       onchange,
       onkeydown,
@@ -154,7 +156,7 @@ export class ListTable {
       h("th", { scope: "row" }, h("label", tick, row.line)),
       h("td", { title: entry.name, translate: "no" }, h("b", entry.name)),
       cells,
-      hasNotes && h("td.note", note),
+      hasNotes && note,
     );
   }
 }
