@@ -549,6 +549,29 @@ def test_unsent_decryption_is_named_until_it_is_repeated(browser, proxy, link, c
     assert notes(browser) == []
 
 
+def test_unsent_act_is_not_named_once_the_phase_rules_it_out(browser, proxy, link, club, name, tmp_path):
+    club.run("election", "vote", link, "yes")
+    organiser, trustee = (f"{proxy.url}/elections/{name}/{role}" for role in ("organiser", "trustee"))
+    browser.visit(organiser)
+    browser.sign_in("Close voting now")
+    browser.use("Close voting now", "cannot be undone")
+    interrupt(browser, proxy, "Close voting")
+    browser.sees(UNSENT)
+    club.run("election", "close", name)
+    browser.visit(organiser, "Sign in as organiser")
+    assert UNSENT not in browser.text()
+    browser.sign_in("Next: decryption")
+    assert UNSENT not in browser.text()
+
+    browser.visit(trustee, "Enter your secret")
+    browser.enter({"Your secret": secret_in(tmp_path / "secret", "secret")}, "Voting has ended")
+    interrupt(browser, proxy, "Check ballots and decrypt")
+    browser.sees(UNSENT)
+    club.run("election", "cancel", name, "--yes")
+    browser.visit(trustee, "cancelled")
+    assert UNSENT not in browser.text()
+
+
 def test_unsent_joining_and_message_are_named_until_they_are_repeated(browser, proxy, invitation, name):
     browser.visit(invitation, "Welcome to")
     browser.type({"Name": name})

@@ -1,4 +1,4 @@
-// The organiser's forms that extend and cancel an election.
+// The organiser's forms that extend and cancel an election, and the phases that allow each act.
 import { banner, field } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
@@ -21,6 +21,19 @@ export function endField(label, date) {
   const value = new Date(date.getTime() - 60_000 * date.getTimezoneOffset()).toISOString().slice(0, 16);
   const hint = t("In your time zone, {timeZone}.", { timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone });
   return field(label, { name: "end", type: "datetime-local", value }, hint);
+}
+
+/**
+ * Return whether the election's phase still allows an organiser's act of this kind.
+ * @param {string} kind
+ * @param {{phase: string, trustees: {decrypted: boolean}[]}} status
+ */
+export function isStillPossible(kind, status) {
+  const isClosed = status.phase === "closed";
+  if (kind === "restart") return status.phase === "ceremony";
+  if (kind === "result") return isClosed;
+  if (kind === "cancellation" && isClosed) return !status.trustees.some(one => one.decrypted);
+  return kind !== "opening" && isOpen(status);
 }
 
 /**
@@ -69,9 +82,8 @@ export function correctionButtons(key, current, confirm) {
   }
 
   const status = current();
-  const mayCancel = isOpen(status) || (status.phase === "closed" && !status.trustees.some(one => one.decrypted));
   return [
     isOpen(status) && button(t("Extend the voting"), extend),
-    mayCancel && button(t("Cancel the election"), cancel),
+    isStillPossible("cancellation", status) && button(t("Cancel the election"), cancel),
   ];
 }

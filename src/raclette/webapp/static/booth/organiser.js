@@ -14,7 +14,7 @@ import * as actions from "./actions.js";
 import { demand } from "./belenios/group.js";
 import { isDecrypted } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
-import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
+import { NO_CORRECTIONS, correctionButtons, isStillPossible } from "./corrections.js";
 import { publish } from "./counting.js";
 import { detailsForm, oldLinkWarning } from "./details-form.js";
 import { electorateLines, withElectorate } from "./electorate.js";
@@ -59,8 +59,10 @@ function addressField(onChange) {
   return { element, require: () => demand(isValid(), expected) };
 }
 
-export async function start(name, { organiser }) {
+export async function start(name, lookedUp) {
+  const { organiser } = lookedUp;
   frame(t("Organiser"));
+  drawNotices({ explain: ({ kind }) => (isStillPossible(kind, lookedUp) ? "" : null) });
   await resumeUntilPolled(organiser);
   manage(name, await signIn(organiser));
 }
@@ -88,7 +90,10 @@ export function manage(name, key) {
     [status, roster] = [await withElectorate(found), loadRoster(found)];
     draw();
   }, { accounts: () => [key.address] });
-  drawNotices({ election: name, explain: ({ target }) => (target && roster ? oldLinkWarning(target, roster, enrolled) : "") });
+  drawNotices({ election: name, explain: ({ kind, target }) => {
+    if (!status || !isStillPossible(kind, status)) return null;
+    return target ? oldLinkWarning(target, roster, enrolled) : "";
+  } });
 
   /** Open a sheet that runs `work(values, say)` on confirmation. */
   function confirm(headline, label, work, ...content) {

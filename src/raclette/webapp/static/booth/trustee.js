@@ -84,7 +84,7 @@ export function start(name) {
     screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);
     if (isDecrypted(status)) await publish(trusteeKey(own.seed), status, { isAutomatic: true });
   }, { accounts: () => [link?.address, ...(own ? [trusteeKey(own.seed).address] : candidates)].filter(Boolean) });
-  drawNotices({ explain: ({ from }) => (status?.result || status?.trustees.some(one => one.account === from && one.decrypted) ? null : "") });
+  drawNotices({ explain: ({ from }) => (status?.phase !== "closed" || status.trustees.some(one => one.account === from && one.decrypted) ? null : "") });
 
   async function advance() {
     screen("rounds", () => [outcome(null, t("Making the election's key"), t("Leave this page open. It continues by itself when all trustees are here.")), card(t("Trustees"), others)]);
