@@ -18,6 +18,7 @@ SUSPECT = re.compile(rf"sleep\(|{CLOCK.pattern}")
 EXCEPTIONS = {
     "waiting.py": "the helpers' own deadlines",
     "clients/run.py:wait_for": "polls a bounded number of times, outside pytest",
+    "library/history_rules.py:Kind": "keeps a peer silent as a fault; any length must pass",
     "live/test_kill_node.py:kill_again_and_again": "draws the moments of kills; any moment must pass",
     "live/test_kill_node.py:settled": "a deadline of a minute, whose message names the late nodes",
     "live/test_rolling_upgrade.py:until": "a deadline of minutes, whose message names the last answer",

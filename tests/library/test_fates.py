@@ -116,7 +116,7 @@ def test_dependent_values_cost_a_constant_number_of_runs_each():
 def test_sweep_repeats_the_first_entries_and_too_few_for_a_penalty(monkeypatch):
     chain = Blockchain(parameters=CHEAP)
     node, now = chain._node, chain._clock()
-    monkeypatch.setattr(chain, "_clock", lambda: now)
+    monkeypatch.setattr(Blockchain, "_clock", lambda _: now)
     hashes = [chain.add_data(number).hash for number in range(WORTHLESS_MAX)]
     node.handle(Connected(now, Identity().node_id))
     send, announce = Mock(wraps=transactions.encode_transactions), Mock(wraps=gossip_handler.encode_announcement)

@@ -10,11 +10,11 @@ from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from
 from raclette.ledgers.traits import CONTRACTS, OUTPUTS, has_own_entries
-from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.primitives.sealed_memos import open_sealed, seal
 from raclette.primitives.signing import Signer
+from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import coins
 from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient, RpcError

@@ -15,10 +15,10 @@ from raclette.ledgers.community.treasury.actions import (
 )
 from raclette.ledgers.community.treasury.queries import PAGE
 from raclette.ledgers.traits import TREASURY
-from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import operations
 from raclette.wallet.chain_facts import height_of
 from raclette.wallet.client import RpcClient

@@ -1,4 +1,4 @@
-"""Recognition of one transaction in the different signings that `live.unique_signer` gives it."""
+"""Recognition of one transaction in the different signings that `store.unique_signer` gives it."""
 
 from raclette.ledgers.coins.transaction import decode_spend
 from raclette.primitives import rlp

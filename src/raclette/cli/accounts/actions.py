@@ -14,9 +14,9 @@ from raclette.cli.values import argument_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.kit import ACTIONS, encode_action, sign_action
-from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
+from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet

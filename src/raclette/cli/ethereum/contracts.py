@@ -18,10 +18,10 @@ from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.ledgers.traits import CONTRACTS
-from raclette.live.unique_signer import UniqueSigner
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet

@@ -12,13 +12,13 @@ from raclette.chain.ledger import StateReader
 from raclette.live.addresses import network_of
 from raclette.live.faucet.grants import DAY, REMEMBERED, Grant, GrantBook, request_id
 from raclette.live.faucet.payments import make_payer
-from raclette.live.unique_signer import UniqueSigner
 from raclette.node.view import NodeView
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.units import ETHER, SECOND
+from raclette.store.unique_signer import UniqueSigner
 
 # Longest name of a request: a UUID has 36.
 REQUEST_LENGTH_MAX = 64

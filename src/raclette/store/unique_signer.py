@@ -1,4 +1,7 @@
-"""Signatures that differ at each signing, so that two equal payments are never one transaction."""
+"""Signatures that differ at each signing, so that two equal payments are never one transaction.
+
+Wallet and faucet both need them, and `primitives` may not use the system's randomness.
+"""
 
 import secrets
 
