@@ -116,13 +116,13 @@ def test_dependent_values_cost_a_constant_number_of_runs_each():
 def test_sweep_repeats_the_first_entries_and_too_few_for_a_penalty(monkeypatch):
     chain = Blockchain(parameters=CHEAP)
     node, now = chain._node, chain._clock()
-    monkeypatch.setattr(Blockchain, "_clock", lambda _: now)
+    monkeypatch.setattr("raclette.library.blockchain.time", Mock(time_ns=lambda: now))
     hashes = [chain.add_data(number).hash for number in range(WORTHLESS_MAX)]
-    node.handle(Connected(now, Identity().node_id))
+    node.handle(Connected(chain._clock(), Identity().node_id))
     send, announce = Mock(wraps=transactions.encode_transactions), Mock(wraps=gossip_handler.encode_announcement)
     monkeypatch.setattr(transactions, "encode_transactions", send)
     monkeypatch.setattr(gossip_handler, "encode_announcement", announce)
-    node.handle(Fired(now + transactions.SWEEP_INTERVAL, "transactions/sweep"))
+    node.handle(Fired(chain._clock() + transactions.SWEEP_INTERVAL, "transactions/sweep"))
     sent = [node.decode(raw).hash for call in send.call_args_list for raw in call.args[0]]
     announced = [item for call in announce.call_args_list for item in call.args[2]]
     assert sent == announced == hashes[: len(sent)]
