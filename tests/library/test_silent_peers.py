@@ -119,6 +119,7 @@ def test_peer_warns_of_a_mined_value_that_a_silent_peer_lacks(shop, capsys):
 
 def test_connect_through_a_tracker_waits_for_a_slow_first_link(shop, monkeypatch, capsys):
     monkeypatch.setattr(peer_links, "GREETING_SECONDS", 0)
+    monkeypatch.setattr(peer_links, "POLL_SECONDS", 0)  # so that no download ends between two polls
     same = {"valid": shop.in_stock, "genesis": shop.chain.genesis}
 
     def join():

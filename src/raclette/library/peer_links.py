@@ -121,6 +121,7 @@ class PeerLinks:
         self._awaits_branch = True
         while self._is_alone() and time.monotonic() < deadline:
             await asyncio.sleep(POLL_SECONDS)
+        self._has_caught_up = False  # another thread's read may have stopped waiting meanwhile
         self.monitor.renew_wait()
         await self.catch_up(deadline - time.monotonic())
         return name
