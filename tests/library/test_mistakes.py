@@ -98,7 +98,8 @@ def test_forked_process_is_refused_and_leaves_the_peer_running():
 
 def test_blockchain_works_or_refuses_after_an_interrupt_at_any_call():
     def interrupt(frame, event, argument):
-        if event == "c_call" and next(calls) == moment:
+        # A signal's handler runs after a lock's `__exit__`, whereas this hook would prevent that call.
+        if event == "c_call" and argument.__name__ != "__exit__" and next(calls) == moment:
             raise KeyboardInterrupt
 
     Blockchain(parameters=CHEAP).mine_block("loads the miner")
