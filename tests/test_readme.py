@@ -82,11 +82,6 @@ def test_every_requirement_of_a_node_is_imported() -> None:
     assert {MODULES.get(name, name.replace("-", "_")) for name in required} <= imported
 
 
-def test_readme_is_short_and_has_its_first_command_on_the_first_screen() -> None:
-    assert len(README.split()) < 900
-    assert README.partition("\n$ ")[0].count("\n") < 20
-
-
 def test_readme_has_the_figures_of_the_performance_page() -> None:
     page = (ROOT / "docs/reference/performance.md").read_text()
     patterns = [

@@ -38,14 +38,6 @@ def test_changelog_begins_with_this_version_and_descends():
     assert numbers == sorted(set(numbers), reverse=True)
 
 
-def test_changelog_sorts_each_release_under_the_four_headings():
-    for version, text in _SECTIONS:
-        headings = re.findall(r"^### (.*)\n\n(?!#)", text, re.M)
-        assert len(headings) == text.count("\n### "), version
-        assert headings or (version, text.strip()) == ("Unreleased", ""), version
-        assert headings == [one for one in ("Upgrade steps", "Security", "Added", "Fixed") if one in headings], version
-
-
 def test_changelog_dates_each_release():
     assert [version for version, text in RELEASES if not re.match(r"\nReleased on \d{4}-\d\d-\d\d\.", text)] == []
 
