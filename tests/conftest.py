@@ -17,7 +17,7 @@ from process_state import restore_process_state  # noqa: F401
 from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.explorer import rendering
 from raclette.primitives.gc_tuning import collect_only_new, collector_paused
-from raclette.store.open_files import raise_limit
+from raclette.system.limits import raise_limit
 
 # readline exports these to pytest's workers, and a console that finds them at its creation keeps that size for good.
 os.environ.pop("COLUMNS", None)

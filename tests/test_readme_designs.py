@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from raclette.store.files import default_cache
+from raclette.system.files import default_cache
 
 pytestmark = pytest.mark.slow
 README = (Path(__file__).parents[1] / "README.md").read_text("utf-8")

@@ -84,19 +84,19 @@ def test_scripts_use_only_tools_that_macos_has(file: Path) -> None:
 @pytest.mark.parametrize(
     ("pattern", "files"),
     [
-        (r"\b(fsync|fdatasync)\(|import .*\b(fsync|fdatasync)\b", {"store/files.py"}),
-        (r"ru_maxrss", {"live/process_usage.py"}),
-        (r"setrlimit", {"store/open_files.py"}),
+        (r"\b(fsync|fdatasync)\(|import .*\b(fsync|fdatasync)\b", {"system/files.py"}),
+        (r"ru_maxrss", {"system/usage.py"}),
+        (r"setrlimit", {"system/limits.py"}),
         # Each of these works without /proc, or runs only on Linux.
         (
             r"[\"']/(proc|sys|dev/shm)\b",
-            {"cli/benchmarks/all.py", "cli/ethereum/dev.py", "cli/testbed/namespaces.py", "live/process_usage.py"}
+            {"cli/benchmarks/all.py", "cli/ethereum/dev.py", "cli/testbed/namespaces.py", "system/usage.py"}
             | {"deploy/launcher.py", "live/transport/tls.py", "store/view.py"},
         ),
         (
             r"os\.(sched_[gs]etaffinity|posix_fa|O_DIRECT\b|O_TMPFILE|O_PATH|pipe2|eventfd|pidfd|waitid\b|fork)|prctl"
             r"|SIGRTM|sig(timedwait|waitinfo)|TCP_(KEEPIDLE|CORK|QUICKACK|USER_TIMEOUT)|epoll|[\"']fork[\"']\)\.",
-            {"deploy/launcher.py", "live/process_usage.py"},
+            {"deploy/launcher.py", "system/usage.py"},
         ),
     ],
 )

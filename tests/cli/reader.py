@@ -25,7 +25,7 @@ from cli.meeting import START_S, Meeting
 from cli.pages import OPERATORS, Line, parse
 from cli.shell import PASSPHRASE, Outcome, Shell, up_here
 from raclette.cli import prompts
-from raclette.store.files import default_cache
+from raclette.system.files import default_cache
 
 DEFAULT_URL = "http://127.0.0.1:8545"
 DEFAULT_PAGE = "http://127.0.0.1:8645"

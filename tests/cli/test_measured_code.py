@@ -26,7 +26,7 @@ from raclette.protocols import MINING_RULES, PROTOCOLS, Protocol, find_protocol
 from raclette.protocols.kit import example
 from raclette.sim import attacks
 from raclette.sim.measured_code import _tell, measured_code
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 pytestmark = pytest.mark.slow
 

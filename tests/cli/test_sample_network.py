@@ -17,7 +17,7 @@ from raclette.cli import prompts, sample_network
 from raclette.deploy.moved_ports import MovedPort, port_warnings
 from raclette.deploy.ports import free_port
 from raclette.deploy.running_networks import RunningNetwork, announced, running_networks
-from raclette.store.files import default_cache
+from raclette.system.files import default_cache
 from raclette.wallet.pins import Pins
 
 pytestmark = pytest.mark.slow

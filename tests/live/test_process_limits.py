@@ -10,8 +10,8 @@ from raclette.live import process_limits
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.process_limits import OWN_FILES, check_threads, fitted
 from raclette.primitives.errors import MachineRefuses
-from raclette.store.open_files import raise_limit
 from raclette.store.tables import open_files_max
+from raclette.system.limits import raise_limit
 
 
 @pytest.fixture(autouse=True)

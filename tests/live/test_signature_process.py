@@ -21,7 +21,6 @@ from raclette.cli.benchmarks.signed_chain import SignedChain, write_genesis
 from raclette.deploy.ports import free_port
 from raclette.live import signature_process
 from raclette.live.frame_checks import FrameScheduler
-from raclette.live.process_usage import usable_cores
 from raclette.live.signature_process import SignatureProcess
 from raclette.node import wire
 from raclette.node.gate import DEFERRED_HEADERS_MIN
@@ -30,6 +29,7 @@ from raclette.node.node import NodeConfig
 from raclette.node.sync import Headers
 from raclette.primitives.signing import Claim, Ed25519Signer, Ed25519Verifier
 from raclette.store.memory import MemoryStore
+from raclette.system.usage import usable_cores
 
 pytestmark = pytest.mark.slow
 

@@ -23,7 +23,7 @@ from raclette.deploy.server.caddy_site import export_folder, new_site, renewed
 from raclette.live.config import CROWD_REQUESTS, NodeConfigFile
 from raclette.live.process_limits import fitted
 from raclette.primitives.errors import ConfigError
-from raclette.store.open_files import raise_limit
+from raclette.system.limits import raise_limit
 from raclette.webapp.site import DIGEST_HEADER, POLICY, StaticSite
 
 __all__ = ["server"]

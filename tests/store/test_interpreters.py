@@ -9,7 +9,7 @@ import pytest
 pytestmark = pytest.mark.slow
 PARENT = """
 import subprocess
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 subprocess.run(python_command("-c", "import planted"), check=False)
 """
 SCRIPT = """

@@ -4,7 +4,6 @@ import fcntl
 import os
 from pathlib import Path
 from threading import Thread
-from typing import Any
 
 import pytest
 
@@ -41,9 +40,9 @@ def test_damaged_code_does_not_count_as_kept(tmp_path: Path) -> None:
 def test_lock_ends_though_a_forked_process_has_its_file_open(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     copies, lock = [], fcntl.flock
 
-    def copying(file: Any, operation: int) -> None:
-        copies.append(os.dup(file.fileno()))  # what a fork does: the copy shares the lock
-        lock(file, operation)
+    def copying(fd: int, operation: int) -> None:
+        copies.append(os.dup(fd))  # what a fork does: the copy shares the lock
+        lock(fd, operation)
 
     monkeypatch.setattr(fcntl, "flock", copying)
     MachineCode("five", FIVE, lambda: FIVE, tmp_path)

@@ -40,7 +40,7 @@ _OWN = {
     "lab/mutants/page.py",
     "lab/scenario/library.py",
     "ledgers/evm/contracts/__init__.py",
-    "live/process_usage.py",
+    "system/usage.py",
     "live/server_copies.py",
     "sim/models.py",
     "store/installation.py",

@@ -18,8 +18,8 @@ from typing import Any
 
 from raclette.cli.laboratory.load import ACCOUNTS
 from raclette.cli.output import USAGE
-from raclette.live.process_usage import cpu_seconds_of, total
 from raclette.primitives.errors import RacletteError
+from raclette.system.usage import cpu_seconds_of, total
 from raclette.wallet.client import RpcClient
 
 COMMAND_S = 1_200

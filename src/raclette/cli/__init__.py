@@ -15,7 +15,7 @@ def main() -> None:
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     from raclette.cli.streams import prepare_streams
     from raclette.primitives.gc_tuning import collect_after_imports
-    from raclette.store.open_files import raise_limit
+    from raclette.system.limits import raise_limit
 
     raise_limit()
     collect_after_imports()

@@ -8,7 +8,6 @@ modules import llvmlite only after it has succeeded.
 """
 
 import ctypes
-import fcntl
 import os
 import tempfile
 from collections.abc import Callable, Iterator
@@ -19,8 +18,9 @@ from pathlib import Path
 from typing import Any
 
 from raclette.primitives.errors import CodeUnavailable
-from raclette.store.files import default_cache
 from raclette.store.slow_work_notice import explained
+from raclette.system.files import default_cache
+from raclette.system.locks import lock, unlock
 
 # The variable of the setting `[node] compiled_code`. It holds the switch, so that child processes inherit it.
 SWITCH = "RACLETTE_NODE__COMPILED_CODE"
@@ -149,9 +149,8 @@ def _alone(path: Path) -> Iterator[None]:
         with suppress(OSError):
             path.parent.mkdir(parents=True, exist_ok=True)
             file = held.enter_context(path.open("wb"))
-            fcntl.flock(file, fcntl.LOCK_EX)
-            # Closing is not enough: a process that was forked meanwhile has the file open, too.
-            held.callback(fcntl.flock, file, fcntl.LOCK_UN)
+            lock(file.fileno(), waits=True)
+            held.callback(unlock, file.fileno())
         yield
 
 

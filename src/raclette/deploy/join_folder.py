@@ -44,9 +44,10 @@ from raclette.protocols import find_protocol
 from raclette.protocols.terms import Border, has_terms
 from raclette.rpc.methods.terms import reset_id
 from raclette.store.database import open_existing
-from raclette.store.files import create_file, make_folder, sync_file, sync_folder, visible, write_file
-from raclette.store.interpreters import python_program
+from raclette.store.files import create_file, make_folder, visible, write_file
 from raclette.store.text_files import read_text
+from raclette.system.files import sync_file, sync_folder
+from raclette.system.interpreters import python_program
 from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pins import Pins

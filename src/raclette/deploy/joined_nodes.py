@@ -14,8 +14,8 @@ from raclette.live.transport.contract import ChainIdentity
 from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.database import open_existing
 from raclette.store.files import visible
-from raclette.store.locks import lock_holder
 from raclette.store.text_files import read_toml
+from raclette.system.locks import lock_holder
 from raclette.wallet.chain_facts import SAMPLE_MARK
 
 GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"

@@ -31,8 +31,9 @@ from raclette.protocols import find_protocol
 from raclette.protocols.outage import Tolerance, tolerance_of
 from raclette.protocols.terms import Term, has_terms
 from raclette.store.files import create_file, make_folder, visible
-from raclette.store.locks import folder_locked, lock_holder
+from raclette.store.locks import folder_locked
 from raclette.store.text_files import read_toml
+from raclette.system.locks import lock_holder
 
 # Initial balance of the first node's faucet: enough for a hundred new accounts.
 FAUCET_COINS = 10_000

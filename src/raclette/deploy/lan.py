@@ -1,19 +1,14 @@
 """Choice of the address at which other devices of the local network reach this machine."""
 
-import fcntl
 import socket
-import struct
-import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import quoted
+from raclette.system.network import interface_addresses
 
-# The request SIOCGIFADDR; the IPv4 address stands at this place of its `struct ifreq`.
-_GET_ADDRESS = 0xC0206921 if sys.platform == "darwin" else 0x8915
-_ADDRESS = slice(20, 24)
 # An address for documentation (RFC 5737), which only the default route reaches.
 _ELSEWHERE = ("192.0.2.1", 9)
 
@@ -41,10 +36,7 @@ def own_addresses() -> Iterator[IPv4Address]:
 
 
 def _own_addresses() -> Iterator[IPv4Address]:
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        with suppress(OSError):
-            probe.connect(_ELSEWHERE)  # looks up the route, and sends nothing
-            yield IPv4Address(probe.getsockname()[0])
-        for _, name in socket.if_nameindex():
-            with suppress(OSError):
-                yield IPv4Address(fcntl.ioctl(probe, _GET_ADDRESS, struct.pack("40s", name.encode()))[_ADDRESS])
+    with socket.socket(type=socket.SOCK_DGRAM) as probe, suppress(OSError):
+        probe.connect(_ELSEWHERE)  # looks up the route, and sends nothing
+        yield IPv4Address(probe.getsockname()[0])
+    yield from map(IPv4Address, interface_addresses())

@@ -22,7 +22,7 @@ from importlib import import_module
 from pathlib import Path
 
 from raclette.primitives.gc_tuning import importing
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 # Exit code of a process that outlived the launcher; asyncio reports the same for a lost exit code.
 UNKNOWN_EXIT = 255

@@ -5,8 +5,6 @@ ports come from below that range. Concurrent programs, such as tests, reserve bl
 the system releases when the owner exits.
 """
 
-import fcntl
-import os
 import socket
 import tempfile
 from collections.abc import Container, Iterable, Iterator
@@ -15,7 +13,10 @@ from functools import cache
 from pathlib import Path
 from typing import IO
 
-from raclette.store.files import claim_folder, default_cache
+from raclette.store.files import claim_folder
+from raclette.system.files import default_cache, user_id
+from raclette.system.locks import lock
+from raclette.system.network import prepare_listener
 
 # Between the well-known ports and the ephemeral range (Linux: 32768 to 60999).
 FIRST, END = 20_000, 32_000
@@ -103,7 +104,7 @@ class PortPool:
         claim_folder(self._folder)
         held = (self._folder / f"{port}.lock").open("ab")
         try:
-            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock(held.fileno())
         except OSError:
             held.close()
             return None
@@ -128,7 +129,7 @@ def can_listen(port: int, host: str = _LOOPBACK) -> bool:
         if probe.connect_ex((host, port)) == 0:
             return False
     with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        prepare_listener(probe)
         try:
             probe.bind((host, port))
         except OSError:
@@ -142,7 +143,7 @@ def _pool() -> PortPool:
 
     Locks are in the temporary folder, or the user's cache if another user has the name.
     """
-    folder = Path(tempfile.gettempdir()) / f"raclette-ports-{os.getuid()}"
+    folder = Path(tempfile.gettempdir()) / f"raclette-ports-{user_id()}"
     try:
         claim_folder(folder)
     except OSError:

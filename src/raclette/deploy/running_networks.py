@@ -3,7 +3,6 @@
 Each has a file in a private folder, and holds its lock. The file of a killed process has no lock, and does not count.
 """
 
-import fcntl
 import json
 import os
 from collections.abc import Iterator
@@ -15,6 +14,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.store.files import claim_folder, make_folder, visible
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_json
+from raclette.system.locks import lock, published
 
 FOLDER = "~/.raclette/running"
 
@@ -47,13 +47,8 @@ def announced(network: RunningNetwork) -> Iterator[None]:
             folder = parse_path(FOLDER)
             make_folder(folder)
             claim_folder(folder)
-            # Readers delete unlocked files, so this one gets its name once it is locked.
-            draft = folder / f"{os.urandom(8).hex()}.part"
-            file = ending.enter_context(draft.open("x", encoding="utf-8"))
-            fcntl.flock(file, fcntl.LOCK_EX)
-            json.dump(network._asdict(), file)
-            file.flush()
-            ending.callback(draft.rename(draft.with_suffix(".json")).unlink, missing_ok=True)
+            file = folder / f"{os.urandom(8).hex()}.json"
+            ending.enter_context(published(file, json.dumps(network._asdict()).encode()))
         yield
 
 
@@ -71,7 +66,7 @@ def running_networks() -> list[RunningNetwork]:
 def _read_if_locked(path: Path) -> RunningNetwork | None:
     with suppress(OSError, ConfigError, LookupError), path.open(encoding="utf-8") as file:
         try:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            lock(file.fileno(), is_shared=True)
         except BlockingIOError:
             said = read_json(path)
             return RunningNetwork._make(said[key] for key in RunningNetwork._fields)

@@ -35,8 +35,9 @@ from raclette.protocols import find_protocol
 from raclette.protocols.terms import has_terms
 from raclette.store.contract import Table
 from raclette.store.database import open_existing
-from raclette.store.locks import folder_locked, lock_holder
+from raclette.store.locks import folder_locked
 from raclette.store.row_file import RowReader
+from raclette.system.locks import lock_holder
 
 # Default limit of a snapshot's file and of its rows in memory: about two million accounts.
 MEBIBYTES_MAX = 512

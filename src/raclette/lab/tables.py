@@ -19,9 +19,9 @@ from raclette.lab.sweep.axes import Axis
 from raclette.lab.sweep.plan import check_size, combinations
 from raclette.lab.sweep.scenario import check_axes, row_of
 from raclette.lab.workers import Workers
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.sim.measured_code import MeasuredCode, measured_code
+from raclette.system.usage import usable_cores
 
 # Most runs of a call that keep their records. A run without one is repeated when it is drawn.
 RECORDS_MAX = 5

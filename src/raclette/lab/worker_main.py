@@ -9,6 +9,7 @@ from multiprocessing.connection import Connection
 from types import ModuleType
 
 from raclette.lab.workers import work
+from raclette.system.processes import inherited_pipe
 
 # The name under which `multiprocessing` lets a parent unpickle the classes of its own main module.
 _MAIN = "__mp_main__"
@@ -31,4 +32,4 @@ def _serve(pipe: Connection) -> None:
 
 if __name__ == "__main__":
     with suppress(EOFError):  # the parent is gone
-        _serve(Connection(int(sys.argv[1])))
+        _serve(inherited_pipe(int(sys.argv[1])))

@@ -8,9 +8,8 @@ from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeout
 from typing import Any, TypeVar
 
-import uvloop
-
 from raclette.primitives.errors import Misuse, RacletteError
+from raclette.system.loop import new_loop
 
 T = TypeVar("T")
 
@@ -38,7 +37,7 @@ class Background:
     """An event loop on a daemon thread. After `close`, waiting and later calls raise NotRunning."""
 
     def __init__(self, name: str) -> None:
-        self._loop = uvloop.new_event_loop()
+        self._loop = new_loop()
         self._loop.set_exception_handler(_report_loop_error)
         self._closed = False
         self._process = os.getpid()

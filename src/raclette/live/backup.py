@@ -33,21 +33,14 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Table
 from raclette.store.database import open_existing
 from raclette.store.failures import refusal_in
-from raclette.store.files import (
-    follow_link,
-    make_folder,
-    move_file,
-    move_folder,
-    private,
-    sync_file,
-    temporary_in,
-    visible,
-)
-from raclette.store.locks import folder_locked, lock_holder
+from raclette.store.files import follow_link, make_folder, move_file, move_folder, private, temporary_in, visible
+from raclette.store.locks import folder_locked
 from raclette.store.rocks import RocksStore
 from raclette.store.row_file import FRAME_BYTES, Row, RowReader, write_rows
 from raclette.store.stats import table_stats
 from raclette.store.tables import StoreOptions
+from raclette.system.files import sync_file
+from raclette.system.locks import lock_holder
 
 KIND, STAGING = "backup", "db.restoring"
 # Rows between two reports of progress, and most rows of one batch.

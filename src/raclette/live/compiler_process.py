@@ -3,14 +3,14 @@
 import asyncio
 import subprocess
 
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 _LOOK_INTERVAL_S = 0.2
 
 
 async def run_in_subprocess(code: str) -> None:
     """Run a line of Python in a low-priority subprocess. Cancellation kills it."""
-    lowly = f"import os; os.nice(10); {code}"
+    lowly = f"from raclette.system.processes import lower_priority; lower_priority(); {code}"
     with subprocess.Popen(python_command("-c", lowly), stderr=subprocess.DEVNULL) as process:
         try:
             while process.poll() is None:

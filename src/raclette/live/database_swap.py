@@ -4,7 +4,6 @@ The new folder is complete before it gets the name `db.joined`. From then on a k
 next opening gives it that name, so the node never starts on an empty database without its voting record.
 """
 
-import fcntl
 import shutil
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
@@ -12,9 +11,11 @@ from pathlib import Path
 
 from raclette.live.folder_metadata import SERIES_FILE
 from raclette.primitives.errors import StoreRefused
-from raclette.store.files import sync_folder, write_file
+from raclette.store.files import write_file
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import StoreOptions
+from raclette.system.files import sync_folder
+from raclette.system.locks import lock_database
 
 STAGING, COMPLETE, DISCARDED = "db.joining", "db.joined", "db.discarded"
 
@@ -44,11 +45,11 @@ def replacing(data_dir: Path, options: StoreOptions, keep_as: str = "") -> Itera
     database = (data_dir / "db").resolve()
     staging, complete = database.with_name(STAGING), database.with_name(COMPLETE)
     # RocksDB's own lock, so that no node votes between the copy of its records and the renames.
-    with (database / "LOCK").open("ab") as lock:
-        try:
-            fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except (BlockingIOError, PermissionError):
-            raise StoreRefused(f"{database}: in use by a running node; nothing was changed") from None
+    try:
+        lock = lock_database(database)
+    except BlockingIOError:
+        raise StoreRefused(f"{database}: in use by a running node; nothing was changed") from None
+    with open(lock, "rb"):
         try:
             with (
                 closing(RocksStore(database, read_only=True)) as old,

@@ -17,7 +17,8 @@ from cryptography.hazmat.primitives.serialization import (
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import decode
-from raclette.store.files import create_file, exposure, make_folder
+from raclette.store.files import create_file, make_folder
+from raclette.system.files import exposure
 
 _OWNER_ONLY = 0o600
 # A PEM with one Ed25519 key has 119 bytes.

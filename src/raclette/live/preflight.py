@@ -7,8 +7,6 @@ from contextlib import AbstractAsyncContextManager
 from functools import partial
 from pathlib import Path
 
-import uvloop
-
 from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile
 from raclette.live.database_swap import COMPLETE
@@ -19,11 +17,13 @@ from raclette.primitives.errors import ConfigError
 from raclette.store.batched_store import UnsavedStore
 from raclette.store.contract import Store
 from raclette.store.failures import refused_opening
-from raclette.store.locks import lock_holder
 from raclette.store.memory import MemoryStore
 from raclette.store.recovery import check_current
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import StoreOptions
+from raclette.system.files import is_mounted_read_only
+from raclette.system.locks import lock_holder
+from raclette.system.loop import run_loop
 
 Preparation = Callable[[NodeConfigFile, Disk], AbstractAsyncContextManager[PreparedProcess]]
 _WITH_CLIENTS: Preparation = partial(prepare_process, serves_clients=True)
@@ -84,7 +84,7 @@ def _check_makeable(path: Path) -> None:
 
 def _check_writable(path: Path) -> None:
     if not os.access(path, os.W_OK):
-        raise _error(errno.EROFS if os.statvfs(path).f_flag & os.ST_RDONLY else errno.EACCES)
+        raise _error(errno.EROFS if is_mounted_read_only(path) else errno.EACCES)
 
 
 def _error(number: int) -> OSError:
@@ -93,8 +93,7 @@ def _error(number: int) -> OSError:
 
 def check_settings(settings: NodeConfigFile, prepare: Preparation = _WITH_CLIENTS) -> dict[str, str]:
     """Prepare a node as its start does, and return what it would run as. Raises what the start would."""
-    found: dict[str, str] = uvloop.run(_describe(settings, prepare))
-    return found
+    return run_loop(_describe(settings, prepare))
 
 
 async def _describe(settings: NodeConfigFile, prepare: Preparation) -> dict[str, str]:

@@ -32,7 +32,6 @@ from raclette.live.keyfile import load_or_create_key
 from raclette.live.logs import Logger
 from raclette.live.metrics import MetricsServer, make_registry
 from raclette.live.open_database import chain_identity, load_genesis, open_origin, read_genesis
-from raclette.live.process_usage import usable_cores
 from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
 from raclette.live.self_check_file import refuse_if_failed
@@ -62,6 +61,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 from raclette.store.rocks import RocksStore
+from raclette.system.usage import usable_cores
 
 _log = Logger("process")
 

@@ -1,14 +1,13 @@
 """Shutdown triggers of a node or tracker: signals, or the exit of the parent process."""
 
 import asyncio
-import os
 import signal
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from types import FrameType
 
-_CHUNK_BYTES = 4_096
+from raclette.system.processes import call_at_end_of_input
+from raclette.system.signals import SHUTDOWN_SIGNALS
 
 
 def end_when_told(end: Callable[[], None], *, with_input: bool = False) -> None:
@@ -23,15 +22,7 @@ def end_when_told(end: Callable[[], None], *, with_input: bool = False) -> None:
         with suppress(RuntimeError):  # the loop is closed
             loop.call_soon_threadsafe(end)
 
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in SHUTDOWN_SIGNALS:
         signal.signal(number, handle)
-    if not with_input:
-        return
-    source = sys.stdin.fileno()
-
-    def look() -> None:
-        if not os.read(source, _CHUNK_BYTES):
-            loop.remove_reader(source)
-            end()
-
-    loop.add_reader(source, look)
+    if with_input:
+        call_at_end_of_input(end)

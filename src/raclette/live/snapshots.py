@@ -23,6 +23,7 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.contract import Store
 from raclette.store.row_file import Row, write_rows
+from raclette.system.files import read_at
 
 # A snapshot is served to new callers until this many more blocks are final, or a term ends.
 FRESH_BLOCKS = 256
@@ -85,7 +86,7 @@ class SnapshotServer:
             return SnapshotPart()
         served.asked, offset = now, min(offset, served.size)
         try:
-            return SnapshotPart(served.id, served.size, offset, os.pread(served.file.fileno(), count, offset))
+            return SnapshotPart(served.id, served.size, offset, read_at(served.file.fileno(), count, offset))
         except OSError as error:
             raise PeerFault(NO_SNAPSHOT, "its snapshot cannot be read") from error
 

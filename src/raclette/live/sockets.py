@@ -6,6 +6,7 @@ import sys
 from collections.abc import Mapping
 
 from raclette.primitives.errors import ConfigError
+from raclette.system.network import prepare_listener
 
 _BACKLOG = 128
 # Every address of the machine, by IPv4 and IPv6.
@@ -92,7 +93,7 @@ def _listen(
     # The protocol must be given as TCP: asyncio sets TCP_NODELAY only then, and an answer would take 40 ms without.
     listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     try:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        prepare_listener(listener)
         if receive_bytes:
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_bytes)
         if place[0] == EVERYWHERE:

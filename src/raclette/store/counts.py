@@ -17,6 +17,7 @@ import orjson
 
 from raclette.store.contract import Table
 from raclette.store.synced import session_of
+from raclette.system.files import open_descriptor, write_at
 
 FILE_NAME = "raclette-counts"
 # A reader may come while the file is written, which takes microseconds.
@@ -92,9 +93,9 @@ class CountsFile:
     def __init__(self, folder: Path, tables: Mapping[Table, TableCounts]) -> None:
         """Create or truncate the file. Raises OSError."""
         self._tables = {table.value: counts for table, counts in tables.items()}
-        self._fd = os.open(folder / FILE_NAME, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
+        self._fd = open_descriptor(folder / FILE_NAME, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
         try:
-            os.pwrite(self._fd, b"\n", 0)
+            write_at(self._fd, b"\n", 0)
             # The file system has a clock; this package has none.
             self.since = int(os.fstat(self._fd).st_mtime)
             self._session = session_of(folder)
@@ -109,7 +110,7 @@ class CountsFile:
         rows = {name: _VALUES(counts) for name, counts in self._tables.items()}
         text = orjson.dumps({"session": self._session, "since": self.since, "columns": _COLUMNS, "tables": rows})
         with suppress(OSError):
-            os.pwrite(self._fd, b"%08x %b\n" % (crc32(text), text), 0)
+            write_at(self._fd, b"%08x %b\n" % (crc32(text), text), 0)
 
     def close(self) -> None:
         """Close the file. Idempotent."""

@@ -6,7 +6,7 @@ import shlex
 import sys
 from pathlib import Path
 
-from raclette.store.interpreters import python_program
+from raclette.system.interpreters import python_program
 
 # For each extra, a package that only it brings.
 _EXTRAS = {"lab": "distributed", "testing": "eth_tester"}

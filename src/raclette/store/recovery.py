@@ -6,7 +6,6 @@ otherwise the database is rejected unchanged.
 """
 
 import errno
-import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -22,6 +21,7 @@ from raclette.store.synced import Synced, is_open_here, read_note
 from raclette.store.tables import BUILT_IN, StoreOptions, column_families, database_options
 from raclette.store.view import View
 from raclette.store.wal import cut, follow, log_files
+from raclette.system.locks import lock_database
 
 
 def open_to_write(path: Path, options: StoreOptions = BUILT_IN) -> tuple[Rdict, int]:
@@ -99,12 +99,12 @@ def _alone(path: Path) -> Iterator[None]:
 
     This process must not have the database open, since closing the file would release its lock.
     """
-    fd = os.open(path / "LOCK", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
     try:
-        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        yield
+        fd = lock_database(path)
     except BlockingIOError:
         raise _in_use(path) from None
+    try:
+        yield
     finally:
         os.close(fd)
 

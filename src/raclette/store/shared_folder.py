@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
-from raclette.store.files import make_folder, move_file, private, sync_file, sync_folder, temporary_in
+from raclette.store.files import make_folder, move_file, private, temporary_in
 from raclette.store.paths import parse_path
+from raclette.system.files import sync_file, sync_folder
 
 FOLDER_VARIABLE = "RACLETTE_FILES"
 _NAME = re.compile("[0-9a-f]{64}")

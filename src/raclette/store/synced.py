@@ -14,8 +14,8 @@ from pathlib import Path
 from weakref import WeakSet
 from zlib import crc32
 
-from raclette.store.files import needs_full_sync, sync_file, sync_folder
 from raclette.store.wal import log_files, number_of
+from raclette.system.files import needs_full_sync, open_descriptor, sync_file, sync_folder, write_at
 
 FILE_NAME = "raclette-synced"
 # One sector of any disk, which is written whole or not at all.
@@ -48,7 +48,7 @@ class SyncedNote:
 
     def __init__(self, folder: Path, last: int) -> None:
         """Create the note with operation `last` as durable. Raises OSError."""
-        self._fd = os.open(folder / FILE_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        self._fd = open_descriptor(folder / FILE_NAME, os.O_RDWR | os.O_CREAT)
         try:
             newest = number_of(log_files(folder)[-1])
             self._start = f"{session_of(folder)} {os.fstat(self._fd).st_ino} {newest} {last} ".encode()
@@ -71,7 +71,7 @@ class SyncedNote:
         if last > self._last:
             self._last = last
             text = self._start + b"%d " % last
-            os.pwrite(self._fd, (text + b"%08x\n" % crc32(text)).rjust(NOTE_BYTES), 0)
+            write_at(self._fd, (text + b"%08x\n" % crc32(text)).rjust(NOTE_BYTES), 0)
 
     def is_in(self, folder: Path) -> bool:
         """Return whether this is the note of the database in `folder`. Raises OSError."""

@@ -5,7 +5,6 @@ for absent keys have a bloom filter. Options apply to new files; RocksDB reads f
 """
 
 import re
-import resource
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -15,6 +14,7 @@ from rocksdict import BlockBasedOptions, Cache, DBCompressionType, Options
 
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 from raclette.store.contract import Table
+from raclette.system.limits import open_files_allowed
 
 # Memory of one open database, in bytes: the demo runs five nodes on one machine, so a node stays well under 100 MiB.
 BLOCK_CACHE_BYTES = 16 * MEBIBYTE
@@ -111,8 +111,7 @@ BUILT_IN = StoreOptions()
 
 def open_files_max() -> int:
     """Return how many table files a database keeps open: a quarter of what this process may open, if that is less."""
-    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return OPEN_FILES_MAX if soft == resource.RLIM_INFINITY else max(1, min(OPEN_FILES_MAX, soft // 4))
+    return max(1, min(OPEN_FILES_MAX, open_files_allowed() // 4))
 
 
 def database_options(chosen: StoreOptions) -> Options:

@@ -18,9 +18,10 @@ from raclette.primitives.errors import StoreRefused
 from raclette.store.failures import refusal_in
 from raclette.store.files import visible
 from raclette.store.manifest import manifest_of
-from raclette.store.open_files import raise_limit
 from raclette.store.synced import Synced, read_note
 from raclette.store.wal import LogEnd, follow, kept_parts, log_files, torn
+from raclette.system.files import open_descriptor
+from raclette.system.limits import raise_limit
 
 # Retries if a writer changes its files during collection, which takes a few milliseconds.
 ATTEMPTS_MAX = 200
@@ -123,10 +124,10 @@ def _refused(said: str, error: OSError) -> StoreRefused:
 
 def _hold(file: Path) -> int:
     try:
-        return os.open(file, os.O_RDONLY | os.O_CLOEXEC)
+        return open_descriptor(file, os.O_RDONLY)
     except OSError as error:
         if error.errno != errno.EMFILE:
             raise
         # A large database has more files than a process may usually open; it may raise that itself, up to a limit.
         raise_limit()
-        return os.open(file, os.O_RDONLY | os.O_CLOEXEC)
+        return open_descriptor(file, os.O_RDONLY)

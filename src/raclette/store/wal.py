@@ -12,7 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from raclette.store.files import sync_file, visible
+from raclette.store.files import visible
+from raclette.system.files import sync_file
 
 BLOCK_BYTES = 32_768
 # A piece of a record: checksum, length, kind. A record that crosses blocks has several.

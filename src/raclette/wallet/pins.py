@@ -7,9 +7,7 @@ The wallet also remembers the addresses of other chains for which it has signed;
 """
 
 import asyncio
-import fcntl
 import json
-import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -20,6 +18,7 @@ from raclette.chain.genesis import Genesis
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.store.files import make_folder, write_file
 from raclette.store.text_files import read_json
+from raclette.system.locks import lock, lockable_folder
 from raclette.wallet.chain_facts import SAMPLE_MARK, is_sample_chain
 from raclette.wallet.client import RpcClient, as_url
 
@@ -223,13 +222,10 @@ class Pins:
     def _locked(self) -> Iterator[None]:
         """Create the folder, and keep other commands from changing it."""
         make_folder(self.folder)
-        handle = os.open(self.folder, os.O_RDONLY)
-        try:
+        with lockable_folder(self.folder) as fd:
             with suppress(OSError):  # a file system without locks
-                fcntl.flock(handle, fcntl.LOCK_EX)
+                lock(fd, waits=True)
             yield
-        finally:
-            os.close(handle)
 
     def _files(self) -> list[Path]:
         """List the pins. `glob` would take an unreadable folder for an empty one, which accepts any chain."""

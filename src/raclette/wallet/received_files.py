@@ -7,7 +7,8 @@ from pathlib import Path
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.shared_file import NAME_BYTES_MAX, PieceCipher, SharedFile, split_name
 from raclette.primitives.text import STEERING
-from raclette.store.files import check_replaceable, follow_link, move_file, private, sync_file, temporary_in
+from raclette.store.files import check_replaceable, follow_link, move_file, private, temporary_in
+from raclette.system.files import sync_file
 from raclette.wallet.download import NotFetched
 
 

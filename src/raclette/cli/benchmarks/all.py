@@ -3,7 +3,6 @@
 import json as plain_json
 import os
 import platform
-import resource
 import subprocess
 import sys
 import sysconfig
@@ -18,7 +17,8 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.output import VERDICT_FAILED, Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
+from raclette.system.usage import cpu_seconds_of_children
 
 
 class Row(NamedTuple):
@@ -172,10 +172,9 @@ def run(words: str) -> dict[str, Any]:
 
 
 def _cpu_seconds(words: str) -> float:
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    before = cpu_seconds_of_children()
     _call(words, {})
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    return cpu_seconds_of_children() - before
 
 
 def _call(words: str, place: dict[str, str]) -> subprocess.CompletedProcess[str]:

@@ -15,8 +15,8 @@ from raclette.cli.commands import examples
 from raclette.cli.options import given, refuse
 from raclette.cli.output import VERDICT_FAILED, Json, console, fail, flattened, one_line_errors, print_json, print_pairs
 from raclette.cli.progress_bars import progress_bar
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
+from raclette.system.usage import usable_cores
 
 PREPARED_BATCHES = 50  # of trie updates, drawn before the clock starts
 # Targets and references, each with where it comes from.

@@ -9,7 +9,7 @@ import typer
 from raclette.cli.benchmarks.commands import show
 from raclette.cli.commands import examples
 from raclette.cli.output import Json, console, one_line_errors
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 if TYPE_CHECKING:
     from raclette.dev.backend import DevBackend
@@ -45,9 +45,9 @@ def explorer(
     json: bool = Json,
 ) -> None:
     """Measure the CPU time of the explorer's pages and of live viewers while blocks arrive."""
-    import uvloop
+    from raclette.system.loop import run_loop
 
-    result = uvloop.run(_measure(blocks, viewers, tell=not json))
+    result = run_loop(_measure(blocks, viewers, tell=not json))
     show(result, json, f"explorer of {blocks:,} blocks, {viewers} viewers")
 
 

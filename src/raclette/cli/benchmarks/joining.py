@@ -3,7 +3,6 @@
 import asyncio
 import json as json_module
 import os
-import resource
 import shutil
 import subprocess
 import time
@@ -20,7 +19,8 @@ from raclette.cli.commands import examples
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import ConfigError
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
+from raclette.system.usage import cpu_seconds_of_children
 
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode
@@ -177,13 +177,13 @@ def _run(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
     from raclette.deploy.local_network import ProcessFailed
 
     own = {"RACLETTE_WALLET": str(scratch / "wallet"), "RACLETTE_PASSPHRASE": "only for this benchmark"}
-    before, began = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter()
+    before, began = cpu_seconds_of_children(), time.perf_counter()
     command = python_command("-m", "raclette", *arguments, "--json")
     ended = subprocess.run(command, env=os.environ | own, capture_output=True, encoding="utf-8", check=False)
-    after, seconds = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter() - began
+    after, seconds = cpu_seconds_of_children(), time.perf_counter() - began
     if ended.returncode:
         raise ProcessFailed(f"raclette {' '.join(arguments)}: {ended.stderr or ended.stdout}")
-    return json_module.loads(ended.stdout), seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    return json_module.loads(ended.stdout), seconds, after - before
 
 
 @asynccontextmanager

@@ -26,7 +26,7 @@ from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.ledger import best_machine
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import ETHER
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 ACCOUNTS, BATCH = 10, 100
 # Request kinds and their count multipliers: reads are so fast that more are needed to measure them.

@@ -14,8 +14,6 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-import uvloop
-
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
 from raclette.cli.progress_bars import progress_bar
@@ -34,6 +32,7 @@ from raclette.protocols import DEFAULT_PROTOCOL
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.http.server import RpcServer
 from raclette.store.files import write_file
+from raclette.system.loop import run_loop
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.secret_elections import organiser, trustee, voter
@@ -56,7 +55,7 @@ def measure(voters: int) -> dict[str, Any]:
     """Return the figures of one ballot and of an election."""
     one = _one_ballot()
     with tempfile.TemporaryDirectory() as folder:
-        election: dict[str, Any] = uvloop.run(_node(Path(folder), voters))
+        election: dict[str, Any] = run_loop(_node(Path(folder), voters))
     return one | election
 
 

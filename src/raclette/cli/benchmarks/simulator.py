@@ -8,7 +8,6 @@ from heapq import heappop, heappush
 from time import process_time
 from typing import Any
 
-from raclette.live.process_usage import peak_memory
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import mix64
 from raclette.sim.fast import choose_kernel
@@ -16,6 +15,7 @@ from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.miners import draw_power, make_miners
 from raclette.sim.pow import BLOCK_BYTES, PowRun, engine_run, make_wiring, run_model, run_pow
 from raclette.sim.relay_network import NODE_MASK
+from raclette.system.usage import peak_memory
 
 # The workload of SimBlock's paper: full blocks of 2019, every ten minutes.
 INTERVAL_MS = 600_000

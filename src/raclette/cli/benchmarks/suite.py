@@ -17,7 +17,7 @@ from raclette.cli.extras import need
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.store.installation import install_command
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 # Chains in the tests' own process, and what each needs beside web3.py.
 INSIDE = {"raclette.testing": ("raclette", ""), "RacletteBackend": ("raclette-tester", "eth_tester")}

@@ -4,9 +4,9 @@ from time import process_time
 from typing import Any
 
 from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
-from raclette.live.process_usage import peak_memory
 from raclette.protocols import DEFAULT_PROTOCOL, find_protocol
 from raclette.sim.engines.run import EnginesReport, EnginesRun, run_engines
+from raclette.system.usage import peak_memory
 
 PARAMETERS = find_protocol(DEFAULT_PROTOCOL).declared.no_timeouts
 # What the fast kernel should deliver with QUORUM at a hundred replicas.

@@ -3,7 +3,6 @@
 import asyncio
 import ctypes
 import os
-import signal
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +15,7 @@ from raclette.cli.options import given
 from raclette.cli.output import Json, console, errors, one_line_errors
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import importing
+from raclette.system.signals import cancel_on_end
 from raclette.wallet.rpc_errors import Unreachable
 
 if TYPE_CHECKING:  # help needs none of it
@@ -238,8 +238,6 @@ def dev(
     evm_*, anvil_* and hardhat_* change time and state. With --json: a line when ready, then one per block.
     """
     with importing():
-        import uvloop
-
         from raclette.cli.ethereum.dev_functions import FunctionNames
         from raclette.cli.ethereum.dev_screen import Screen
         from raclette.dev.backend import DevBackend
@@ -250,6 +248,7 @@ def dev(
         from raclette.rpc.config import RpcConfig
         from raclette.rpc.http.server import RpcServer
         from raclette.store.shared_folder import served_folder
+        from raclette.system.loop import run_loop
 
     for secret in (fork, mnemonic):
         hide_argument(secret)
@@ -281,7 +280,7 @@ def dev(
     try:
         # Ctrl-C, SIGTERM and closing the terminal are how it is meant to end.
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
-            uvloop.run(_run(backend, server, 0 if no_mining else block_time, seconds, screen))
+            run_loop(_run(backend, server, 0 if no_mining else block_time, seconds, screen))
         if state is not None:
             state = _write(state, backend.dev, began)
     finally:
@@ -332,10 +331,7 @@ async def _run(
     from raclette.dev.ledger import LazyMachineFactory
     from raclette.live.addresses import host_and_port
 
-    task = asyncio.current_task()
-    if task is not None:
-        for number in (signal.SIGTERM, signal.SIGHUP):
-            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
+    cancel_on_end(asyncio.current_task())
     try:
         host, taken = await server.start()
     except ConfigError as wrong:

@@ -17,9 +17,9 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.values import read_value
 from raclette.ledgers import DEFAULT_LEDGER
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
+from raclette.system.usage import usable_cores
 
 if TYPE_CHECKING:
     from raclette.lab.compare import Comparison, Row

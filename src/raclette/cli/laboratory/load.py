@@ -22,9 +22,9 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of
-from raclette.live.process_usage import used_per
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import keccak256
+from raclette.system.usage import used_per
 from raclette.wallet.client import RpcClient, RpcSocket
 
 # Transactions handed over in one request.

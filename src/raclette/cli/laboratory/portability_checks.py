@@ -18,7 +18,7 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.question import Question
 from raclette.primitives.units import SECOND
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 # Each costs half a second. A set of two has the same order in every other one, but samples make many sets.
 PLACES = 2

@@ -12,10 +12,10 @@ from raclette.cli.output import USAGE, VERDICT_FAILED, Json, console, fail, one_
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.values import read_values
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import parse_number
+from raclette.system.usage import usable_cores
 
 NODES_MAX, HOP_MAX_MS = 100, 60_000
 

@@ -250,7 +250,7 @@ def tell_outcomes(
 def _run_seeds(order: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
     """Return the finished outcomes in seed order, and whether all finished."""
     from raclette.lab.scenario import run_scenario, run_seed
-    from raclette.live.process_usage import usable_cores
+    from raclette.system.usage import usable_cores
 
     scenario, ended = order.scenario, list["Outcome"]()
     if len(scenario.seeds) == 1:

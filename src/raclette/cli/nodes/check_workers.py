@@ -19,12 +19,12 @@ import typer
 
 from raclette.chain.verify_blocks import CheckPlan, RangeReport, Reports, VerifyRange, split, verify_in_turn
 from raclette.cli.output import errors
-from raclette.live.process_usage import usable_cores
 from raclette.node.database_check import CheckedChain, range_verifier
 from raclette.primitives.errors import StoreRefused
 from raclette.store.contract import Reader, Table
 from raclette.store.rocks import RocksStore
 from raclette.store.view import View
+from raclette.system.usage import usable_cores
 
 if TYPE_CHECKING:
     from rich.progress import Progress

@@ -11,13 +11,13 @@ from raclette.primitives.gc_tuning import importing
 
 # Modules that `raclette node` imports on use. At import, none may start a thread, read a setting or draw a secret.
 _MODULES = (
-    "uvloop",
     "raclette.chain.compiled_functions",
     "raclette.explorer",
     "raclette.live.process",
     "raclette.live.process_limits",
     "raclette.rpc.http.server",
     "raclette.rpc.methods",
+    "raclette.system.loop",
     "raclette.webapp.server",
     f"raclette.protocols.{DEFAULT_PROTOCOL}.engine",
 )

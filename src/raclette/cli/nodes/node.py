@@ -72,13 +72,12 @@ def node(
     trust: Trust = "",
 ) -> None:
     """Run one node until it is interrupted. SIGTERM and Ctrl-C shut it down cleanly."""
-    import uvloop
-
     from raclette.live.config import NodeConfigFile, load_config
     from raclette.live.logs import set_up_logs
     from raclette.live.process_limits import check_threads, fitted
     from raclette.node.trusted_block import TrustedBlock
-    from raclette.store.open_files import raise_limit
+    from raclette.system.limits import raise_limit
+    from raclette.system.loop import run_loop
 
     settings = load_config(NodeConfigFile, config)
     if trust:
@@ -100,7 +99,7 @@ def node(
         if check:
             _print_check(settings)
         else:
-            uvloop.run(run_node(settings, end_with_input))
+            run_loop(run_node(settings, end_with_input))
 
 
 def _print_check(settings: "NodeConfigFile") -> None:
@@ -249,13 +248,12 @@ def _rpc_config(section: "RpcSection") -> "RpcConfig":
 @one_line_errors
 def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> None:
     """Run a tracker for peer discovery. A running network does not depend on it."""
-    import uvloop
-
     from raclette.live.config import TrackerConfigFile, load_config
     from raclette.live.logs import set_up_logs
     from raclette.live.process import run_tracker
     from raclette.live.process_limits import check_threads, fitted
-    from raclette.store.open_files import raise_limit
+    from raclette.system.limits import raise_limit
+    from raclette.system.loop import run_loop
 
     settings = load_config(TrackerConfigFile, config)
     _check_genesis(settings.tracker.genesis, config, "tracker.toml")
@@ -267,4 +265,4 @@ def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> 
 
     with restartable():
         check_threads()
-        uvloop.run(run_tracker(settings, with_input=end_with_input, on_ready=announce))
+        run_loop(run_tracker(settings, with_input=end_with_input, on_ready=announce))

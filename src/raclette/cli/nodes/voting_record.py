@@ -33,8 +33,8 @@ from raclette.protocols import find_protocol
 from raclette.protocols.terms import TermsEngine
 from raclette.store.contract import Table
 from raclette.store.database import Identity, open_existing
-from raclette.store.locks import lock_holder
 from raclette.store.rocks import RocksStore
+from raclette.system.locks import lock_holder
 
 RISK = (
     "This node has lost its voting record. Its last final block is {block}.",

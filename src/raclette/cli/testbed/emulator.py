@@ -12,10 +12,8 @@ standard input and output.
 """
 
 import asyncio
-import fcntl
 import json
 import os
-import struct
 import sys
 import time
 from collections import Counter, defaultdict
@@ -28,8 +26,8 @@ from raclette.primitives.units import SECOND
 from raclette.sim.models import NetworkModel, delay_number, delay_period, make_model, port_rates, transfer_times
 from raclette.sim.network import MILLION, Impairment, LinkFaults
 from raclette.sim.ports import FairPort, Transfer
+from raclette.system.network import open_tun
 
-_TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 # Largest packet; the devices split larger ones, so that a burst costs few system calls.
 MTU_BYTES = 16_000
 # Packets that wait at most; beyond it new ones are dropped, as a router's queue would.
@@ -38,17 +36,6 @@ QUEUE_MAX = 200_000
 CONTROL = -1
 # The stream of draws of a link's delay is this bit, the sender and the receiver.
 _STREAM_LINK = 1 << 48
-
-
-def open_tun(name: str) -> int:
-    """Create a TUN device in this namespace; return its non-blocking descriptor. Raises OSError."""
-    descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
-    except OSError:
-        os.close(descriptor)
-        raise
-    return descriptor
 
 
 class Emulator:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.cli.testbed.emulator import CONTROL, MTU_BYTES
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.models import NetworkSpec, RegionTable
-from raclette.store.interpreters import python_command
+from raclette.system.interpreters import python_command
 
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode

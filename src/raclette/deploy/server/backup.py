@@ -24,7 +24,8 @@ from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.contract import Table
 from raclette.store.database import open_existing
 from raclette.store.files import make_folder, move_file
-from raclette.store.locks import folder_locked, lock_holder
+from raclette.store.locks import folder_locked
+from raclette.system.locks import lock_holder
 
 FOLDER, DATA, KEY = "backup", "data", "node.key"
 _DAY_SECONDS = 24 * 60 * 60

@@ -11,7 +11,8 @@ from threading import RLock
 from zlib import crc32
 
 from raclette.primitives.units import MEBIBYTE
-from raclette.store.files import default_cache, visible
+from raclette.store.files import visible
+from raclette.system.files import default_cache
 
 # Size limits of one file and of the folder; the least recently used files are deleted first.
 FILE_BYTES_MAX = 256 * MEBIBYTE

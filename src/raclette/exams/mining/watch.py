@@ -1,11 +1,8 @@
 """Rules whose every call is limited in steps, repeated and recorded."""
 
-import signal
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import partial, wraps
 from reprlib import repr as shortened
-from threading import current_thread, main_thread
 from typing import Any
 
 from raclette.ledgers.steps import RUNNING, STEPS_MAX, OutOfSteps, Steps, make_room
@@ -16,6 +13,7 @@ from raclette.protocols.declaration import Values
 from raclette.protocols.mining import Rule
 from raclette.protocols.mining.chain_blocks import ChainBlock
 from raclette.protocols.mining.decisions import create
+from raclette.system.signals import alarm
 
 RETURNS = Question(
     "the rule's functions return values of the right type",
@@ -99,30 +97,11 @@ def _limited(call: str, function: Callable[..., Any], *arguments: object) -> Any
     steps = Steps(STEPS_MAX, CALLS_MAX)
     make_room()
     try:
-        with _alarm(steps):
+        with alarm(CALL_SECONDS, partial(OutOfSteps, steps), counts_cpu=False):  # `sleep` uses no steps
             return steps.call(function, *arguments)
     except OutOfSteps:
         limit = f"{STEPS_MAX:,} lines of Python" if steps.used > steps.limit else f"{CALL_SECONDS:g} s"
         raise Failure(RETURNS, f"{call} has not returned after {limit}") from None
-
-
-@contextmanager
-def _alarm(steps: Steps) -> Iterator[None]:
-    """Interrupt a call that uses no steps, as `sleep` does. Only the main thread can."""
-    if current_thread() is not main_thread():
-        yield
-        return
-
-    def interrupt(*_: object) -> None:
-        raise OutOfSteps(steps)
-
-    handler = signal.signal(signal.SIGALRM, interrupt)
-    timer = signal.setitimer(signal.ITIMER_REAL, CALL_SECONDS)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, *timer)
-        signal.signal(signal.SIGALRM, handler)
 
 
 def _argument(value: object) -> str:

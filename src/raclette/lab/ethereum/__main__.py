@@ -13,9 +13,9 @@ from raclette.lab.workers import Died, each
 from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.evm.machines import MACHINES
 from raclette.ledgers.evm.native.machine import kernels
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import CodeUnavailable
 from raclette.store.files import visible
+from raclette.system.usage import usable_cores
 
 # Most failures printed.
 _SHOWN = 20

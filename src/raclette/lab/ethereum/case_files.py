@@ -3,7 +3,6 @@
 This is not part of `__main__`, which a worker that is not forked cannot import.
 """
 
-import signal
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +16,7 @@ from raclette.lab.ethereum.state_cases import state_cases
 from raclette.lab.ethereum.transaction_cases import transaction_cases
 from raclette.lab.ethereum.verdict import Case
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
+from raclette.system.signals import alarm
 
 # The JSON key that identifies each kind of fixture.
 _KINDS = {"post": state_cases, "blocks": block_cases, "txbytes": transaction_cases}
@@ -58,10 +58,6 @@ def _cases_in(path: Path) -> Iterator[Case]:
                 yield from cases(name, test)
 
 
-def _give_up(*_: object) -> None:
-    raise _TooSlow
-
-
 def run(task: Task) -> Report:
     """Run the cases of one file."""
     if task.fence:
@@ -70,7 +66,6 @@ def run(task: Task) -> Report:
         enable_compiled_functions()  # the trie of a node that can compile; the plain run covers the other
     make, began = machine_called(task.machine), time.process_time()
     passed, failures = 0, []
-    signal.signal(signal.SIGPROF, _give_up)
     try:
         chosen = [case for case in _cases_in(task.path) if task.only in case.name]
     except ValueError as error:
@@ -89,11 +84,8 @@ def run(task: Task) -> Report:
 
 def _judge(case: Case, make: MachineFactory, seconds: float) -> str | None:
     try:
-        signal.setitimer(signal.ITIMER_PROF, seconds)
-        try:
+        with alarm(seconds, _TooSlow, counts_cpu=True):
             return case.run(make)
-        finally:
-            signal.setitimer(signal.ITIMER_PROF, 0)
     except _TooSlow:
         return f"not done after {seconds:g} s"
     except Exception as error:  # count it as a failure and continue

@@ -18,8 +18,8 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import machine_called
 from raclette.ledgers.evm.native.machine import kernels
 from raclette.ledgers.evm.schedule import opcodes_of
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import CodeUnavailable
+from raclette.system.usage import usable_cores
 
 # Seeds per worker task.
 _SHARE = 100

@@ -1,6 +1,5 @@
 """Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt."""
 
-import os
 import time
 from collections.abc import Callable, Iterable
 from contextlib import closing
@@ -21,12 +20,12 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import planted, run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.lab.workers import Died, each
-from raclette.live.process_usage import peak_memory, usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.checker import omitting
 from raclette.sim.measured_code import measured_code
+from raclette.system.usage import peak_memory, physical_memory, usable_cores
 
 # The size of the networks whose schedules are explored.
 NODES = 4
@@ -134,7 +133,7 @@ class Limits:
 
     def __init__(self, seconds: float, jobs: int) -> None:
         self.deadline = time.monotonic() + seconds if seconds else 0.0
-        self.memory = int(MEMORY_SHARE * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / jobs)
+        self.memory = int(MEMORY_SHARE * physical_memory() / jobs)
         self.ended = ""
 
     def for_part(self, place: int, jobs: int) -> "Limits":

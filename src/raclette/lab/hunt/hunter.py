@@ -19,9 +19,9 @@ from raclette.lab.hunt.tactic import Schedule
 from raclette.lab.hunt.tactics import TACTICS, check_tactics
 from raclette.lab.hunt.trial import draw_schedule, run_schedule
 from raclette.lab.mutants import find_mutant
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
+from raclette.system.usage import usable_cores
 
 # Failing seeds that are shrunk and drawn in one hunt: each for another checker.
 FINDINGS_MAX = 3

@@ -1,11 +1,8 @@
 """Execution of one seed; an exception or a timeout is reported as that seed's failure."""
 
-import signal
-import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
-from types import FrameType
 
 from raclette.lab.hunt.long_chain import grown
 from raclette.lab.hunt.omitted import drop_omitted
@@ -18,6 +15,7 @@ from raclette.lab.mutants import find_mutant
 from raclette.lab.mutants.planting import without_self_checks
 from raclette.primitives.errors import ConfigError
 from raclette.sim.harness.checker import omitting
+from raclette.system.signals import alarm
 
 # CPU seconds after which a run times out: six times the slowest correct run, a long absence under `mysticeti`.
 # Wall-clock time would cause false failures on a busy machine.
@@ -53,23 +51,9 @@ def planted(protocol: str, mutant: str) -> Iterator[None]:
         yield
 
 
-@contextmanager
-def at_most(seconds: float) -> Iterator[None]:
+def at_most(seconds: float) -> AbstractContextManager[None]:
     """Raise Endless inside the block after this many CPU seconds. Has no effect outside the main thread."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-
-    def stop(number: int, frame: FrameType | None) -> None:
-        raise Endless(f"not over after {seconds:g} CPU seconds")
-
-    before = signal.signal(signal.SIGPROF, stop)
-    signal.setitimer(signal.ITIMER_PROF, seconds)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_PROF, 0)
-        signal.signal(signal.SIGPROF, before)
+    return alarm(seconds, lambda: Endless(f"not over after {seconds:g} CPU seconds"), counts_cpu=True)
 
 
 def run_seed(

@@ -13,8 +13,9 @@ from typing import Any, TypeAlias
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError, decode, parse_json
-from raclette.store.files import sync_file, write_file
+from raclette.store.files import write_file
 from raclette.store.text_files import read_bytes, read_json
+from raclette.system.files import sync_file
 from raclette.version import UNIDENTIFIED, software
 
 Row: TypeAlias = dict[str, Any]

@@ -23,9 +23,9 @@ from typing import Any
 from raclette.lab.sweep.plan import Cell, Plan
 from raclette.lab.sweep.results import Journal, Row
 from raclette.lab.workers import Died, Workers
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.measured_code import MeasuredCode
+from raclette.system.usage import usable_cores
 from raclette.version import UNIDENTIFIED, software
 
 # Seconds to wait for the scheduler.

@@ -8,7 +8,8 @@ from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import SECRET_BYTES, AccountKey
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError, decode
-from raclette.store.files import create_file, exposure
+from raclette.store.files import create_file
+from raclette.system.files import exposure
 
 _OWNER_ONLY = 0o600
 # Keystores of all wallets have under a kilobyte.

@@ -18,9 +18,9 @@ from raclette.ledgers.poll.secret import claims
 from raclette.ledgers.poll.secret.actions import Cast
 from raclette.ledgers.poll.secret.queries import trustee_fingerprint
 from raclette.ledgers.poll.secret.records import CANCELLED, CLOSED, COUNTED
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import parse_address
+from raclette.system.usage import usable_cores
 from raclette.wallet.rpc_errors import MALFORMED
 from raclette.wallet.secret_elections.session import FINAL, Session
 

@@ -18,7 +18,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Border, Term, has_terms
 from raclette.rpc.methods.terms import describe_record, no_terms, reset_id
-from raclette.store.locks import lock_holder
+from raclette.system.locks import lock_holder
 
 RISK = (
     "A reset replaces the validators without their approval. Use it only if a quorum is lost for good.",

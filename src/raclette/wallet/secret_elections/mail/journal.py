@@ -11,8 +11,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from raclette.primitives.errors import ConfigError
-from raclette.store.files import create_file, sync_file
+from raclette.store.files import create_file
 from raclette.store.locks import folder_locked
+from raclette.system.files import sync_file
 
 HEADING = "raclette mail journal, format 1"
 UNCERTAIN, SENT, REFUSED = "uncertain", "sent", "refused"

@@ -10,13 +10,13 @@ import pytest
 from system_features import needs_proc
 
 from raclette.cli.laboratory.load_command import show
-from raclette.live import process_usage
-from raclette.live.process_usage import cpu_seconds_of, peak_memory, total, used_per
+from raclette.system import usage
+from raclette.system.usage import cpu_seconds_of, peak_memory, total, used_per
 
 
 @pytest.mark.parametrize(("system", "reported"), [("linux", 2_048), ("darwin", 2 << 20)])
 def test_peak_memory_is_in_bytes(monkeypatch: pytest.MonkeyPatch, system: str, reported: int) -> None:
-    monkeypatch.setattr(process_usage, "sys", SimpleNamespace(platform=system))
+    monkeypatch.setattr(usage, "sys", SimpleNamespace(platform=system))
     monkeypatch.setattr("resource.getrusage", lambda _: SimpleNamespace(ru_maxrss=reported))
     assert peak_memory() == 2 << 20
 
@@ -24,7 +24,7 @@ def test_peak_memory_is_in_bytes(monkeypatch: pytest.MonkeyPatch, system: str, r
 @needs_proc
 def test_cpu_time_comes_from_proc_or_psutil_or_is_unknown(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     assert cpu_seconds_of(os.getpid()) == pytest.approx(time.process_time(), rel=0.2)
-    monkeypatch.setattr(process_usage, "Path", lambda _: tmp_path / "absent")
+    monkeypatch.setattr(usage, "Path", lambda _: tmp_path / "absent")
     assert cpu_seconds_of(os.getpid()) == pytest.approx(time.process_time(), rel=0.2)
     monkeypatch.setitem(sys.modules, "psutil", None)
     assert cpu_seconds_of(os.getpid()) is None
@@ -49,14 +49,14 @@ def test_usable_cores_follow_affinity_and_quota(
     (tmp_path / "own").write_text("0::/job/step\n")
     for group, quota in quotas.items():
         (tmp_path / group / "cpu.max").write_text(f"{quota} 100000\n")
-    monkeypatch.setattr(process_usage, "_GROUPS", tmp_path)
-    monkeypatch.setattr(process_usage, "_OWN_GROUP", tmp_path / "own")
+    monkeypatch.setattr(usage, "_GROUPS", tmp_path)
+    monkeypatch.setattr(usage, "_OWN_GROUP", tmp_path / "own")
     monkeypatch.setattr(os, "cpu_count", lambda: 128)
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(8)), raising=False)
-    assert process_usage.usable_cores() == cores
+    assert usage.usable_cores() == cores
 
 
 def test_no_command_sizes_its_work_by_the_cores_of_the_machine() -> None:
-    root = Path(process_usage.__file__).parents[1]
+    root = Path(usage.__file__).parents[1]
     found = {str(path.relative_to(root)) for path in root.rglob("*.py") if b"cpu_count" in path.read_bytes()}
-    assert found == {"live/process_usage.py", "cli/benchmarks/all.py"}  # the latter describes the machine
+    assert found == {"system/usage.py", "cli/benchmarks/all.py"}  # the latter describes the machine

@@ -1,0 +1,4 @@
+"""What differs between operating systems: locks, durable files, child processes, signals, limits and the event loop.
+
+Only this package imports the modules that some system lacks. It imports nothing of Raclette, and raises OSError.
+"""

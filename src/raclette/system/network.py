@@ -1,0 +1,38 @@
+"""Options of listening sockets, and this machine's network devices."""
+
+import fcntl
+import os
+import socket
+import struct
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+
+# The request SIOCGIFADDR; the IPv4 address stands at this place of its `struct ifreq`.
+_GET_ADDRESS = 0xC0206921 if sys.platform == "darwin" else 0x8915
+_ADDRESS = slice(20, 24)
+_TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
+
+
+def prepare_listener(listener: socket.socket) -> None:
+    """Let a socket bind to a port at which closed connections linger, but not to one that another listens on."""
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+
+
+def interface_addresses() -> Iterator[str]:
+    """Yield the IPv4 address of each network interface."""
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        for _, name in socket.if_nameindex():
+            with suppress(OSError):
+                yield socket.inet_ntoa(fcntl.ioctl(probe, _GET_ADDRESS, struct.pack("40s", name.encode()))[_ADDRESS])
+
+
+def open_tun(name: str) -> int:
+    """Create a TUN device in this namespace; return its non-blocking descriptor. Raises OSError."""
+    descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
+    try:
+        fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
+    except OSError:
+        os.close(descriptor)
+        raise
+    return descriptor
