@@ -1,6 +1,7 @@
 """Tests of `raclette lab bench all`, which collects the benchmarks' figures, goals and references in one table."""
 
 import platform
+import re
 from pathlib import Path
 from typing import Any
 
@@ -8,6 +9,7 @@ import pytest
 
 from cli.shell import Shell
 from raclette.cli.benchmarks import all as bench_all
+from raclette.cli.benchmarks.etcd import COMPARED
 from raclette.cli.benchmarks.speed_page import renew
 from raclette.primitives.errors import ConfigError
 
@@ -44,26 +46,40 @@ def test_bench_all_compares_with_goals_and_runs_each_command_once(
     assert "18.2 times" in shown
 
 
-def test_speed_page_replaces_its_table_and_keeps_the_rest(
+def test_speed_page_fills_both_tables_from_one_run_and_keeps_the_rest(
     shell: Shell, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    said = {"share_of_limit": 0.6, "committed_per_s": 5_432.1, "hashes_per_s": 26_000_000, "ratio": 18.2}
-    monkeypatch.setattr(bench_all, "run", lambda _: said)
-    found = shell("bench", "all", "--only", "live", "--only", "mine", "--json").json
-    before = (Path(__file__).parents[2] / "docs/reference/performance.md").read_text()
+    own = dict(zip(COMPARED, (5_432.1, 500.0, 9.0, None), strict=True))
+    said = own | {
+        "share_of_limit": 0.6,
+        "outstanding": 1_000,
+        "with_rpc_load": {"committed_per_s": 2_716.0, "rpc_calls_per_s": 280.4, "readers": 4},
+        "etcd": dict(zip(COMPARED, (21_728.4, 100.0, 1.5, None), strict=True)),
+        "ratio_to_etcd": dict(zip(COMPARED, (0.25, 5.0, 6.0, None), strict=True)),
+    }
+    outputs = {"lab bench live --join": said, "lab bench mine": {"hashes_per_s": 26_000_000, "ratio": 18.2}}
+    monkeypatch.setattr(bench_all, "run", outputs.pop)
+    found = shell("bench", "all", "--only", "live", "--only", "single", "--only", "mine", "--json").json
+    before = (Path(__file__).parents[2] / "docs/reference/performance.md").read_text("utf-8")
     page = tmp_path / "performance.md"
-    page.write_text(before)
+    page.write_text(before, "utf-8")
     renew(page, found)
-    after = page.read_text()
+    after = page.read_text("utf-8")
     assert "| 0.6 (5,432 transfers/s) |" in after
+    assert "| writes a second, with 1,000 in flight | 5,432 | 21,728 | 4.0 times |" in after
+    assert "4 idle validators | 9 ms |" in after
+    assert "| latency of a single write (median) | 9.0 ms | 1.5 ms | 6.0 times |\n\n" in after
+    assert "keep 0.5 of their\nthroughput, and give 280 answers a second.\n\n<!-- /etcd" in after
     assert "| 26,000,000 /s (18.2 times as fast as hashlib) | `raclette lab bench mine` |\n\n<!-- /bench" in after
     assert f"Python {platform.python_version()} ({platform.python_compiler().strip()}, " in after
-    assert after.partition("<!-- bench")[0] == before.partition("<!-- bench")[0]
-    assert after.partition("<!-- /bench")[2] == before.partition("<!-- /bench")[2]
+    blocks = re.compile(r"(?s)<!-- (bench|etcd) -->.*<!-- /\1 -->")
+    assert blocks.sub("", after) == blocks.sub("", before)
 
-    with pytest.raises(ConfigError, match="failed: disk full"):
-        renew(page, found | {"rows": [found["rows"][0] | {"error": "disk full"}]})
-    assert page.read_text() == after
+    live = found["rows"][0]
+    for change, refusal in (({"error": "disk full"}, "failed: disk full"), ({"output": own}, "no figures of etcd")):
+        with pytest.raises(ConfigError, match=refusal):
+            renew(page, found | {"rows": [live | change]})
+        assert page.read_text("utf-8") == after
 
 
 @pytest.mark.slow

@@ -37,7 +37,7 @@ class Row(NamedTuple):
     at_most: bool = False
 
 
-LIVE = "lab bench live --join --no-etcd"
+LIVE = "lab bench live --join"
 MILLION = "lab bench sim --nodes 1000000 --blocks 20 --fidelity model"
 # Markers: measure the CPU time of the whole command; run with an empty compile cache.
 CPU_S, FRESH = "cpu seconds", "fresh:"
@@ -150,6 +150,8 @@ def measured(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, A
     told |= {"figure": figure, "unit": row.unit, "goal": row.goal, "at_most": row.at_most, "reached": reached}
     if row.key == "share_of_limit" and "committed_per_s" in said:
         told["committed_per_s"] = said["committed_per_s"]
+    if name == "live":
+        told["output"] = said  # with etcd's figures, if it is on the PATH
     if row.beside in said:
         told |= {"reference": REFERENCES[name], "ratio": said[row.beside]}
     return told

@@ -1,7 +1,7 @@
-"""Generator of the table of benchmarks in docs/reference/performance.md; run by `make speed`.
+"""Generator of the benchmarks' table and the comparison with etcd in docs/reference/performance.md; see `make speed`.
 
-Reads the output of `raclette lab bench all --json` on standard input. Replaces the table in the page that the argument
-names, or prints it if there is no argument.
+Reads the output of `raclette lab bench all --json` on standard input. Replaces both tables in the page that the
+argument names, or prints the first if there is no argument.
 """
 
 import json
@@ -10,8 +10,16 @@ from pathlib import Path
 from typing import Any
 
 from raclette.cli.benchmarks.all import shown
-from raclette.lab.compare.docs_page import renew_block
+from raclette.lab.compare.docs_page import replace_block
 from raclette.primitives.errors import ConfigError
+
+# Rows of the comparison with etcd: title, key in the output of `lab bench live`, and format.
+_COMPARED = (
+    ("writes a second, with {outstanding:,} in flight", "committed_per_s", "{:,.0f}"),
+    ("CPU time of each of these writes", "cpu_us_per_transaction", "{:,.0f} µs"),
+    ("latency of a single write (median)", "single_p50_ms", "{:.1f} ms"),
+    ("CPU time of a single write", "single_cpu_ms", "{:.1f} ms"),
+)
 
 
 def page(document: dict[str, Any]) -> str:
@@ -30,9 +38,38 @@ def page(document: dict[str, Any]) -> str:
     return "\n".join(lines)
 
 
+def comparison(document: dict[str, Any]) -> str:
+    """Return the row `live` beside etcd and RPC readers, as Markdown. Raises ConfigError if etcd was not measured."""
+    own: dict[str, Any] = next((row["output"] for row in document["rows"] if "output" in row), {})
+    if "etcd" not in own:
+        raise ConfigError(
+            "the run has no figures of etcd; expected etcd on the PATH, so that one run fills both tables"
+        )
+    lines = [
+        "These figures are from the same run as the four validators above.",
+        "",
+        "| | four `pbft` validators | etcd | etcd is better by |",
+        "|---|---:|---:|---:|",
+    ]
+    for title, key, form in _COMPARED:
+        if ratio := own["ratio_to_etcd"][key]:  # None on a system that reports no CPU times
+            better = 1 / ratio if key == "committed_per_s" else ratio
+            cells = (title.format_map(own), form.format(own[key]), form.format(own["etcd"][key]), f"{better:.1f} times")
+            lines.append(f"| {' | '.join(cells)} |")
+    readers = own["with_rpc_load"]
+    lines += [
+        "",
+        f"With {readers['readers']} clients that read full blocks, receipts, fee history and the pool, the validators "
+        f"keep {readers['committed_per_s'] / own['committed_per_s']:.1f} of their",
+        f"throughput, and give {readers['rpc_calls_per_s']:,.0f} answers a second.",
+    ]
+    return "\n".join(lines)
+
+
 def renew(path: Path, document: dict[str, Any]) -> None:
-    """Replace the table in the page at `path`, and keep the rest. Raises ConfigError and OSError."""
-    renew_block(path, "bench", page(document))
+    """Replace both tables in the page at `path`, or neither, and keep the rest. Raises ConfigError and OSError."""
+    text = replace_block(path.read_text(encoding="utf-8"), "bench", page(document))
+    path.write_text(replace_block(text, "etcd", comparison(document)), encoding="utf-8")
 
 
 if __name__ == "__main__":
