@@ -50,7 +50,7 @@ def test_missing_nonce_evicts_the_last_queued_transaction_of_its_sender(limit: s
         waiting.add(item, State({}))
     assert refusal(waiting, second).reason == ("account-limit" if "sender" in limit else "pool-full")
     waiting.add(first, State({}))
-    assert (waiting.of_sender(ANN), waiting.take_evicted()) == ([first, third], [fourth.hash])
+    assert (list(waiting.waiting(ANN)), waiting.take_evicted()) == ([(first, True), (third, False)], [fourth.hash])
 
 
 def test_queued_transaction_evicts_no_pending_one_whatever_it_offers() -> None:

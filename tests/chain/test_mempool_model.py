@@ -29,7 +29,7 @@ def expected_order(held: dict[bytes, Transaction], arrivals: dict[bytes, int], s
 
 
 def check(pool: Mempool, state: State, arrivals: dict[bytes, int]) -> None:
-    held = {item.hash: item for sender in SENDERS for item in pool.of_sender(sender)}
+    held = {item.hash: item for sender in SENDERS for item, _ in pool.waiting(sender)}
     assert len(held) == len(pool)
     stats = pool.stats()
     order = [item.hash for item in pool.candidates()]
@@ -38,7 +38,7 @@ def check(pool: Mempool, state: State, arrivals: dict[bytes, int]) -> None:
     assert stats["bytes"] == sum(item.size for item in held.values())
     assert all(pool.get(name) is item and pool.by_short_id(name[:8]) is item for name, item in held.items())
     for sender in SENDERS:
-        assert all((item.nonce or 0) >= state.entries[sender][0] for item in pool.of_sender(sender))
+        assert all((item.nonce or 0) >= state.entries[sender][0] for item, _ in pool.waiting(sender))
 
 
 def step(pool: Mempool, state: State, random: Random, mined: list[list[Transaction]], clock: int) -> State:
@@ -70,7 +70,7 @@ def step(pool: Mempool, state: State, random: Random, mined: list[list[Transacti
         # Senders without a transaction to return did not move; the others' lanes follow the state again.
     else:
         pool.expire(clock)
-        held = [item for sender in SENDERS for item in pool.of_sender(sender)]
+        held = [item for sender in SENDERS for item, _ in pool.waiting(sender)]
         if held:
             pool.discard(random.choice(held).hash)
     return state
@@ -87,10 +87,10 @@ def test_the_pool_equals_its_model_through_random_histories() -> None:
         arrivals: dict[bytes, int] = {}
         mined: list[list[Transaction]] = []
         for clock in range(300):
-            before = {item.hash for sender in SENDERS for item in pool.of_sender(sender)}
+            before = {item.hash for sender in SENDERS for item, _ in pool.waiting(sender)}
             state = step(pool, state, random, mined, clock)
             for sender in SENDERS:
-                for item in pool.of_sender(sender):
+                for item, _ in pool.waiting(sender):
                     if item.hash not in before:
                         arrivals[item.hash] = clock * 100 + next(
                             (place for place, other in enumerate(_newest(pool, before)) if other == item.hash), 0

@@ -1,8 +1,8 @@
 """Tests of run metrics: unfinished waits are censored, the warm-up is excluded, and unmeasured values are empty."""
 
 import pytest
+from sweep_figures import metric_figures
 
-from raclette.lab.report.sweep import metric_figures
 from raclette.lab.scenario import ScenarioError, run_seed, scenario_from, verdict
 from raclette.lab.scenario.metrics import measure
 from raclette.lab.sweep.axes import Axis

@@ -4,11 +4,12 @@ import re
 from pathlib import Path
 
 import pytest
+from sweep_figures import metric_figures
 
 from raclette.lab.figures import Bars, Heatmap, Line
 from raclette.lab.figures.page import div
 from raclette.lab.figures.picture import draw
-from raclette.lab.report.sweep import estimates, metric_figures, sweep_overview, write_sweep_report
+from raclette.lab.report.sweep import estimates, sweep_overview, write_sweep_report
 from raclette.lab.report.sweep_axes import dimensions
 from raclette.lab.sweep import Axis
 from raclette.lab.sweep.results import Row

@@ -6,10 +6,11 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from sweep_figures import metric_figures
 
 from raclette.lab.figures import Bars, Line
 from raclette.lab.report.statistics import Estimate, mean, single
-from raclette.lab.report.sweep import estimates, metric_figures, write_sweep_report
+from raclette.lab.report.sweep import estimates, write_sweep_report
 from raclette.lab.report.sweep_axes import Dimension, dimensions
 from raclette.lab.report.sweep_summary import formula_threshold, payoff, trend
 from raclette.lab.sweep import Axis, make_plan, parse_axis

@@ -45,7 +45,4 @@ def enable_compiled_functions() -> bool:
     return True
 
 
-# The former name, which benchmark scripts call.
-hash_quickly = enable_compiled_functions
-
 __all__ = ["enable_compiled_functions"]

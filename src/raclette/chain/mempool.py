@@ -225,11 +225,6 @@ class Mempool:
         nonce: int = self._ledger.query("nonce", [sender], state)
         return nonce
 
-    def of_sender(self, sender: bytes) -> list[Transaction]:
-        """Return the sender's pending and queued transactions in nonce order."""
-        lane = self._lanes.get(sender)
-        return [] if lane is None else [lane.entries[nonce].transaction for nonce in lane.nonces]
-
     def waiting(self, sender: bytes | None = None) -> Iterator[tuple[Transaction, bool]]:
         """Yield (transaction, is pending): all in order of arrival, or one sender's in nonce order."""
         entries: Iterable[Entry] = self._entries.values()

@@ -119,14 +119,6 @@ def _analyse(
     return results, shown, [*answer, _verdict(rows, [row for row in rows if row.get("error")])]
 
 
-def metric_figures(
-    rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str, labels: Mapping[str, str] | None = None
-) -> list[Figure]:
-    """Return the metric's curves (bars if no axis is numeric), and a heat map for two axes; none without estimates."""
-    rows, axes, labels = with_numeric_durations(rows, axes, labels or {})
-    return _figures(_Results(rows, axes, metric, labels))
-
-
 def estimates(rows: Iterable[Row], axes: Sequence[SweepAxis], metric: str) -> dict[Place, Estimate]:
     """Estimate the metric at each combination of values, keyed in the order of `axes`.
 

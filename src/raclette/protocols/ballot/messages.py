@@ -1,7 +1,7 @@
 """Ballot message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it."""
 
 from dataclasses import dataclass, replace
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -95,6 +95,3 @@ class Question:
     def claims(self) -> tuple[Claim, ...]:
         """Return no signatures: a false request only costs a bounded answer."""
         return ()
-
-
-BallotMessage: TypeAlias = Vote | Ballots | Candidate | Elected | Question

@@ -6,7 +6,7 @@ Committee members exchange `Daily` (inner engine messages) and `Signed`, followe
 
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -244,8 +244,3 @@ class FreshFruit:
     def claims(self) -> tuple[Claim, ...]:
         """Return no signatures: a fruit is authenticated by work."""
         return ()
-
-
-HybridMessage: TypeAlias = (
-    Daily | DailyBlock | Signed | Logged | Unproven | SnailBlock | SnailQuestion | SnailBlocks | Complaint | FreshFruit
-)
