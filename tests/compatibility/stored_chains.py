@@ -3,6 +3,8 @@
 A file is compressed JSON: a genesis, and for each block the transactions that its proposer was offered, the block, the
 outcome of each transaction, and answers of queries. Blocks have no seals or certificates.
 
+Backdate each new chain: give its blocks fixed timestamps at least a year in the past, never the clock's.
+
 A script that adds a chain:
 
     from stored_chains import Writer
