@@ -11,7 +11,16 @@ from required_programs import needs
 ROOT = Path(__file__).parents[1]
 FOLDERS = {".ci", ".github", "docs", "examples", "requirements", "spec", "src", "tests", "tools"}
 PAGES = {"ARCHITECTURE.md", "CHANGELOG.md", "CITATION.cff", "CONTRIBUTING.md", "LICENSE", "README.md", "SECURITY.md"}
-BUILD_FILES = {".dockerignore", ".gitignore", "Dockerfile", "MANIFEST.in", "Makefile", "pyproject.toml", "setup.py"}
+BUILD_FILES = {
+    ".dockerignore",
+    ".gitattributes",
+    ".gitignore",
+    "Dockerfile",
+    "MANIFEST.in",
+    "Makefile",
+    "pyproject.toml",
+    "setup.py",
+}
 # A relative path without a suffix that stands in for an option or a setting.
 DEFAULT_FOLDER = re.compile(r'(?:\bor |\belse |\breturn |\bdefault=)Path\(f?"((?:[\w-]|\{.*?\})+)"\)')
 

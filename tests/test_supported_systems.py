@@ -13,8 +13,6 @@ from packaging.requirements import Requirement
 from packaging.specifiers import SpecifierSet
 from packaging.utils import canonicalize_name
 
-from raclette.cli import main
-
 ROOT = Path(__file__).parents[1]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 VERSIONS = re.findall(r"Python :: (3\.\d+)", " ".join(PROJECT["classifiers"]))
@@ -30,14 +28,6 @@ def test_python_versions_agree_everywhere() -> None:
     assert f"python: {json.dumps(VERSIONS)}" in (ROOT / ".github/workflows/ci.yml").read_text()
     assert f"--python-version {VERSIONS[0]}\n" in (ROOT / "Makefile").read_text()
     assert subprocess.check_output([ROOT / ".ci/python", "versions"], text=True).split() == VERSIONS
-
-
-def test_command_line_names_wsl_on_windows(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    with monkeypatch.context() as windows:
-        windows.setattr(sys, "platform", "win32")
-        with pytest.raises(SystemExit, match="2"):
-            main()
-    assert re.fullmatch(r"error: .*WSL\n", capsys.readouterr().err)
 
 
 # Requirements

@@ -73,9 +73,9 @@ def test_tls_context_needs_no_proc() -> None:
 
 @pytest.mark.usefixtures("_no_proc")
 def test_tls_context_names_what_is_missing(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse() -> None:
+    def refuse(**_: object) -> None:
         raise FileNotFoundError(errno.ENOENT, "No usable temporary directory")
 
-    monkeypatch.setattr(tls.tempfile, "NamedTemporaryFile", refuse)
+    monkeypatch.setattr(tls.tempfile, "TemporaryDirectory", refuse)
     with pytest.raises(ConfigError, match="needs /proc or a folder for temporary files"):
         tls.context_for(bytes(32), server=False)

@@ -20,6 +20,8 @@ from raclette.wallet.received_files import Destination
 
 # Pictures, tables and reports of a command, which can be made again; logs; copies of a view; files within a draft.
 _OUTPUTS = {
+    "cli/benchmarks/speed_page.py",
+    "live/transport/tls.py",
     "cli/laboratory/playback.py",
     "cli/laboratory/scenarios.py",
     "cli/laboratory/sim.py",

@@ -32,6 +32,7 @@ _OWN = {
     "cli/app.py",
     "cli/benchmarks/all.py",
     "cli/benchmarks/etcd.py",
+    "cli/benchmarks/speed_page.py",
     "cli/ethereum/dev.py",
     "cli/manual.py",
     "deploy/local_network.py",
@@ -61,6 +62,17 @@ def test_source_reads_user_files_through_text_files_and_names_every_encoding() -
         if re.search(r"\.(?:read|write)_text\(|open\(.*\"[rwax]", text):
             for call in (node for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Call)):
                 assert not _asks_the_locale(call), f"{name}:{call.lineno}: say which encoding"
+                assert not _asks_for_line_ends(call), f"{name}:{call.lineno}: say which newline"
+
+
+def _asks_for_line_ends(call: ast.Call) -> bool:
+    """Writes text without `newline`, which would give CRLF on Windows."""
+    if any(keyword.arg == "newline" for keyword in call.keywords):
+        return False
+    function = getattr(call.func, "attr", getattr(call.func, "id", ""))
+    modes = {part.value for part in call.args if isinstance(part, ast.Constant)}
+    is_method = isinstance(call.func, ast.Attribute)
+    return (function == "write_text" and is_method) or (function in ("open", "fdopen") and bool(modes & {*"wax"}))
 
 
 def _asks_the_locale(call: ast.Call) -> bool:

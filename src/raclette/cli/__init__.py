@@ -6,9 +6,6 @@ import sys
 
 def main() -> None:
     """Run the command line. Everything is imported here, so that `import raclette` stays light."""
-    if sys.platform == "win32":
-        print("error: Raclette needs Linux or macOS; on Windows, install and run it in WSL", file=sys.stderr)
-        raise SystemExit(2)
     if sys.argv[1:] == ["--version"]:  # importing Typer would take longer than the answer
         print_version()
         return
@@ -22,7 +19,7 @@ def main() -> None:
     prepare_streams()
     from raclette.cli.app import app
 
-    app()
+    app(windows_expand_args=False)  # Click would expand *, ~ and %NAME% in every argument, even in a message
 
 
 def print_version() -> None:

@@ -13,7 +13,7 @@ from typer.main import get_command
 
 from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
-from raclette.cli.commands import ENTRIES, HABITS, INSTEAD, LISTING, OLD, Words, below, examples, find
+from raclette.cli.commands import ENTRIES, HABITS, INSTEAD, LISTING, NOT_ON_WINDOWS, OLD, Words, below, examples, find
 from raclette.cli.design_options import with_own_options
 from raclette.cli.help_text import help_of
 from raclette.primitives.errors import Misuse
@@ -92,6 +92,10 @@ class Group(TyperGroup):
             if ctx.resilient_parsing:
                 return None, None, rest
             _refuse_unknown(path, rest[0])
+        if " ".join(path[:2]) in NOT_ON_WINDOWS and not ctx.resilient_parsing:
+            from raclette.deploy.windows_limits import refuse_on_windows
+
+            refuse_on_windows(f"`raclette {' '.join(path[:2])}`")
         name, command = " ".join(path[len(self.path) :]), load(path)
         if ENTRIES[path].function and not ctx.resilient_parsing:
             rest = with_own_options(path, rest)

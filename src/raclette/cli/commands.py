@@ -216,6 +216,8 @@ ENTRIES: Mapping[Words, Entry] = {tuple(one.name.split()): one for section in SE
 OLD: Mapping[Words, Words] = {tuple(entry.old.split()): path for path, entry in ENTRIES.items() if entry.old}
 # Groups that run their `list` when typed alone; the others show their help.
 LISTING = frozenset({("lab",), ("scenarios",)})
+# Commands and groups that refuse on Windows. Other commands refuse single options.
+NOT_ON_WINDOWS = ("node backup", "node publish", "node restore", "db restore", "lab testbed", "lab bench")
 
 
 def find(words: Sequence[str]) -> tuple[Words, list[str]]:

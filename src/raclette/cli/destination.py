@@ -1,11 +1,11 @@
 """The chain for which a command signs: it must be the one that the wallet knows at the node's address."""
 
-import shlex
 from contextlib import suppress
 from pathlib import Path
 
 from raclette.cli.output import errors
 from raclette.primitives.errors import ConfigError
+from raclette.system.shell import quote
 from raclette.wallet.chain_facts import fingerprint_of, is_sample_chain
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import OtherChain, Pins, node_of, pin_first_use
@@ -19,7 +19,7 @@ async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = Non
         return pins.expect(shown, given, client.url).fingerprint
     if (known := pins.chain_at(client.url)) is None or known == shown:
         return shown
-    node, option = node_of(client.url), f"--wallet {shlex.quote(str(wallet))}"
+    node, option = node_of(client.url), f"--wallet {quote(str(wallet))}"
     if await is_sample_chain(client):
         kind, command = "the sample chain", f"raclette wallet pin --forget {node} {option}"
     else:

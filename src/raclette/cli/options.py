@@ -1,12 +1,12 @@
 """Detection of explicitly given options, so that an inapplicable one is rejected instead of ignored."""
 
-import shlex
 from collections.abc import Collection
 from typing import Any
 
 import typer
 
 from raclette.primitives.errors import ConfigError
+from raclette.system.shell import command_line
 
 # Option spellings that differ from their parameter names.
 _WRITTEN = {"put": "set", "start": "from", "stop": "to", "simulate": "sim"}
@@ -29,7 +29,7 @@ def typed(context: typer.Context) -> str:
             value = context.params[parameter.name]
             for one in value if isinstance(value, list | tuple) else [value]:
                 words += _typed(parameter, one)
-    return shlex.join(words)
+    return command_line(words)
 
 
 def _typed(parameter: Any, value: Any) -> list[str]:

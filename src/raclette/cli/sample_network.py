@@ -2,7 +2,6 @@
 
 import os
 import re
-import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
@@ -15,6 +14,7 @@ from raclette.cli.shared_options import DEFAULT_RPC
 from raclette.deploy.running_networks import RunningNetwork, running_networks
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.store.paths import parse_path
+from raclette.system.shell import quote
 from raclette.wallet.folder import SAMPLE_PASSPHRASE, UnknownAccount, default_folder, keystores_in
 
 RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"
@@ -135,7 +135,7 @@ def _is_wallet_of(network: RunningNetwork, wallet: str) -> bool:
 
 
 def _wallet_option(network: RunningNetwork) -> str:
-    return f"--wallet {shlex.quote(str(network.wallet))}"
+    return f"--wallet {quote(str(network.wallet))}"
 
 
 @contextmanager

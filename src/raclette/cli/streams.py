@@ -5,6 +5,8 @@ import json
 import sys
 from io import TextIOWrapper
 
+from raclette.system.streams import normalise_streams
+
 # ASCII replacements for the characters of our own texts and tables.
 _PLAIN = {"…": "...", "–": "-", "—": "-", "−": "-", "→": "->", "“": "'", "”": "'", "’": "'", "·": "*", "×": "x"}
 _SPELLED_OUT = "raclette-spelled-out"
@@ -12,6 +14,7 @@ _SPELLED_OUT = "raclette-spelled-out"
 
 def prepare_streams() -> None:
     """Install error handlers so that no character raises an encoding error on the standard streams."""
+    normalise_streams()
     codecs.register_error(_SPELLED_OUT, _spell_out)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):

@@ -23,6 +23,7 @@ from raclette.deploy.ports import claim_port
 from raclette.deploy.sample_faucet import sample_payer
 from raclette.deploy.state_sync import Display, Synced, SyncOptions, check_file, sync_state
 from raclette.deploy.tracker_names import find_holder
+from raclette.deploy.windows_limits import refuse_on_windows
 from raclette.live.addresses import host_and_port, parse_host_port, parse_peer
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.database_swap import finish_swap
@@ -46,7 +47,7 @@ from raclette.rpc.methods.terms import reset_id
 from raclette.store.database import open_existing
 from raclette.store.files import create_file, make_folder, visible, write_file
 from raclette.store.text_files import read_text
-from raclette.system.files import sync_file, sync_folder
+from raclette.system.files import rename, sync_file, sync_folder
 from raclette.system.interpreters import python_program
 from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.folder import Account, Wallet
@@ -135,6 +136,8 @@ def join_network(
         for warning in _address_warnings(joined, source):
             user.say(f"warning: {warning}")
         return _synced(joined, source, sync, user)
+    if source.first.first > 1 and not sync.full_history:
+        refuse_on_windows(f"joining by a snapshot, since {where} has pruned its blocks,")
     _check_resets(source, resets, "add --reset FILE")
     _check_choice(wallet, account)
     if name and ask_name is not None:
@@ -240,11 +243,11 @@ def _drafting(place: Path) -> Iterator[Path]:
             raise ConfigError(f"{place} has got other files meanwhile, and nothing is overwritten")
         if place.exists():
             for path in sorted(draft.iterdir(), key=lambda path: path.name == CONFIG):
-                path.rename(place / path.name)
+                rename(path, place / path.name)
             sync_folder(place)
         else:
             make_folder(place.parent, is_private=False)
-            draft.rename(place)
+            rename(draft, place)
             sync_folder(place.parent)
 
 

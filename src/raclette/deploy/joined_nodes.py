@@ -15,7 +15,7 @@ from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.database import open_existing
 from raclette.store.files import visible
 from raclette.store.text_files import read_toml
-from raclette.system.locks import lock_holder
+from raclette.system.locks import lock_holder, process_called
 from raclette.wallet.chain_facts import SAMPLE_MARK
 
 GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
@@ -37,8 +37,8 @@ def default_folder(chain: ChainIdentity) -> Path:
     for folder in _default_folders(Path(), chain):
         if (process := lock_holder(folder / DATA / "db")) and _has_other_sample(folder, chain):
             raise StoreRefused(
-                f"the node in {folder} still runs on another sample chain, as process {process}; stop it with Ctrl-C "
-                "and repeat this command, or name another folder with --folder to run both"
+                f"the node in {folder} still runs on another sample chain, as {process_called(process)}; stop it with "
+                "Ctrl-C and repeat this command, or name another folder with --folder to run both"
             )
     return own
 

@@ -33,7 +33,7 @@ from raclette.protocols.terms import Term, has_terms
 from raclette.store.files import create_file, make_folder, visible
 from raclette.store.locks import folder_locked
 from raclette.store.text_files import read_toml
-from raclette.system.locks import lock_holder
+from raclette.system.locks import lock_holder, process_called
 
 # Initial balance of the first node's faucet: enough for a hundred new accounts.
 FAUCET_COINS = 10_000
@@ -53,7 +53,8 @@ def claimed(folder: Path) -> Iterator[None]:
     for database in visible(folder, "*/db"):
         if holder := lock_holder(database):
             raise StoreRefused(
-                f"{folder}: {database.parent.name} runs already, as process {holder}; stop it, or name another --folder"
+                f"{folder}: {database.parent.name} runs already, as {process_called(holder)}; stop it, or name "
+                "another --folder"
             )
     with folder_locked(folder, "another `raclette up` has it; stop that, or name another --folder"):
         yield

@@ -16,7 +16,7 @@ from typing import IO
 from raclette.store.files import claim_folder
 from raclette.system.files import default_cache, user_id
 from raclette.system.locks import lock
-from raclette.system.network import prepare_listener
+from raclette.system.network import LOCAL_CONNECT_SECONDS, prepare_listener
 
 # Between the well-known ports and the ephemeral range (Linux: 32768 to 60999).
 FIRST, END = 20_000, 32_000
@@ -125,7 +125,7 @@ def can_listen(port: int, host: str = _LOOPBACK) -> bool:
     """Return whether a server can have the port. Unlike for `is_free`, a closed connection may linger there."""
     # With SO_REUSEADDR, macOS lets a socket bind to loopback although another listens there on all addresses.
     with socket.socket() as probe:
-        probe.settimeout(1)
+        probe.settimeout(LOCAL_CONNECT_SECONDS)
         if probe.connect_ex((host, port)) == 0:
             return False
     with socket.socket() as probe:

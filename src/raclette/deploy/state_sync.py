@@ -13,6 +13,7 @@ from typing import NamedTuple, Protocol
 from raclette.chain.archive import HEAD_KEY, Archive, read_kept
 from raclette.chain.limits import RETENTION
 from raclette.deploy.block_ranges import ask_nodes, find_gap
+from raclette.deploy.windows_limits import refuse_on_windows
 from raclette.live.addresses import host_and_port
 from raclette.live.backup import explained
 from raclette.live.config import NodeConfigFile
@@ -166,6 +167,7 @@ def _from_peers(
         return Synced("blocks", f"the node has {known.final.number:,} blocks, and {where} has the next ones")
     if not (is_needed or options.from_snapshot or config.node.keep_blocks):
         return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")
+    refuse_on_windows("replacing the database by a snapshot")
     if is_needed:
         user.say(f"{where} has pruned the blocks below {first:,}, so this node takes a snapshot")
         user.say("To get the blocks from its peers instead, join with --full-history.")

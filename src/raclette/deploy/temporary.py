@@ -1,6 +1,5 @@
 """Temporary folder of a local network, which is preserved if it holds keys that the user made or a secret election."""
 
-import shlex
 import shutil
 import tempfile
 from collections.abc import Collection, Iterable
@@ -11,6 +10,7 @@ from raclette.deploy.kept_network import has_secret_election
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder
 from raclette.store.paths import parse_path
+from raclette.system.shell import quote
 from raclette.wallet.folder import TEMPORARY_PREFIX, Wallet, keystores_in
 
 # Destination of folders that hold the user's keys.
@@ -47,7 +47,7 @@ class TemporaryNetwork:
             return "its chain and its wallet are deleted; --folder NAME keeps them"
         names = ", ".join(path.stem for path in self.own_keys)
         cause = f"the wallet has keys that you made ({names})" if names else "the chain has a secret election"
-        return f"kept, since {cause}: raclette up --folder {shlex.quote(str(self.kept))}"
+        return f"kept, since {cause}: raclette up --folder {quote(str(self.kept))}"
 
 
 def find_own_keys(wallet: Path, known: Collection[bytes]) -> list[Path]:

@@ -28,6 +28,8 @@ T = TypeVar("T")
 
 # Interval at which a peer that leaves checks whether its values have arrived.
 DELIVERY_POLL_SECONDS = 0.05
+# On Windows, Ctrl-C takes effect only when a wait for a lock has ended.
+_WAIT_SECONDS_MAX = 0.5
 
 
 class PeerNode:
@@ -203,8 +205,11 @@ class PeerNode:
                 return False
 
     def _wait_for_news(self, seen: int, seconds: float) -> bool:
+        deadline = time.monotonic() + seconds
         with self._news:
-            return self._news.wait_for(lambda: self._seen != seen, seconds)
+            while self._seen == seen and (left := deadline - time.monotonic()) > 0:
+                self._news.wait(min(left, _WAIT_SECONDS_MAX))
+            return self._seen != seen
 
     async def _tell_news(self) -> None:
         notices = self.host.subscribe(NewHead, Noted)

@@ -40,7 +40,7 @@ from raclette.store.row_file import FRAME_BYTES, Row, RowReader, write_rows
 from raclette.store.stats import table_stats
 from raclette.store.tables import StoreOptions
 from raclette.system.files import sync_file
-from raclette.system.locks import lock_holder
+from raclette.system.locks import lock_holder, process_called
 
 KIND, STAGING = "backup", "db.restoring"
 # Rows between two reports of progress, and most rows of one batch.
@@ -140,7 +140,7 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
 def _check_free(database: Path) -> None:
     finish_swap(database.parent)
     if holder := lock_holder(database):
-        raise StoreRefused(f"{database}: in use by a running node, process {holder}; nothing was changed")
+        raise StoreRefused(f"{database}: in use by a running node, {process_called(holder)}; nothing was changed")
     if (database.parent / "CURRENT").exists():
         raise StoreRefused(f"{database.parent}: is a database; expected a node's data_dir that has none")
     if database.is_symlink() or (database.exists() and visible(database)):

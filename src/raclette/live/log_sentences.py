@@ -27,6 +27,7 @@ _SENTENCES = {
     "values-undelivered": "{name} leaves with values that no other peer has confirmed: {count:,}, such as {value}. "
     "Connect again to deliver them; after `close`, only a folder keeps them.",
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
+    "for-study-only": "{why}",
     "unsafe-genesis": "{what}",
 }
 # The health state `slow` reports a stall that matters.

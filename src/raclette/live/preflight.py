@@ -22,7 +22,7 @@ from raclette.store.recovery import check_current
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import StoreOptions
 from raclette.system.files import is_mounted_read_only
-from raclette.system.locks import lock_holder
+from raclette.system.locks import lock_holder, process_called
 from raclette.system.loop import run_loop
 
 Preparation = Callable[[NodeConfigFile, Disk], AbstractAsyncContextManager[PreparedProcess]]
@@ -108,5 +108,5 @@ async def _describe(settings: NodeConfigFile, prepare: Preparation) -> dict[str,
             "node": process.node.node_id.hex() if settings.key_path.exists() else new_key,
         }
     if disk.holder:  # the script `start` looks for the words "as process"
-        return found | {"runs": f"as process {disk.holder}; ports in use are taken to be its own"}
+        return found | {"runs": f"as {process_called(disk.holder)}; ports in use are taken to be its own"}
     return found | {key: host_and_port(*place) for key, place in addresses_of(settings, serves_clients=True).items()}

@@ -61,6 +61,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 from raclette.store.rocks import RocksStore
+from raclette.system.processes import CAN_PASS_SOCKETS
 from raclette.system.usage import usable_cores
 
 _log = Logger("process")
@@ -258,7 +259,7 @@ async def prepare_process(
             watched,
             config.limits.peer_budget(),
             shared,
-            signature_process=usable_cores() > 1,
+            signature_process=CAN_PASS_SOCKETS and usable_cores() > 1,
         )
         host = LiveHost(
             node,

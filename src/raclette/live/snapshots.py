@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 from raclette.live.logs import Logger
 from raclette.live.transport.bootstrap import NO_SNAPSHOT, SnapshotPart
@@ -134,7 +134,7 @@ class SnapshotServer:
 
     def _written(self, moment: Moment) -> tuple[BinaryIO, bytes, int]:
         """Return the new file, its last checksum and its size. Runs in a thread."""
-        file = tempfile.TemporaryFile(dir=self._folder)  # noqa: SIM115
+        file: Any = tempfile.TemporaryFile(dir=self._folder)  # noqa: SIM115  # a wrapper on Windows
         try:
             write_rows(file, moment.manifest, self._paced(moment.rows()))
             file.seek(-HASH_BYTES, os.SEEK_END)

@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from raclette.primitives.errors import ConfigError
 from raclette.system.network import prepare_listener
 
+# The cause in the error of `bind`, which `up` finds in its nodes' logs. Windows has its own words in each language.
+PORT_IN_USE = "Address already in use"
 _BACKLOG = 128
 # Every address of the machine, by IPv4 and IPv6.
 EVERYWHERE = "::"
@@ -48,6 +50,8 @@ def bind(
             return listener
     except (OSError, OverflowError, UnicodeError) as error:
         reason = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
+        if isinstance(error, OSError) and error.errno == errno.EADDRINUSE:
+            reason = PORT_IN_USE
         raise ConfigError(f"{key}: cannot listen on {host}:{port}: {reason}") from error
 
 

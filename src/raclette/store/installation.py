@@ -2,11 +2,11 @@
 
 import json
 import re
-import shlex
 import sys
 from pathlib import Path
 
 from raclette.system.interpreters import python_program
+from raclette.system.shell import program, quote
 
 # For each extra, a package that only it brings.
 _EXTRAS = {"lab": "distributed", "testing": "eth_tester"}
@@ -23,9 +23,9 @@ def install_command(extra: str) -> str:
             extras = ",".join(name for name, package in _EXTRAS.items() if name == extra or _origins(package))
             if re.search(r"\[[^\]]*\blocked\b", Path(sys.prefix, marker).read_text("utf-8")):
                 extras += ",locked"  # it brings no package, so only the tool's own record shows it
-            return f"{command} " + shlex.quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
-    python = shlex.quote(python_program())
-    command = f"{python} -m pip install" if _origins("pip") else f"uv pip install --python {python}"
+            return f"{command} " + quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
+    python = python_program()
+    command = f"{program(python)} -m pip install" if _origins("pip") else f"uv pip install --python {quote(python)}"
     # Both satisfy the bare name with the installed package. Without one they would ask an index, which has no Raclette.
     return f"{command} 'raclette[{extra}]{' @ SOURCE' if source is None else ''}'"
 

@@ -11,6 +11,7 @@ from urllib.parse import unquote
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare
+from raclette.system import IS_WINDOWS
 
 _HERE = Path()
 # Linux's limit.
@@ -78,8 +79,8 @@ def _without_scheme(text: str) -> str:
 
 def _without_backslashes(path: str, text: str) -> str:
     """Convert Windows separators to slashes and remove shell escapes."""
-    if os.name == "nt":
-        return path
+    if IS_WINDOWS:
+        return path[1:] if _DRIVE.match(path, 1) and path[0] == "/" else path  # as in file:///C:/folder
     if _DRIVE.match(path.lstrip("/")) or path.startswith("\\\\"):
         raise ConfigError(f"{text!r} is a path of Windows; accepted: a path on this machine, which has no such drives")
     path = _ESCAPED.sub(r"\1", path)

@@ -21,7 +21,7 @@ from raclette.store.synced import Synced, is_open_here, read_note
 from raclette.store.tables import BUILT_IN, StoreOptions, column_families, database_options
 from raclette.store.view import View
 from raclette.store.wal import cut, follow, log_files
-from raclette.system.locks import lock_database
+from raclette.system.locks import lock_database, lock_holder
 
 
 def open_to_write(path: Path, options: StoreOptions = BUILT_IN) -> tuple[Rdict, int]:
@@ -153,6 +153,8 @@ def _in_use(path: Path) -> StoreRefused:
 def _refusal(path: Path, text: str) -> RacletteError:
     """Classify RocksDB's failure to open by its text, since it has no error codes."""
     if "LOCK" in text and ("lock hold by current process" in text or os.strerror(errno.EAGAIN) in text):
+        return _in_use(path)
+    if "Failed to create lock file" in text and lock_holder(path):  # Windows gives the cause in the user's language
         return _in_use(path)
     if "Column families not opened" in text:
         unknown = text.partition("Column families not opened:")[2].strip()

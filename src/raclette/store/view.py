@@ -20,6 +20,7 @@ from raclette.store.files import visible
 from raclette.store.manifest import manifest_of
 from raclette.store.synced import Synced, read_note
 from raclette.store.wal import LogEnd, follow, kept_parts, log_files, torn
+from raclette.system import IS_WINDOWS
 from raclette.system.files import open_descriptor
 from raclette.system.limits import raise_limit
 
@@ -37,7 +38,8 @@ class View:
         self.ending: LogEnd | None = None
         self._source, self._fds = source, list[int]()
         failures: list[StoreRefused] = []
-        ways: list[Callable[[Path, Path], object]] = [self._link_held] if _HELD.is_dir() else [os.link, shutil.copyfile]
+        has_proc = not IS_WINDOWS and _HELD.is_dir()
+        ways: list[Callable[[Path, Path], object]] = [self._link_held] if has_proc else [os.link, shutil.copyfile]
         for way, place in product(ways, (None, source.parent)):
             try:
                 self.folder = Path(tempfile.mkdtemp(prefix="raclette-view-", dir=place))

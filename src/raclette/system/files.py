@@ -1,33 +1,101 @@
 """Descriptors, syncs and permissions of files. `store/files.py` builds atomic writes from them."""
 
 import errno
-import fcntl
 import os
+import re
 import stat
 import sys
+import threading
+import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING, BinaryIO
 
+if sys.platform == "win32":
+    from raclette.system import windows
+if TYPE_CHECKING or sys.platform != "win32":
+    import fcntl
+
+# How long Windows waits for another program, such as a virus scanner, to close a file that is to be renamed or deleted.
+HELD_SECONDS_MAX = 5.0
+_HELD_PAUSE_SECONDS = 0.02
 # How a file system says that it lacks a kind of sync. Any other error means that data may be lost.
 _UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
+# Names that Windows refuses, changes, or takes for a drive, a stream or a device.
+# Source: Microsoft, "Naming Files, Paths, and Namespaces".
+_SPECIAL_ON_WINDOWS = re.compile(r'[<>:"|?*]|[. ]$|^(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[\d¹²³]) *(\.|$)', re.I)
+# Windows has no `pread` and `pwrite`.
+_seeking = threading.Lock()
 
 
 def open_descriptor(path: Path | str, flags: int, mode: int = 0o644) -> int:
     """Open a file as `os.open` does, for bytes. Child programs do not inherit it. Raises OSError."""
+    if sys.platform == "win32":
+        return os.open(path, flags | os.O_BINARY, mode)
     return os.open(path, flags | os.O_CLOEXEC, mode)
+
+
+def open_log(path: Path) -> BinaryIO:
+    """Open a file at whose end a child process writes, even after the file was truncated. Raises OSError."""
+    if sys.platform == "win32":  # its C library only emulates the mode "a", which a child does not inherit
+        return open(windows.create_file(path, windows.APPEND_ONLY, windows.SHARE_ALL, windows.OPEN_ALWAYS), "wb")
+    return path.open("ab")
 
 
 def read_at(fd: int, count: int, offset: int) -> bytes:
     """Return up to `count` bytes from `offset`. Threads may share the descriptor. Raises OSError."""
+    if sys.platform == "win32":
+        with _seeking:
+            os.lseek(fd, offset, os.SEEK_SET)
+            return os.read(fd, count)
     return os.pread(fd, count, offset)
 
 
 def write_at(fd: int, data: bytes, offset: int) -> None:
     """Overwrite a file from `offset`. Threads may share the descriptor. Raises OSError."""
-    os.pwrite(fd, data, offset)
+    if sys.platform == "win32":
+        with _seeking:
+            os.lseek(fd, offset, os.SEEK_SET)
+            os.write(fd, data)
+    else:
+        os.pwrite(fd, data, offset)
+
+
+def rename(source: Path, target: Path) -> None:
+    """Rename a closed file over a file, or a folder over an empty folder. Raises OSError."""
+    if sys.platform == "win32" and source.is_dir() and target.is_dir():
+        _when_free(target.rmdir)
+    _when_free(lambda: source.replace(target))
+
+
+def delete(path: Path) -> None:
+    """Delete a closed file, if it exists. Raises OSError."""
+    _when_free(lambda: path.unlink(missing_ok=True))
+
+
+def _when_free(change: Callable[[], object]) -> None:
+    """Call `change`; on Windows again for HELD_SECONDS_MAX, while any program has one of its files open."""
+    if sys.platform == "win32":
+        deadline = time.monotonic() + HELD_SECONDS_MAX
+        while time.monotonic() < deadline:
+            try:
+                change()
+            except PermissionError:
+                time.sleep(_HELD_PAUSE_SECONDS)
+            else:
+                return
+    change()
+
+
+def is_special_name(name: str) -> bool:
+    """Return whether this system would not take a name without slashes for a plain file in its folder."""
+    return sys.platform == "win32" and _SPECIAL_ON_WINDOWS.search(name) is not None
 
 
 def needs_full_sync() -> bool:
     """Return whether `fsync` leaves data in the drive's cache, as on macOS."""
+    if sys.platform == "win32":
+        return False
     return hasattr(fcntl, "F_FULLFSYNC")
 
 
@@ -37,6 +105,9 @@ def sync_file(fd: int) -> None:
     On macOS this empties the drive's cache, which also holds what was given to `fsync` for other files. A file system
     that refuses that, such as a network's, gets a plain `fsync`.
     """
+    if sys.platform == "win32":
+        windows.flush(fd)
+        return
     if needs_full_sync():
         try:
             fcntl.fcntl(fd, vars(fcntl)["F_FULLFSYNC"])
@@ -50,7 +121,14 @@ def sync_file(fd: int) -> None:
 
 def sync_folder(folder: Path) -> None:
     """Sync a folder's entries to disk. Raises OSError."""
-    fd = open_descriptor(folder, os.O_RDONLY)
+    if sys.platform == "win32":
+        try:
+            access = windows.GENERIC_WRITE, windows.SHARE_ALL, windows.OPEN_EXISTING
+            fd = windows.create_file(folder, *access, windows.FILE_FLAG_BACKUP_SEMANTICS)
+        except PermissionError:  # a user may create folders in C:\, but not sync it
+            return
+    else:
+        fd = open_descriptor(folder, os.O_RDONLY)
     try:
         sync_file(fd)
     except OSError as error:
@@ -61,26 +139,39 @@ def sync_folder(folder: Path) -> None:
 
 
 def set_mode(fd: int, mode: int) -> None:
-    """Give an open file exactly these permissions, whatever the umask. Raises OSError."""
-    os.fchmod(fd, mode)
+    """Give an open file exactly these permissions, whatever the umask. Raises OSError.
+
+    Windows has no modes: there a file inherits the permissions of its folder.
+    """
+    if sys.platform != "win32":
+        os.fchmod(fd, mode)
 
 
 def user_id() -> int:
-    """Return the number of this process's user."""
+    """Return the owner that `stat` reports for this user's files. On Windows that is 0 for all users."""
+    if sys.platform == "win32":
+        return 0
     return os.getuid()
 
 
 def is_own_folder(path: Path) -> bool:
-    """Return whether `path` is a folder, not a link, that only this user can write. Raises OSError."""
+    """Return whether `path` is a folder, not a link, that only this user can write. Raises OSError.
+
+    On Windows, callers name folders in the user's profile, which has such permissions.
+    """
     found = path.lstat()
-    return stat.S_ISDIR(found.st_mode) and found.st_uid == user_id() and not found.st_mode & 0o022
+    is_shared = sys.platform != "win32" and found.st_mode & 0o022
+    return stat.S_ISDIR(found.st_mode) and found.st_uid == user_id() and not is_shared
 
 
 def exposure(path: Path, found: os.stat_result) -> str:
     """Return why the mode of a secret file is unsafe, or "" if it is safe.
 
     Its group may read a file that root owns: containers mount secrets that way, and PostgreSQL has the same rule.
+    Windows has no modes, and its access lists are not read.
     """
+    if sys.platform == "win32":
+        return ""
     mode = stat.S_IMODE(found.st_mode)
     if not mode & (0o037 if found.st_uid == 0 else 0o077):
         return ""
@@ -91,12 +182,16 @@ def exposure(path: Path, found: os.stat_result) -> str:
 
 def is_mounted_read_only(path: Path) -> bool:
     """Return whether the file system of `path` is mounted read-only. Raises OSError."""
+    if sys.platform == "win32":  # its `os.access` reports only the attribute of a file
+        return False
     return bool(os.statvfs(path).f_flag & os.ST_RDONLY)
 
 
 def default_cache() -> Path | None:
     """Return the user's cache directory, or None without a home folder."""
     if base := os.environ.get("XDG_CACHE_HOME"):
+        return Path(base) / "raclette"
+    if sys.platform == "win32" and (base := os.environ.get("LOCALAPPDATA")):
         return Path(base) / "raclette"
     try:
         home = Path.home()

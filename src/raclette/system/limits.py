@@ -1,15 +1,22 @@
 """The process's limit of open files. Its default, 256 on macOS, is too low for a database and its connections."""
 
-import resource
 import sys
 from contextlib import suppress
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING or sys.platform != "win32":
+    import resource
 
 # macOS says that its hard limit is none, and allows this many by default.
 _MOST = 10_240
+# Windows has only the fixed limit of its C library, which sockets do not count against.
+_ON_WINDOWS = 8_192
 
 
 def raise_limit() -> int:
     """Let this process open as many files as its hard limit allows. Return how many that are."""
+    if sys.platform == "win32":
+        return open_files_allowed()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     for wanted in (hard, max(soft, _MOST)):
         with suppress(ValueError, OSError):
@@ -20,5 +27,7 @@ def raise_limit() -> int:
 
 def open_files_allowed() -> int:
     """Return how many files this process may have open now."""
+    if sys.platform == "win32":
+        return _ON_WINDOWS
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return sys.maxsize if soft == resource.RLIM_INFINITY else soft

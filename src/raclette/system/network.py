@@ -1,13 +1,18 @@
 """Options of listening sockets, and this machine's network devices."""
 
-import fcntl
 import os
 import socket
 import struct
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
+if TYPE_CHECKING or sys.platform != "win32":
+    import fcntl
+
+# How long a probe waits for a connection within this machine. Windows takes two seconds to report a refusal.
+LOCAL_CONNECT_SECONDS = 0.1 if sys.platform == "win32" else 1.0
 # The request SIOCGIFADDR; the IPv4 address stands at this place of its `struct ifreq`.
 _GET_ADDRESS = 0xC0206921 if sys.platform == "darwin" else 0x8915
 _ADDRESS = slice(20, 24)
@@ -16,11 +21,18 @@ _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 
 def prepare_listener(listener: socket.socket) -> None:
     """Let a socket bind to a port at which closed connections linger, but not to one that another listens on."""
-    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if sys.platform != "win32":  # there this is the default, and the option would let it take a port in use
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
 
 
 def interface_addresses() -> Iterator[str]:
     """Yield the IPv4 address of each network interface."""
+    if sys.platform == "win32":
+        import psutil
+
+        for addresses in psutil.net_if_addrs().values():
+            yield from (one.address for one in addresses if one.family == socket.AF_INET)
+        return
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
             with suppress(OSError):
@@ -29,6 +41,8 @@ def interface_addresses() -> Iterator[str]:
 
 def open_tun(name: str) -> int:
     """Create a TUN device in this namespace; return its non-blocking descriptor. Raises OSError."""
+    if sys.platform == "win32":
+        raise OSError("Windows has no TUN devices")
     descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))

@@ -4,19 +4,34 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
-# The exit code of a process that the system has killed.
-KILLED = -signal.SIGKILL
-# Arguments of `Popen` for a child that Ctrl-C in the parent's terminal does not reach.
-DETACHED: Mapping[str, Any] = {"start_new_session": True}
+if sys.platform == "win32":
+    from raclette.system import windows
+
+    # Windows has no exit code for a killed process, and gives none that is negative.
+    KILLED = -9
+    DETACHED: Mapping[str, Any] = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP}
+else:
+    # The exit code of a process that the system has killed.
+    KILLED = -signal.SIGKILL
+    # Arguments of `Popen` for a child that Ctrl-C in the parent's terminal does not reach.
+    DETACHED: Mapping[str, Any] = {"start_new_session": True}
+# Whether a child can use a socket as its standard input.
+CAN_PASS_SOCKETS = sys.platform != "win32"
+_LOOK_INTERVAL_SECONDS = 0.1
 _CHUNK_BYTES = 4_096
 
 
 class Child(Protocol):
     """The members of `asyncio.subprocess.Process` that ending a process needs."""
+
+    @property
+    def pid(self) -> int:
+        """The process id."""
 
     def send_signal(self, number: int, /) -> None:
         """Send a signal."""
@@ -24,42 +39,77 @@ class Child(Protocol):
 
 def ask_to_end(child: Child) -> None:
     """Ask a child that ends with its input to shut down cleanly."""
-    with suppress(ProcessLookupError):
-        child.send_signal(signal.SIGTERM)
+    if sys.platform == "win32":  # its SIGTERM is a kill
+        cast(Any, child).stdin.close()
+    else:
+        with suppress(ProcessLookupError):
+            child.send_signal(signal.SIGTERM)
 
 
 def kill(child: Child) -> None:
     """End a child at once, as a crash would."""
-    with suppress(ProcessLookupError):
-        child.send_signal(signal.SIGKILL)
+    if sys.platform == "win32":
+        _for_interpreter(child, lambda process: (process.kill(), process.wait()))
+    else:
+        with suppress(ProcessLookupError):
+            child.send_signal(signal.SIGKILL)
 
 
 def set_suspended(child: Child, is_suspended: bool) -> None:
     """Suspend or resume a child; its connections stay open."""
-    child.send_signal(signal.SIGSTOP if is_suspended else signal.SIGCONT)
+    if sys.platform == "win32":
+        _for_interpreter(child, lambda process: process.suspend() if is_suspended else process.resume())
+    else:
+        child.send_signal(signal.SIGSTOP if is_suspended else signal.SIGCONT)
+
+
+def _for_interpreter(child: Child, act: Callable[[Any], object]) -> None:
+    """Act on a child's children, then on it: on Windows, the `python.exe` of an environment only starts another."""
+    import psutil
+
+    with suppress(psutil.NoSuchProcess):
+        parent = psutil.Process(child.pid)
+        for process in (*parent.children(), parent):
+            with suppress(psutil.NoSuchProcess):
+                act(process)
 
 
 def lower_priority() -> None:
     """Let other processes have the processor before this one."""
-    os.nice(10)
+    if sys.platform == "win32":
+        import psutil
+
+        psutil.Process().nice(psutil.BELOW_NORMAL_PRIORITY_CLASS)
+    else:
+        os.nice(10)
 
 
 def start_with_pipe(command: list[str], pipe: int) -> "subprocess.Popen[bytes]":
     """Start a child that inherits a pipe's end. Its input is never written to, and ends with this process."""
+    if sys.platform == "win32":
+        os.set_handle_inheritable(pipe, True)
+        start = subprocess.STARTUPINFO(lpAttributeList={"handle_list": [pipe]})
+        return subprocess.Popen(command, stdin=subprocess.PIPE, startupinfo=start, **DETACHED)
     return subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[pipe])
 
 
 def inherited_pipe(pipe: int) -> Any:
     """Return the end of a `multiprocessing.Pipe` that `start_with_pipe` has passed to this process."""
-    from multiprocessing.connection import Connection
+    from multiprocessing import connection
 
-    return Connection(pipe)
+    if sys.platform == "win32":
+        return connection.PipeConnection(pipe)
+    return connection.Connection(pipe)
 
 
 def wait_for_end_of_input() -> None:
     """Block until the pipe that is standard input closes."""
-    while os.read(sys.stdin.fileno(), _CHUNK_BYTES):
-        pass
+    if sys.platform == "win32":  # a blocking read would stop each other use of the handle, as by a DLL that is loading
+        while windows.is_pipe_open(sys.stdin.fileno()):
+            time.sleep(_LOOK_INTERVAL_SECONDS)
+    else:
+        while os.read(sys.stdin.fileno(), _CHUNK_BYTES):
+            pass
 
 
 def call_at_end_of_input(end: Callable[[], None]) -> None:
@@ -69,8 +119,16 @@ def call_at_end_of_input(end: Callable[[], None]) -> None:
     loop, source = asyncio.get_running_loop(), sys.stdin.fileno()
 
     def look() -> None:
-        if not os.read(source, _CHUNK_BYTES):
+        if sys.platform == "win32":  # its loops cannot wait for a pipe
+            if windows.is_pipe_open(source):
+                loop.call_later(_LOOK_INTERVAL_SECONDS, look)
+            else:
+                end()
+        elif not os.read(source, _CHUNK_BYTES):
             loop.remove_reader(source)
             end()
 
-    loop.add_reader(source, look)
+    if sys.platform == "win32":
+        loop.call_soon(look)
+    else:
+        loop.add_reader(source, look)

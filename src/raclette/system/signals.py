@@ -1,7 +1,10 @@
 """Signals that end a process, and alarms that interrupt its main thread."""
 
+import _thread
 import signal
+import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
@@ -9,22 +12,35 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     import asyncio
 
-# The requests to end besides Ctrl-C: that of `kill` or a service manager, and that of a closed terminal.
-END_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
-# What shuts a node or tracker down cleanly. SIGHUP is left alone, for `nohup`.
-SHUTDOWN_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+if sys.platform == "win32":
+    # SIGBREAK is Ctrl-Break, or the closing of the console.
+    END_SIGNALS = (signal.SIGTERM, signal.SIGBREAK)
+    SHUTDOWN_SIGNALS = (signal.SIGINT, *END_SIGNALS)
+else:
+    # The requests to end besides Ctrl-C: that of `kill` or a service manager, and that of a closed terminal.
+    END_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
+    # What shuts a node or tracker down cleanly. SIGHUP is left alone, for `nohup`.
+    SHUTDOWN_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 def cancel_on_end(task: "asyncio.Task[object] | None") -> None:
     """Cancel a task of the main thread on END_SIGNALS, as Ctrl-C does."""
-    if task is not None:
-        for number in END_SIGNALS:
-            task.get_loop().add_signal_handler(number, task.cancel)
+    if task is None:
+        return
+    loop = task.get_loop()
+    for number in END_SIGNALS:
+        if sys.platform == "win32":
+            signal.signal(number, lambda *_: loop.is_closed() or loop.call_soon_threadsafe(task.cancel))
+        else:
+            loop.add_signal_handler(number, task.cancel)
 
 
 @contextmanager
 def ctrl_c_deferred() -> Iterator[None]:
     """Defer Ctrl-C in this thread, and in a process that it starts until that calls `ignore_ctrl_c`."""
+    if sys.platform == "win32":  # `start_with_pipe` starts a process that Ctrl-C does not reach
+        yield
+        return
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
         yield
@@ -37,7 +53,8 @@ def ignore_ctrl_c() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     for number in END_SIGNALS:
         signal.signal(number, signal.SIG_DFL)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
+    if sys.platform != "win32":
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
 
 
 @contextmanager
@@ -50,6 +67,10 @@ def alarm(seconds: float, error: Callable[[], BaseException], *, counts_cpu: boo
     def interrupt(*_: object) -> None:
         raise error()
 
+    if sys.platform == "win32":
+        with _thread_alarm(seconds, time.process_time if counts_cpu else time.monotonic, interrupt):
+            yield
+        return
     number, timer = (signal.SIGPROF, signal.ITIMER_PROF) if counts_cpu else (signal.SIGALRM, signal.ITIMER_REAL)
     handler = signal.signal(number, interrupt)
     before = signal.setitimer(timer, seconds)
@@ -58,3 +79,31 @@ def alarm(seconds: float, error: Callable[[], BaseException], *, counts_cpu: boo
     finally:
         signal.setitimer(timer, *before)
         signal.signal(number, handler)
+
+
+@contextmanager
+def _thread_alarm(seconds: float, clock: Callable[[], float], interrupt: Callable[[], None]) -> Iterator[None]:
+    """Let a thread watch the clock, where the system has no timers. It cannot cut a blocking call short."""
+    deadline, ended = clock() + seconds, threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(min(max(0.0, deadline - clock()), threading.TIMEOUT_MAX)):
+            if clock() >= deadline:
+                _thread.interrupt_main(signal.SIGABRT)  # it only calls the handler; Windows has no spare signal
+                return
+
+    def handle(*_: object) -> None:
+        if not ended.is_set():
+            interrupt()
+
+    handler = signal.signal(signal.SIGABRT, handle)
+    watcher = threading.Thread(target=watch, daemon=True)
+    try:
+        if seconds:  # as for a timer, 0 means never
+            watcher.start()
+        yield
+    finally:
+        ended.set()
+        if watcher.is_alive():
+            watcher.join()
+        signal.signal(signal.SIGABRT, handler)

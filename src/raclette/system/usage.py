@@ -1,12 +1,15 @@
-"""Cores, processor time and memory of processes, in the same units on Linux and macOS. None means not measured."""
+"""Cores, processor time and memory of processes, in the same units on every system. None means not measured."""
 
 import os
 import re
-import resource
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING or sys.platform != "win32":
+    import resource
 
 _GROUPS, _OWN_GROUP = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
 
@@ -30,22 +33,39 @@ def _quotas() -> Iterator[int]:
 
 def peak_memory() -> int:
     """Return this process's peak resident memory in bytes."""
+    if sys.platform == "win32":
+        import psutil
+
+        return int(psutil.Process().memory_info().peak_wset)
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 
 def physical_memory() -> int:
     """Return this machine's memory in bytes."""
+    if sys.platform == "win32":
+        import psutil
+
+        return int(psutil.virtual_memory().total)
     return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
 
 
 def cpu_seconds_of_children() -> float:
-    """Return the user and system time of all child processes that have ended."""
+    """Return the user and system time of all child processes that have ended. Raises OSError on Windows."""
+    if sys.platform == "win32":
+        raise OSError("Windows does not add up the time of child processes")
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 
 
 def cpu_seconds_of(pid: int) -> float | None:
     """Return a process's user and system time; None if it has ended, or without both /proc and psutil."""
+    if sys.platform == "win32":  # the `python.exe` of a virtual environment runs the interpreter as its child
+        import psutil
+
+        with suppress(psutil.Error):
+            process = psutil.Process(pid)
+            return float(sum(sum(each.cpu_times()[:2]) for each in (process, *process.children())))
+        return None
     with suppress(OSError):
         fields = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -23,6 +23,7 @@ from raclette.primitives.text import TextError, check_typed, parse_json
 from raclette.store.files import create_file, make_folder, write_file
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
+from raclette.system.streams import can_prompt_for_secret
 
 FOLDER_VARIABLE = "RACLETTE_WALLET"
 PASSPHRASE_VARIABLE = "RACLETTE_PASSPHRASE"
@@ -289,6 +290,8 @@ def _checked(passphrase: str) -> str:
 def typed_passphrase(ask: Callable[[], str]) -> str:
     """Prompt, whatever the variable says. Raises ConfigError on no or undecodable input."""
     try:
+        if not can_prompt_for_secret():
+            raise typer.Abort
         with warnings.catch_warnings():
             if not sys.stdin.isatty():  # nothing is echoed where there is no terminal
                 warnings.simplefilter("ignore", GetPassWarning)

@@ -8,7 +8,7 @@ from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.shared_file import NAME_BYTES_MAX, PieceCipher, SharedFile, split_name
 from raclette.primitives.text import STEERING
 from raclette.store.files import check_replaceable, follow_link, move_file, private, temporary_in
-from raclette.system.files import sync_file
+from raclette.system.files import delete, is_special_name, sync_file
 from raclette.wallet.download import NotFetched
 
 
@@ -59,7 +59,7 @@ class Incoming:
 
     def __exit__(self, *_: object) -> None:
         self._file.close()
-        self._temporary.unlink(missing_ok=True)
+        delete(self._temporary)
 
     def write(self, data: bytes) -> None:
         """Take the next of the stored bytes. Raises NotFetched if there are too many, ConfigError as `Destination`."""
@@ -93,6 +93,7 @@ class Incoming:
             raise DecodeError("bad-shared-file", "the encrypted file has no name")
         self._file.flush()
         sync_file(self._file.fileno())
+        self._file.close()
         self._destination.move(self._temporary, self._path)
         return self._path
 
@@ -106,11 +107,12 @@ class Incoming:
 def own_name(name: str, record: SharedFile) -> str:
     """Return the untrusted `name` if it is safe, else the file's hash.
 
-    Unsafe names lead to another folder, are hidden files (which programs read automatically) or look like options.
+    Unsafe names lead to another folder or a device, are hidden files (which programs read automatically) or
+    look like options.
     """
     is_ordinary = name and name[0] not in ".-~" and "/" not in name and "\\" not in name and not STEERING.search(name)
-    # Bytes that are no UTF-8 have become longer.
-    return name if is_ordinary and len(name.encode()) <= NAME_BYTES_MAX else record.sha256
+    is_short = len(name.encode()) <= NAME_BYTES_MAX  # bytes that are no UTF-8 have become longer
+    return name if is_ordinary and is_short and not is_special_name(name) else record.sha256
 
 
 def _exists(path: Path) -> ConfigError:

@@ -33,6 +33,7 @@ from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.ledgers.traits import CONTRACTS, ELECTIONS, MESSAGES, PAYMENTS
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.text import BOM_BYTES_MAX, TextError, check_typed, encoding_of, with_plain_signs
+from raclette.system import IS_WINDOWS
 from raclette.wallet import folder as user_wallet
 
 PROMPT = "raclette> "
@@ -53,6 +54,7 @@ _QUIT = ("quit", "exit")
 # A part of a word: quoted text, an escaped character or a plain one. An unclosed quote is left for `shlex` to refuse.
 _PART = re.compile(r"""'[^']*'?|"(?:\\.|[^"\\])*"?|\\.?|[^ \t\r\n'"\\]""", re.DOTALL)
 _WORD = re.compile(f"(?:{_PART.pattern})+", re.DOTALL)
+_QUOTED_OR_BACKSLASH = re.compile(r"""'[^']*'?|"[^"]*"?|\\""")
 
 
 def split_line(line: str) -> list[str]:
@@ -65,8 +67,14 @@ def split_line(line: str) -> list[str]:
 
 def _without_comment(line: str) -> str:
     line = with_plain_signs(line)
+    if IS_WINDOWS:  # a backslash belongs to a path, and escapes nothing
+        line = _QUOTED_OR_BACKSLASH.sub(_with_escaped_backslashes, line)
     comment = next((word.start() for word in _WORD.finditer(line) if word[0].startswith("#")), None)
     return line[:comment]
+
+
+def _with_escaped_backslashes(part: re.Match[str]) -> str:
+    return part[0] if part[0].startswith("'") else part[0].replace("\\", "\\\\")
 
 
 def _unescaped(part: re.Match[str]) -> str:
@@ -258,6 +266,9 @@ def _typed(remember: Callable[[str], None]) -> Iterator[str]:
 @contextmanager
 def _history(file: Path) -> Iterator[Callable[[str], None]]:
     """Enable line editing, completion of commands and persistent history; yield the function that adds a line."""
+    if sys.platform == "win32":  # its console edits lines itself
+        yield lambda line: None
+        return
     try:
         import readline
     except ImportError:  # not on every system

@@ -1,7 +1,6 @@
 """Commands `raclette send`, `inbox`, `balance` and `register`."""
 
 import re
-import shlex
 from contextlib import suppress
 from functools import partial
 from typing import Annotated, Any
@@ -36,6 +35,7 @@ from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address, parse_address
 from raclette.primitives.spelling import bare, same_text
+from raclette.system.shell import command_line
 from raclette.wallet import operations, recipients
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
@@ -150,7 +150,7 @@ def _check_order(words: list[str]) -> None:
     """Raise ConfigError if the words look like an amount and then a recipient."""
     first, *middle, last = words
     if _NUMBER_START.match(first) and not _NUMBER_START.match(last):
-        meant = shlex.join([last, first, *(word for word in middle if word != "to")])
+        meant = command_line([last, first, *(word for word in middle if word != "to")])
         raise ConfigError(f"{last!r} is not an amount; the recipient comes first: `raclette send {meant}`")
 
 

@@ -69,7 +69,7 @@ def comparison(document: dict[str, Any]) -> str:
 def renew(path: Path, document: dict[str, Any]) -> None:
     """Replace both tables in the page at `path`, or neither, and keep the rest. Raises ConfigError and OSError."""
     text = replace_block(path.read_text(encoding="utf-8"), "bench", page(document))
-    path.write_text(replace_block(text, "etcd", comparison(document)), encoding="utf-8")
+    path.write_text(replace_block(text, "etcd", comparison(document)), encoding="utf-8", newline="\n")
 
 
 if __name__ == "__main__":

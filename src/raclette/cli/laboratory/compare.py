@@ -1,6 +1,5 @@
 """Command `raclette lab compare`: all protocols on one workload and network, with and without faults."""
 
-import shlex
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -19,6 +18,7 @@ from raclette.cli.values import read_value
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
+from raclette.system.shell import command_line
 from raclette.system.usage import usable_cores
 
 if TYPE_CHECKING:
@@ -192,4 +192,4 @@ def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -
     words += ["--depth", str(comparison.depth)] if has_depth else []
     for text in put:
         words += ["--set", text]
-    return shlex.join(words)
+    return command_line(words)

@@ -1,6 +1,5 @@
 """Runs of a scenario over a grid of values and seeds, shared by `raclette sweep` and `lab testbed --over`."""
 
-import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -13,6 +12,7 @@ from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.summaries import tell_summary
 from raclette.cli.values import read_values
 from raclette.primitives.errors import ConfigError
+from raclette.system.shell import command_line
 from raclette.version import software_on_disk
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ class Grid:
             words += ["--metric", metric]
         for key, label in self.labels.items():
             words += ["--label", f"{key}={label}"]
-        return shlex.join([*words, *options, *(["--beyond"] if self.beyond else [])])
+        return command_line([*words, *options, *(["--beyond"] if self.beyond else [])])
 
 
 def read_grid(

@@ -104,7 +104,7 @@ def _write(name: str, template: Template, json: bool) -> None:
     if there:
         raise ConfigError(f"{there[0]} exists, and nothing is overwritten; accepted is another name, or another folder")
     for path, text in texts.items():
-        with path.open("x", encoding="utf-8") as file:
+        with path.open("x", encoding="utf-8", newline="\n") as file:
             file.write(_renamed(text, template.name, name))
     lines = [f"raclette {line.format(name)}" for line in template.next]
     if json:

@@ -46,7 +46,7 @@ class PlaybackFile:
         """Write the page, and open it if requested and a browser exists. Raises OSError."""
         from raclette.explorer.film import draw_film
 
-        self.path.write_text(draw_film(film), encoding="utf-8")
+        self.path.write_text(draw_film(film), encoding="utf-8", newline="\n")
         self._opened = self._opens and has_browser() and webbrowser.open(self.path.absolute().as_uri())
 
     def tell(self) -> None:

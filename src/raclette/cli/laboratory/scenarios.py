@@ -1,7 +1,6 @@
 """Command group `raclette scenarios`, and the execution of `raclette sim FILE`."""
 
 import json as jsonlib
-import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -35,6 +34,7 @@ from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.summaries import tell_summary
 from raclette.cli.values import read_values
 from raclette.primitives.gc_tuning import importing
+from raclette.system.shell import command_line
 
 if TYPE_CHECKING:
     from raclette.lab.report.committees import Table
@@ -192,7 +192,7 @@ class ScenarioRequest:
         words = ["raclette", *command.split(), self.source, *options]
         for pair in self.put:
             words += ["--set", pair]
-        return shlex.join([*words, *(["--beyond"] if self.wants_beyond else [])])
+        return command_line([*words, *(["--beyond"] if self.wants_beyond else [])])
 
 
 def run_order(order: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
@@ -399,15 +399,17 @@ def _write(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence
             answer=found["answer"],
             metrics=order.scenario.metrics,
         )
-    (out / SCENARIO).write_text(order.file.text, encoding="utf-8")
+    (out / SCENARIO).write_text(order.file.text, encoding="utf-8", newline="\n")
     _write_verdict(order, found, outcomes, out)
     records = out / "records"
     records.mkdir(exist_ok=True)
     for run in runs:
-        (records / f"seed-{run.seed}.json").write_text(jsonlib.dumps(run.record.to_json()), encoding="utf-8")
+        (records / f"seed-{run.seed}.json").write_text(
+            jsonlib.dumps(run.record.to_json()), encoding="utf-8", newline="\n"
+        )
 
 
 def _write_verdict(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
     """Write only verdict.json."""
     out.mkdir(parents=True, exist_ok=True)
-    (out / "verdict.json").write_text(jsonlib.dumps(found, indent=1) + "\n", encoding="utf-8")
+    (out / "verdict.json").write_text(jsonlib.dumps(found, indent=1) + "\n", encoding="utf-8", newline="\n")

@@ -355,10 +355,10 @@ def _write_entries(
     """Write the log and the diagram; return an error message, empty on success."""
     try:
         if kept.log:
-            kept.log.write_text("".join(entry.line() + "\n" for entry in entries), encoding="utf-8")
+            kept.log.write_text("".join(entry.line() + "\n" for entry in entries), encoding="utf-8", newline="\n")
             errors.print(f"log: {kept.log}", markup=False, soft_wrap=True)
         if kept.diagram:
-            kept.diagram.write_text(_picture(entries, config, title, violations, kept), encoding="utf-8")
+            kept.diagram.write_text(_picture(entries, config, title, violations, kept), encoding="utf-8", newline="\n")
             errors.print(f"diagram: {kept.diagram}", markup=False, soft_wrap=True)
     except OSError as error:
         return said_by(error)

@@ -1,6 +1,5 @@
 """The later backups of a server, which `node restore` and `db sign-again` show before they give them up."""
 
-import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from raclette.live.folder_metadata import CHAIN_FILE
 from raclette.live.replaced_backups import Extent, extent_of, why_not_continued
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.contract import Store
+from raclette.system.shell import command_line
 
 _PATIENCE_SECONDS = 60
 
@@ -53,7 +53,7 @@ def show_later_copy(data_dir: Path, store: Store) -> Extent | None:
         return None
     if copy is None or not (problem := why_not_continued(copy, Extent.of_database(store), Archive(store).canonical)):
         return None
-    command = shlex.join(["raclette", "db", "restore", str(file), str(data_dir)])
+    command = command_line(["raclette", "db", "restore", str(file), str(data_dir)])
     say(
         f"This server's own copy {file} {problem}.",
         f"To keep its blocks, answer no, move {data_dir / 'db'} away, and run: {command}",

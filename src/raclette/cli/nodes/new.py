@@ -2,7 +2,6 @@
 
 import os
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -50,6 +49,7 @@ from raclette.deploy.network_folders import (
     start_line,
 )
 from raclette.deploy.server.public_page import SCRIPT, page_host, write_page
+from raclette.deploy.windows_limits import HAS_SERVICES, refuse_on_windows
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.live.addresses import host_and_port
 from raclette.live.open_database import chain_identity, read_genesis
@@ -61,6 +61,7 @@ from raclette.protocols import find_protocol
 from raclette.protocols.outage import tolerance_of
 from raclette.store.paths import parse_path
 from raclette.store.table_files import read_table
+from raclette.system.shell import command_line, quote
 
 # Note for protocols with terms.
 CHANGING_MEMBERS = "under {} a quorum of the validators can add and remove others: `raclette docs change-validators`"
@@ -184,6 +185,8 @@ def network(
 
     New keys are generated. The passphrase of the funded account is prompted for, or taken from $RACLETTE_PASSPHRASE.
     """
+    if hosts or compose or page:
+        refuse_on_windows("--hosts" if hosts else "--compose" if compose else "--page")
     if compose and not hosts:
         machines = containers(check_new(folder), port, rpc_port or RPC_PORT)
     else:
@@ -281,7 +284,7 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
         ]
     return [
         Machine(
-            host.address, host.first_port, rpc_port or host.first_port + 1, shlex.join(host.ssh_words), host.raclette
+            host.address, host.first_port, rpc_port or host.first_port + 1, command_line(host.ssh_words), host.raclette
         )
         for host in read_inventory(parse_path(hosts)).hosts
     ]
@@ -319,7 +322,7 @@ def _described(found: CreatedNetwork, plan: Plan) -> dict[str, Any]:
     tracker = plan.tracker and {
         "address": host_and_port(plan.tracker.host, plan.tracker.port),
         "folder": str(found.folder / found.tracker),
-        "start": start_line(found, found.tracker, plan.tracker.ssh),
+        "start": start_line(found, found.tracker, plan.tracker.ssh) if HAS_SERVICES else None,
     }
     return {
         "folder": str(found.folder),
@@ -360,7 +363,7 @@ def _how_to_publish(found: CreatedNetwork, plan: Plan, starting: str) -> str:
     lines = [] if is_loopback(first.host) and len(plan.machines) == 1 and not plan.tracker else [starting, ""]
     lines += [f"On {first.host}, this starts the node and adds its pages to Caddy, with sudo:", ""]
     guide = "own-currency" if plan.founding else "secret-elections"
-    return "\n".join([*lines, f"  sh {shlex.quote(str(script))}", "", f"More: raclette docs {guide}"])
+    return "\n".join([*lines, f"  sh {quote(str(script))}", "", f"More: raclette docs {guide}"])
 
 
 def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path]) -> str:
@@ -370,7 +373,7 @@ def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path])
         lines = [
             f"{found.folder} has the chain's genesis and a container for each node. Start them:",
             "",
-            f"  cd {shlex.quote(str(found.folder))} && {up} --wait",
+            f"  cd {quote(str(found.folder))} && {up} --wait",
         ]
     else:
         lines = ["Copy each folder to its machine:", ""]
@@ -383,11 +386,11 @@ def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path])
 def _how_to_track(found: CreatedNetwork, tracker: Machine) -> list[str]:
     """Return the instructions for starting the tracker."""
     folder = found.folder / found.tracker
-    here = f"raclette node tracker --config {folder / 'tracker.toml'}"
+    here = command_line(["raclette", "node", "tracker", "--config", str(folder / "tracker.toml")])
     return [
         "Start the tracker first:",
         "",
-        f"  {here if is_loopback(tracker.host) else start_line(found, found.tracker, tracker.ssh)}",
+        f"  {here if is_loopback(tracker.host) or not HAS_SERVICES else start_line(found, found.tracker, tracker.ssh)}",
         "",
     ]
 

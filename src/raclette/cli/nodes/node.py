@@ -13,6 +13,7 @@ from raclette.cli.nodes.restarts import restartable
 from raclette.cli.output import console, one_line_errors, print_pairs
 from raclette.cli.results import file_for
 from raclette.primitives.errors import ConfigError
+from raclette.system import IS_WINDOWS
 
 # Imported lazily: a tracker needs no RPC, help needs neither, and a network starts many processes at once.
 if TYPE_CHECKING:
@@ -44,6 +45,7 @@ EndWithInput = Annotated[
     bool,
     typer.Option(help="Exit when standard input closes, as when a parent process with a pipe exits."),
 ]
+_FOR_STUDY = "Raclette on Windows is for study, and tested only under Wine: keep a chain of value on Linux."
 
 
 @examples(
@@ -152,12 +154,15 @@ async def run_node(
 
     from raclette.live.disk import DISK
     from raclette.live.folder_watch import exiting_without
+    from raclette.live.logs import Logger
     from raclette.live.shutdown import end_when_told
     from raclette.live.systemd import report_ready
 
     async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as ending:
         ending.enter_context(exiting_without(settings.node.data_dir / "db"))
         await start()
+        if IS_WINDOWS:
+            Logger("process").warning("for-study-only", why=_FOR_STUDY)
         if beside is not None:
             ending.callback(asyncio.create_task(beside(process.node.view)).cancel)
         end_when_told(process.host.end, with_input=end_with_input)

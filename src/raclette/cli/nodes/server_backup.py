@@ -2,7 +2,6 @@
 
 import os
 import secrets
-import shlex
 from pathlib import Path
 from typing import Annotated
 
@@ -19,6 +18,7 @@ from raclette.deploy.server.backup import FOLDER, back_up, backup_lock, links_wi
 from raclette.deploy.server.public_page import node_name, publish, renew_scripts
 from raclette.deploy.server.restic import Repository, full_address
 from raclette.primitives.errors import ConfigError
+from raclette.system.shell import quote
 
 PASSWORD = "RESTIC_PASSWORD"
 # Without the letters and digits that look alike on paper. Six groups of four have 117 bits.
@@ -111,7 +111,7 @@ def _created(folder: Path, address: str, variables: dict[str, str], *, json: boo
     repository = Repository(address, password, variables)
     repository.open_or_create()
     # Output that is no terminal may be a log.
-    shown = password if console.is_terminal and not json else f"see {shlex.quote(str(folder / restic.FILE))}"
+    shown = password if console.is_terminal and not json else f"see {quote(str(folder / restic.FILE))}"
     lines = [
         "Keep this on paper, away from the server. No backup opens without it:",
         f"  repository  {repository.name}",

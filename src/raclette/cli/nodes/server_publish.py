@@ -1,7 +1,5 @@
 """Command `raclette node publish`, which a server's script `publish` runs."""
 
-from shlex import quote
-
 import typer
 
 from raclette.cli.commands import examples
@@ -15,6 +13,7 @@ from raclette.deploy.server.caddy_site import export_folder
 from raclette.deploy.server.public_page import node_name, renew_scripts, site_host
 from raclette.deploy.server.publishing import export_files, install_site, sites_file, start_services
 from raclette.primitives.errors import MachineRefuses
+from raclette.system.shell import quote
 from raclette.webapp.site import StaticSite
 
 

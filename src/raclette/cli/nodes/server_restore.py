@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shlex
 import shutil
 import time
 from collections.abc import Mapping
@@ -52,6 +51,7 @@ from raclette.protocols.terms import TermsEngine
 from raclette.store.database import open_existing
 from raclette.store.files import visible, write_file
 from raclette.store.text_files import read_text
+from raclette.system.shell import command_line
 from raclette.wallet.folder import Wallet
 
 # In the data folder: the options of the restore that has made it.
@@ -226,7 +226,7 @@ def _command_for(snapshot: Snapshot, source: Repository, folder: Path) -> str:
     """Return the command that restores a snapshot. It asks for an address that contains a password."""
     address = source.address if source.address == source.name else "-"
     options = ["--repository", address, *(f"--env={name}" for name in source.variables), "--snapshot", snapshot.id]
-    return shlex.join(["raclette", "node", "restore", str(folder), *options])
+    return command_line(["raclette", "node", "restore", str(folder), *options])
 
 
 def _verify(staging: Path) -> dict[str, Any]:

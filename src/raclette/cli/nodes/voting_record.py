@@ -34,7 +34,7 @@ from raclette.protocols.terms import TermsEngine
 from raclette.store.contract import Table
 from raclette.store.database import Identity, open_existing
 from raclette.store.rocks import RocksStore
-from raclette.system.locks import lock_holder
+from raclette.system.locks import lock_holder, process_called
 
 RISK = (
     "This node has lost its voting record. Its last final block is {block}.",
@@ -130,7 +130,9 @@ def _stopped_database(path: Path, *, needs_blocks: bool = False) -> Iterator[tup
     _create_if_deleted(path, needs_blocks=needs_blocks)
     folder = database_folder(path)
     if holder := lock_holder(folder):
-        raise StoreRefused(f"the node runs, as process {holder}; stop it first: this command changes its database")
+        raise StoreRefused(
+            f"the node runs, as {process_called(holder)}; stop it first: this command changes its database"
+        )
     store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
     with closing(store):
         if store.get(Table.META, GENESIS_KEY) is None:

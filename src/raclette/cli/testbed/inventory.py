@@ -4,7 +4,6 @@ It is written by hand, so it accepts the notations of SSH and shells.
 """
 
 import re
-import shlex
 from collections.abc import Sequence
 from ipaddress import IPv6Address
 from pathlib import Path
@@ -19,6 +18,7 @@ from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import TextError
 from raclette.protocols.parameters import accepts
 from raclette.store.text_files import read_text, read_toml
+from raclette.system.shell import quote
 
 # Peers, RPC and metrics.
 PORTS_PER_NODE = 3
@@ -180,9 +180,9 @@ def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
 
 def remote_path(path: str) -> str:
     """Quote a path for a remote shell; "~/x" and "x" are relative to the home directory."""
-    return shlex.quote(path) if path.startswith("/") else '"$HOME"/' + shlex.quote(path.removeprefix("~").lstrip("/"))
+    return quote(path) if path.startswith("/") else '"$HOME"/' + quote(path.removeprefix("~").lstrip("/"))
 
 
 def remote_program(name: str) -> str:
     """Quote a program like `remote_path`; a bare name is looked up in PATH."""
-    return remote_path(name) if "/" in name else shlex.quote(name)
+    return remote_path(name) if "/" in name else quote(name)

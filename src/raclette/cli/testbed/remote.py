@@ -6,7 +6,6 @@ network; partitions and loss are not emulated.
 
 import asyncio
 import io
-import shlex
 import tarfile
 from contextlib import suppress
 from pathlib import Path
@@ -27,6 +26,7 @@ from raclette.deploy.local_network import STOP_TIMEOUT_S, LocalNode, ProcessFail
 from raclette.deploy.network_folders import listen_host
 from raclette.live.process import read_genesis
 from raclette.primitives.errors import ConfigError
+from raclette.system.shell import quote
 
 SSH = ("ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ExitOnForwardFailure=yes")
 # Timeout of one SSH command, such as a kill or a copy.
@@ -101,7 +101,7 @@ def claim_remotely(folder: str) -> str:
     owned = '-maxdepth 0 \\( -user "$(id -u)" -o -user 0 \\)'
     closed = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"
     found = f'[ -n "$(find {path} {owned})" ] && [ -n "$(find {path}/. {owned} {closed})" ]'
-    refusal = shlex.quote(f"{folder}: other users can change it; name another `folder` in the inventory")
+    refusal = quote(f"{folder}: other users can change it; name another `folder` in the inventory")
     return f"(umask 077 && mkdir -p {path}) && {{ {found} || {{ echo {refusal}; exit 1; }}; }}"
 
 

@@ -3,7 +3,6 @@
 import re
 import subprocess
 from pathlib import Path
-from shlex import quote
 
 from raclette.deploy.kept_network import PAGE_PORT_OFFSET
 from raclette.deploy.local_network import write_toml
@@ -21,6 +20,7 @@ from raclette.ledgers import traits_of
 from raclette.primitives.errors import ConfigError, MachineRefuses
 from raclette.store.files import visible, write_file
 from raclette.store.text_files import read_text, read_toml
+from raclette.system.shell import quote
 
 SCRIPT = "publish"
 _STANDARD_ERROR = 2

@@ -139,9 +139,10 @@ def command_for(address: bytes, signature: str, typed: Sequence[str], amount: st
     options = ["--send", *(["--value", amount] if amount else ())]
     if any(STEERING.search(word) for word in (*words, amount)):
         return ""
+    # POSIX quoting, whatever the system of this server: the reader may be on another.
     if any(word.startswith("-") for word in typed):
-        return shlex.join(["raclette", "contract", "call", *options, "--", *words])
-    return shlex.join(["raclette", "contract", "call", *words, *options])
+        return shlex.join(["raclette", "contract", "call", *options, "--", *words])  # noqa: TID251
+    return shlex.join(["raclette", "contract", "call", *words, *options])  # noqa: TID251
 
 
 async def _answer(reader: Reader, address: bytes, known: KnownContract | None) -> Answer | None:

@@ -202,5 +202,5 @@ def write_page(
     directory.mkdir(parents=True, exist_ok=True)
     text = orjson.dumps(to_json(curves, troubles, rate), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
     (directory / "choice.json").write_bytes(text)
-    (directory / "choice.svg").write_text(picture, encoding="utf-8")
+    (directory / "choice.svg").write_text(picture, encoding="utf-8", newline="\n")
     return document.write(directory)

@@ -44,7 +44,7 @@ def replace_block(page: str, name: str, text: str) -> str:
 
 def renew_block(path: Path, name: str, text: str) -> None:
     """Apply `replace_block` to the page at `path`. Raises ConfigError and OSError."""
-    path.write_text(replace_block(path.read_text(encoding="utf-8"), name, text), encoding="utf-8")
+    path.write_text(replace_block(path.read_text(encoding="utf-8"), name, text), encoding="utf-8", newline="\n")
 
 
 def table(rows: Sequence[Row]) -> str:
@@ -97,7 +97,7 @@ def renew(root: Path, folder: Path) -> None:
         rows = [Row(**{key: value for key, value in run.items() if key != "recovered"}) for run in runs]
         page = replace_block(page, "table", table(rows))
         overview = with_medians((root / OVERVIEW).read_text(encoding="utf-8"), summarise(rows))
-        (root / OVERVIEW).write_text(overview, encoding="utf-8")
+        (root / OVERVIEW).write_text(overview, encoding="utf-8", newline="\n")
     elif (folder / "choice.json").exists():
         found = orjson.loads((folder / "choice.json").read_bytes())
         if "best" not in found:
@@ -107,7 +107,7 @@ def renew(root: Path, folder: Path) -> None:
             (root / PICTURE).write_bytes((folder / "choice.svg").read_bytes())
     else:
         raise ConfigError(f"{folder}: no results; expected a folder of `raclette lab compare --out`")
-    (root / PAGE).write_text(page, encoding="utf-8")
+    (root / PAGE).write_text(page, encoding="utf-8", newline="\n")
 
 
 if __name__ == "__main__":

@@ -4,7 +4,6 @@ import argparse
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from shlex import quote
 
 from raclette.lab.ethereum.case_files import Report, Task, run
 from raclette.lab.ethereum.guard_pages import SIDES
@@ -15,6 +14,7 @@ from raclette.ledgers.evm.machines import MACHINES
 from raclette.ledgers.evm.native.machine import kernels
 from raclette.primitives.errors import CodeUnavailable
 from raclette.store.files import visible
+from raclette.system.shell import quote
 from raclette.system.usage import usable_cores
 
 # Most failures printed.

@@ -202,7 +202,7 @@ def main() -> None:
     """Write the file and the folder named on the command line."""
     file, *folder = sys.argv[1:]
     results = run_all(lambda name: print(name, file=sys.stderr))
-    Path(file).write_text(page(results), encoding="utf-8")
+    Path(file).write_text(page(results), encoding="utf-8", newline="\n")
     if folder:
         print(f"wrote {write_report(results, Path(folder[0]))}", file=sys.stderr)
 

@@ -25,6 +25,7 @@ from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.checker import omitting
 from raclette.sim.measured_code import measured_code
+from raclette.system.shell import quote
 from raclette.system.usage import peak_memory, physical_memory, usable_cores
 
 # The size of the networks whose schedules are explored.
@@ -297,7 +298,8 @@ def _write(report: ExploreReport, plan: Plan) -> None:
     folder = config.out or Path(f"explore-{config.protocol}")
     heading = [
         f"{config.protocol}, {plan.weight} deviations from the calm schedule: {report.breach}",
-        f"again:  raclette lab explore {config.protocol} --replay {folder / REPLAY}{without_options(config.without)}",
+        f"again:  raclette lab explore {config.protocol} --replay {quote(str(folder / REPLAY))}"
+        + without_options(config.without),
     ]
     checkers = (report.breach.checker,) if report.breach else ()
     try:

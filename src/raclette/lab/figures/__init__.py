@@ -52,9 +52,11 @@ def write_figure(
     html, png, numbers = (directory / f"{figure.name}.{ending}" for ending in ("html", "png", "csv"))
     top = f"<h1>{escape(title)}</h1>" if title else ""
     top += "".join(f'<p class="answer">{escape(sentence)}</p>' for sentence in answer)
-    html.write_text(frame(title or figure.title, top + div(figure) + rows_html(head, rows)), encoding="utf-8")
+    html.write_text(
+        frame(title or figure.title, top + div(figure) + rows_html(head, rows)), encoding="utf-8", newline="\n"
+    )
     write_pictures(figure, directory)
-    numbers.write_text(to_csv(figure), encoding="utf-8")
+    numbers.write_text(to_csv(figure), encoding="utf-8", newline="\n")
     return html, png, numbers
 
 

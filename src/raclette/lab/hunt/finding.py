@@ -96,11 +96,13 @@ def keep_finding(
     if replay.without:
         heading = [*heading, f"invariants left out: {', '.join(replay.without)}"]
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / REPLAY).write_text(replay.to_text(), encoding="utf-8")
-    (folder / TRANSCRIPT).write_text(transcript(replay.schedule, outcome, entries, heading), encoding="utf-8")
+    (folder / REPLAY).write_text(replay.to_text(), encoding="utf-8", newline="\n")
+    (folder / TRANSCRIPT).write_text(
+        transcript(replay.schedule, outcome, entries, heading), encoding="utf-8", newline="\n"
+    )
     picture = diagram(replay.schedule, outcome, entries)
     if picture:
-        (folder / DIAGRAM).write_text(picture, encoding="utf-8")
+        (folder / DIAGRAM).write_text(picture, encoding="utf-8", newline="\n")
     else:
         (folder / DIAGRAM).unlink(missing_ok=True)
 

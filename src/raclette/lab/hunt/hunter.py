@@ -21,6 +21,7 @@ from raclette.lab.hunt.trial import draw_schedule, run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
+from raclette.system.shell import quote
 from raclette.system.usage import usable_cores
 
 # Failing seeds that are shrunk and drawn in one hunt: each for another checker.
@@ -254,7 +255,7 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     heading = [
         f"{config.protocol}, seed {finding.seed}: {finding.breach}",
         f"as drawn:  {finding.replay}",
-        f"shrunk:    raclette hunt {config.protocol} --replay {folder / REPLAY}",
+        f"shrunk:    raclette hunt {config.protocol} --replay {quote(str(folder / REPLAY))}",
         f"in {shrunk.tries} runs" + ("" if shrunk.finished else ", when the time was over"),
     ]
     replay = Replay(tactic, shrunk.schedule, config.mutant, (checker,), config.without, config.tactics)

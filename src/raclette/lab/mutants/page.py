@@ -88,4 +88,4 @@ def update(path: Path, rows: Iterable[Mapping[str, Any]]) -> None:
             "invariant": str(row["invariant"]) if caught else f"{MISSING} in {row['seeds']} seeds",
             "seed": str(row["seed"]) if caught else UNKNOWN,
         }
-    path.write_text(render(measured), encoding="utf-8")
+    path.write_text(render(measured), encoding="utf-8", newline="\n")

@@ -117,7 +117,7 @@ class Document:
         pictures.mkdir(parents=True, exist_ok=True)
         for figure in self.figures:
             write_pictures(figure, pictures)
-            (pictures / f"{figure.name}.csv").write_text(to_csv(figure), encoding="utf-8")
+            (pictures / f"{figure.name}.csv").write_text(to_csv(figure), encoding="utf-8", newline="\n")
         path = directory / name
-        path.write_text(self.html(), encoding="utf-8")
+        path.write_text(self.html(), encoding="utf-8", newline="\n")
         return path

@@ -70,7 +70,7 @@ def write_side_by_side(
                 document.code(text)
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "runs.json").write_text(
-        json.dumps([dict(run.report) for run in runs], indent=1) + "\n", encoding="utf-8"
+        json.dumps([dict(run.report) for run in runs], indent=1) + "\n", encoding="utf-8", newline="\n"
     )
     return document.write(directory)
 

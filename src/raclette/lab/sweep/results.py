@@ -15,7 +15,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError, decode, parse_json
 from raclette.store.files import write_file
 from raclette.store.text_files import read_bytes, read_json
-from raclette.system.files import sync_file
+from raclette.system.files import rename, sync_file
 from raclette.version import UNIDENTIFIED, software
 
 Row: TypeAlias = dict[str, Any]
@@ -35,7 +35,7 @@ class Journal:
         directory.mkdir(parents=True, exist_ok=True)
         stored = stored_plan(directory)
         if stored is None:
-            (directory / PLAN).write_text(json.dumps(plan, indent=1) + "\n", encoding="utf-8")
+            (directory / PLAN).write_text(json.dumps(plan, indent=1) + "\n", encoding="utf-8", newline="\n")
         elif stored != plan["plan"]:
             raise ConfigError(f"--out {directory}: holds another sweep; give an empty directory or the same arguments")
         path = directory / JOURNAL
@@ -152,7 +152,7 @@ def write_parquet(rows: Iterable[Row], path: Path) -> None:
         columns[name] = values
     part = path.with_suffix(".part")
     pq.write_table(pa.table(columns), part, compression="zstd")
-    part.replace(path)
+    rename(part, path)
 
 
 def write_csv(rows: Iterable[Row], path: Path) -> None:
@@ -163,7 +163,7 @@ def write_csv(rows: Iterable[Row], path: Path) -> None:
         writer = csv.DictWriter(file, dict.fromkeys(name for row in kept for name in row), lineterminator="\n")
         writer.writeheader()
         writer.writerows(kept)
-    part.replace(path)
+    rename(part, path)
 
 
 def read_rows(path: Path) -> list[Row]:

@@ -14,7 +14,10 @@ from raclette.ledgers.traits import Traits
 def _examples(parameters: Mapping[str, Any], voters: Sequence[str]) -> list[str]:
     """Return commands that vote in an election open to all accounts, and open a short secret one."""
     public = next((one for one in parameters.get("elections", []) if one["voters"] == "alloc"), None)
-    votes = [] if public is None else [f"raclette election vote {public['id']} {shlex.quote(public['choices'][0])}"]
+    votes = []
+    if public is not None:
+        choice = shlex.quote(public["choices"][0])  # noqa: TID251  # a ledger cannot ask which system it runs on
+        votes.append(f"raclette election vote {public['id']} {choice}")
     enrolled = " ".join(f"-v {voter}" for voter in voters)
     opening = f'raclette election open board "Who?" -c Ann -c Bo {enrolled} --lasting 1min --revealing 1min'
     return [*votes, "raclette election list", opening]

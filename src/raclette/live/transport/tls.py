@@ -13,6 +13,7 @@ import ssl
 import tempfile
 from contextlib import suppress
 from datetime import UTC, datetime
+from pathlib import Path
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -22,6 +23,7 @@ from cryptography.x509.oid import NameOID
 
 from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.hashing import sha256
+from raclette.system.files import delete
 
 # Seed of the public authority. Its key is no secret, and its signature proves nothing.
 PUBLIC_AUTHORITY_SEED = sha256(b"raclette: the authority whose key everybody knows")
@@ -78,10 +80,13 @@ def _load(context: ssl.SSLContext, pem: bytes) -> None:
         finally:
             os.close(fd)
     try:
-        with tempfile.NamedTemporaryFile() as file:
-            file.write(pem)
-            file.flush()
-            context.load_cert_chain(file.name)
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:  # a private one
+            file = Path(folder, "leaf.pem")
+            file.write_bytes(pem)
+            try:
+                context.load_cert_chain(file)
+            finally:
+                delete(file)
     except ssl.SSLError:  # an OSError too, but no fault of the folder
         raise
     except OSError as error:

@@ -1,6 +1,5 @@
 """The options for a list of voters. A terminal asks for what they leave open; a script is told the whole command."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 from itertools import groupby, islice
 from pathlib import Path
@@ -15,6 +14,7 @@ from raclette.primitives.tables import listing
 from raclette.primitives.text import TextError
 from raclette.store.text_files import read_bytes
 from raclette.store.workbooks import Sheet
+from raclette.system.shell import command_line
 from raclette.wallet.secret_elections.lists.choices import Choices, Listed, Question, apply_choices, label_of
 from raclette.wallet.secret_elections.lists.doubts import Entry
 from raclette.wallet.secret_elections.lists.layout import ADDRESS, NAME, UNUSED, WEIGHT, titles_of
@@ -100,9 +100,11 @@ def _refusal(sheets: Sequence[Sheet], choices: Choices, found: Listed | Question
         # A wrong column, such as the town, would mark most rows as repetitions.
         return TextError(f"{found.text}; add {' or '.join(_answers(found))}", found.line)
     complete = dict(islice(_completions(sheets, choices), _COMMANDS_SHOWN_MAX))
-    commands = " or ".join(f"`{command} {shlex.join(one.options_beyond(choices))}`" for one in complete)
+    commands = " or ".join(f"`{command} {command_line(one.options_beyond(choices))}`" for one in complete)
     if isinstance(found, Question):
-        ways = [f"`{command} {shlex.join(one.options_beyond(choices))}`{_loss(rows)}" for one, rows in complete.items()]
+        ways = [
+            f"`{command} {command_line(one.options_beyond(choices))}`{_loss(rows)}" for one, rows in complete.items()
+        ]
         return TextError(f"{found.text}; choose {' or '.join(ways or _answers(found))}", found.line)
     first, *others = found.undecided
     said = [_described(first), *(f"line {entry.row.line}: {_described(entry)}" for entry in others)]
@@ -131,7 +133,7 @@ def _completions(
 
 
 def _answers(question: Question) -> list[str]:
-    return [shlex.join(Choices(**answer).options_beyond(Choices())) for answer in question.answers]
+    return [command_line(Choices(**answer).options_beyond(Choices())) for answer in question.answers]
 
 
 def _ask_layout(choices: Choices, question: Question) -> Choices:

@@ -18,7 +18,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Border, Term, has_terms
 from raclette.rpc.methods.terms import describe_record, no_terms, reset_id
-from raclette.system.locks import lock_holder
+from raclette.system.locks import lock_holder, process_called
 
 RISK = (
     "A reset replaces the validators without their approval. Use it only if a quorum is lost for good.",
@@ -54,7 +54,7 @@ def reset_node(
     if not has_terms(find_protocol(protocol)):
         raise no_terms(protocol)
     if holder := lock_holder(own.data_dir / "db"):
-        raise StoreRefused(f"the node runs, as process {holder}; stop it first: a reset changes its database")
+        raise StoreRefused(f"the node runs, as {process_called(holder)}; stop it first: a reset changes its database")
     signer = Ed25519Signer(load_or_create_key(settings.key_path))
     with stopped_node(
         own.genesis, own.data_dir, signer, own.history_depth, settings.storage.options(), allows_gap=file is not None

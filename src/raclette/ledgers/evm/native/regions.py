@@ -3,6 +3,7 @@
 import ctypes
 import mmap
 import struct
+import sys
 
 from raclette.primitives.kernel import Field, Record
 
@@ -24,11 +25,13 @@ class Region:
     @staticmethod
     def allot(size: int) -> mmap.mmap | memoryview:
         """Map anonymous memory."""
-        return mmap.mmap(-1, size, flags=_FLAGS) if _FLAGS else mmap.mmap(-1, size)
+        if sys.platform == "win32":  # it counts all pages against the paging file
+            return mmap.mmap(-1, size)
+        return mmap.mmap(-1, size, flags=_FLAGS)
 
     def forget(self, kept: int) -> None:
         """Release the pages after the first `kept` bytes, if the operating system supports that."""
-        if isinstance(self.bytes, mmap.mmap) and hasattr(mmap, "MADV_DONTNEED"):
+        if sys.platform != "win32" and isinstance(self.bytes, mmap.mmap):
             self.bytes.madvise(mmap.MADV_DONTNEED, kept, self.size - kept)
 
     def write(self, address: int, data: bytes) -> None:

@@ -44,7 +44,7 @@ class Journal:
         """Record a state durably. Raises OSError."""
         self.states.pop(account, None)
         self.states[account] = state
-        with self.path.open("a", encoding="ascii") as file:
+        with self.path.open("a", encoding="ascii", newline="\n") as file:
             file.write(f"{self.round} {account} {state}\n")
             file.flush()
             sync_file(file.fileno())
