@@ -32,11 +32,13 @@ export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/buil
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
 READMES := $(addprefix readme-,$(shell .ci/python versions))
 # The targets that `make release` runs. The area `rest` has the rooms of the five designs.
-PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients $(READMES) wheels lowest site arm
+PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients $(READMES) wheels lowest site arm windows
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
 # The long tests of the area `node` that measure wall time. They run last, with no other test beside them.
 TIMED := tests/live/test_slow_return.py
+# The source that never runs on Windows.
+LINUX_ONLY := cli/benchmarks/all.py deploy/compose.py deploy/launcher.py live/systemd.py
 RESULTS := build/release
 SEEDS ?= 1000
 PROTOCOL ?= pbft
@@ -67,7 +69,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios readme wheels containers speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm released-names static upgrade-previous ethereum-cases
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm windows types-windows released-names static upgrade-previous ethereum-cases
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -134,7 +136,10 @@ test-gate: $(VENV)/dev.stamp
 test-area: $(VENV)/dev.stamp ## Run the slow tests of one AREA: consensus, lab, cli, node, web or rest
 	$(RUN_SLOW_TESTS) $(call tests_of,$(AREA))
 
-static: lint types imports
+static: lint types imports types-windows
+
+types-windows: $(VENV)/dev.stamp
+	$(BIN)/mypy --platform win32 --cache-dir build/mypy-windows --follow-imports silent $(LINUX_ONLY:%=--exclude %)
 
 check: static test-all ## Run lint, types, import rules, the quick tests and all areas
 
@@ -240,6 +245,9 @@ belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpack
 arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's cases on emulated 64-bit Arm (needs Debian 12)
 	.ci/arm
 
+windows: $(VENV)/dev.stamp ## Run the tour of the wheel on a Windows Python under Wine, also with Linux peers (needs Debian 12 and micromamba; ONLY selects steps)
+	.ci/windows $(ONLY)
+
 readme: $(READMES) ## Run README's commands as an ordinary user in a fresh clone of HEAD, on each Python; `make readme-3.12` on one
 
 readme-%:
@@ -318,7 +326,7 @@ bench: setup ## Benchmark this machine against the goals; then verification, the
 	$(BIN)/raclette lab bench all
 	for name in verify evm rpc; do $(BIN)/raclette lab bench $$name || exit 1; done
 
-speed: $(VENV)/$(if $(COMPARED),dev,run).stamp ## On an idle machine, renew the table of docs/reference/performance.md; with FROM, compare all benchmarks with that commit (ONLY, PAIRS)
+speed: $(VENV)/$(if $(COMPARED),dev,run).stamp ## On an idle machine, renew the tables of docs/reference/performance.md; with FROM, compare all benchmarks with that commit (ONLY, PAIRS)
 ifneq ($(COMPARED),)
 	$(call install_commit,build/speed-from,run lab dev)
 	PYTHONPATH=tools $(BIN)/python -m speed build/speed-from/venv --only "$(ONLY)" $(if $(PAIRS),--pairs $(PAIRS)) --json build/speed-from.json
@@ -378,7 +386,7 @@ contracts: ## Recompile the bundled contracts (needs Node.js)
 	NODE_PATH=build/solc/node_modules node src/raclette/ledgers/evm/contracts/compile.js
 
 requirements: ## Regenerate the lock files from requirements/*.in and package.json (needs uv and npm)
-	$(COMPILE) requirements/run.in -o requirements/run.txt
+	$(COMPILE) --universal requirements/run.in -o requirements/run.txt
 	sed -n '/^[a-z]/s/ \\$$//p' requirements/run.txt > requirements/locked.txt
 	$(COMPILE) -c requirements/run.txt requirements/lab.in -o requirements/lab.txt
 	for name in dev protobuf pip site; do $(COMPILE) requirements/$$name.in -o requirements/$$name.txt || exit 1; done

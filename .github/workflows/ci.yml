@@ -46,3 +46,21 @@ jobs:
           python-version: ${{ matrix.python }}
       - run: make demo
       - run: make test
+
+  windows:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14"]
+    runs-on: windows-2025
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: python -m venv build/venv
+      - run: build/venv/Scripts/python -m pip install '.[testing]'
+      - run: build/venv/Scripts/python tools/windows/tour.py
