@@ -26,14 +26,15 @@ from raclette.cli.output import Json, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.deploy.network_folders import OWNER
 from raclette.deploy.server.backup import DATA, KEY, server_settings
-from raclette.deploy.server.giving_up import give_up, later_snapshots
-from raclette.deploy.server.histories import compare, doubt_about, has_transactions_of, key_in, not_given_up
+from raclette.deploy.server.giving_up import give_up
+from raclette.deploy.server.histories import key_in, not_given_up
 from raclette.deploy.server.public_page import publish, renew_scripts
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import (
     cancel_recoveries,
     check_complete,
     choose_snapshot,
+    decide_restore,
     listed,
     needs_choice,
     refuse_former_node,
@@ -206,20 +207,16 @@ def _restore_snapshot(
     source.save(staging)
     found = _verify(staging)
     with closing(open_existing(staging / DATA / "db")[0]) as store:
-        key = key_in(staging / DATA / KEY)
-        compared = compare(not_given_up(snapshots), store, key)
-        with_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
-    if wanted is None and any(one.key not in (key, None) for one in not_given_up(snapshots)):
-        raise needs_choice("backups of several nodes' keys")
-    if wanted is None and (doubt := doubt_about(chosen, compared)):
-        if remaining := doubt_about(chosen, compared._replace(lacking=with_transactions)):
-            raise needs_choice(remaining)
+        decision = decide_restore(chosen, snapshots, store, key_in(staging / DATA / KEY), is_named=wanted is not None)
+    if decision.lacks_only_empty_blocks:
         raise ConfigError(
-            f"the repository has {doubt}. Backup {chosen.id} has every transaction, and lacks only empty blocks. "
-            f"Restore it with:\n  {_command_for(chosen, source, folder)}"
+            f"the repository has {decision.doubt}. Backup {chosen.id} has every transaction, and lacks only empty "
+            f"blocks. Restore it with:\n  {_command_for(chosen, source, folder)}"
         )
+    if decision.doubt:
+        raise needs_choice(decision.doubt)
     say(f"Backup {chosen.id} of the series {chosen.series} was made on {moment(chosen.time)}.", to=errors)
-    return found, later_snapshots(compared, chosen.time)
+    return found, decision.later
 
 
 def _command_for(snapshot: Snapshot, source: Repository, folder: Path) -> str:

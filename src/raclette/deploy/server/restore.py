@@ -7,10 +7,12 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.deploy.server.backup import DATA, KEY, refuse_other_node, server_settings
-from raclette.deploy.server.histories import is_dated_ahead, not_given_up
+from raclette.deploy.server.giving_up import later_snapshots
+from raclette.deploy.server.histories import compare, doubt_about, has_transactions_of, is_dated_ahead, not_given_up
 from raclette.deploy.server.public_page import node_name
 from raclette.deploy.server.restic import Snapshot
 from raclette.ledgers.community.treasury.actions import RESERVE, Cancel, encode_action, words_of
@@ -19,12 +21,24 @@ from raclette.live.folder_metadata import CHAIN_FILE
 from raclette.live.process import open_process
 from raclette.primitives.errors import ConfigError, Refused, StoreRefused
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.store.contract import Store
 from raclette.store.files import make_folder, move_folder
 from raclette.store.locks import folder_locked
 from raclette.store.times import format_time
 
 _NEEDED = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
 _BLOCK_SECONDS, _POLL_SECONDS = 120, 0.05
+
+
+class RestoreDecision(NamedTuple):
+    """The verdict on a fetched snapshot: the `later` ones that its restore gives up, and the `doubt` that forbids it.
+
+    An empty `doubt` permits the restore. With `lacks_only_empty_blocks`, the refusal can recommend this snapshot.
+    """
+
+    later: list[Snapshot]
+    doubt: str = ""
+    lacks_only_empty_blocks: bool = False
 
 
 def listed(snapshots: Sequence[Snapshot]) -> list[str]:
@@ -49,7 +63,7 @@ def listed(snapshots: Sequence[Snapshot]) -> list[str]:
 def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapshot:
     """Return the `wanted` snapshot, or the one that may have all transactions. Raises ConfigError, StoreRefused.
 
-    Only the latter's chain can show that it has them: see `histories.doubt_about`.
+    Only the latter's chain can show that it has them: see `decide_restore`.
     """
     if not snapshots:
         raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
@@ -69,6 +83,23 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
         return ranked[0]
     # Within one history, this is the highest too. Of two, the higher one may have only empty blocks.
     return max(ranked, key=lambda one: one.last_transaction.number if one.last_transaction else 0)
+
+
+def decide_restore(
+    chosen: Snapshot, snapshots: Sequence[Snapshot], store: Store, key: str, *, is_named: bool
+) -> RestoreDecision:
+    """Judge the `chosen` snapshot by its database and node key. One that the operator has named is never in doubt."""
+    counted = not_given_up(snapshots)
+    compared = compare(counted, store, key)
+    later = later_snapshots(compared, chosen.time)
+    if is_named:
+        return RestoreDecision(later)
+    if any(one.key not in (key, None) for one in counted):
+        return RestoreDecision(later, "backups of several nodes' keys")
+    with_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
+    if doubt := doubt_about(chosen, compared._replace(lacking=with_transactions)):
+        return RestoreDecision(later, doubt)
+    return RestoreDecision(later, doubt_about(chosen, compared), lacks_only_empty_blocks=bool(compared.lacking))
 
 
 def needs_choice(doubt: str) -> ConfigError:
