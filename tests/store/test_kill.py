@@ -13,7 +13,7 @@ from raclette.primitives.randomness import Random
 from raclette.store.contract import Table
 from raclette.store.database import open_store
 from raclette.store.rocks import RocksStore
-from raclette.store.stats import check_tables
+from raclette.store.stats import check_table
 
 KILLS = 10
 # Latest moment of a kill after the first acknowledgement, in milliseconds.
@@ -88,7 +88,7 @@ def test_after_every_kill_all_that_was_acknowledged_is_there_and_nothing_is_half
         assert_whole(store)
         store.close()
     store = open_store(tmp_path / "db", writer.CHAIN_ID, writer.GENESIS)
-    assert all(check.damage is None for check in check_tables(store))
+    assert all(check_table(store, table).damage is None for table in Table)
     store.close()
     assert safe["block"] > KILLS  # it got somewhere between the kills
     assert cut_short > 0  # and some kills fell between a write and its acknowledgement

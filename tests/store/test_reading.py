@@ -9,7 +9,7 @@ from raclette.exams.store import batch_of
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Table
 from raclette.store.database import open_existing, open_store
-from raclette.store.stats import check_tables, table_stats
+from raclette.store.stats import check_table, table_stats
 
 GENESIS = bytes(32)
 
@@ -26,7 +26,7 @@ def test_reading_changes_no_file_and_needs_no_right_to_write(tmp_path: Path) -> 
     try:
         reader, _ = open_existing(db)
         assert reader.get(Table.STATE, b"key") == b"value"
-        assert all(table.damage is None for table in check_tables(reader))
+        assert all(check_table(reader, table).damage is None for table in Table)
         reader.close()
         assert {file: (file.read_bytes(), file.stat().st_mtime_ns) for file in db.iterdir()} == before
     finally:
@@ -50,7 +50,7 @@ def test_reader_sees_an_intact_database_beside_a_busy_writer(tmp_path: Path) -> 
         for _ in range(10):
             reader, _ = open_existing(tmp_path / "db")
             assert len(table_stats(reader)) == len(Table)
-            assert all(table.damage is None for table in check_tables(reader))
+            assert all(check_table(reader, table).damage is None for table in Table)
             reader.close()
     finally:
         done.set()

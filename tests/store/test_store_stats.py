@@ -12,7 +12,7 @@ from raclette.store.counts import FILE_NAME, read_counts
 from raclette.store.database import open_store
 from raclette.store.recovery import open_to_write
 from raclette.store.rocks import RocksStore
-from raclette.store.stats import check_tables, table_stats
+from raclette.store.stats import check_table, table_stats
 
 
 def filled(path: Path) -> RocksStore:
@@ -132,7 +132,7 @@ def test_counts_that_are_not_known_are_none_and_not_zero(tmp_path: Path) -> None
 @pytest.mark.slow
 def test_check_reads_every_record_and_names_the_damaged_table_only(tmp_path: Path) -> None:
     store = filled(tmp_path / "db")
-    checks = {entry.table: entry for entry in check_tables(store)}
+    checks = {table.value: check_table(store, table) for table in Table}
     assert checks["trie"].records == 2000
     assert checks["trie"].bytes == 2000 * 132
     assert all(entry.damage is None for entry in checks.values())
@@ -142,7 +142,7 @@ def test_check_reads_every_record_and_names_the_damaged_table_only(tmp_path: Pat
     data[len(data) // 2] ^= 1
     largest.write_bytes(data)
     store = open_store(tmp_path / "db", 1, bytes(32))
-    checks = {entry.table: entry for entry in check_tables(store)}
+    checks = {table.value: check_table(store, table) for table in Table}
     assert [entry.table for entry in checks.values() if entry.damage] == ["trie"]
     assert "table trie" in (checks["trie"].damage or "")
     assert 0 < checks["trie"].records < 2000

@@ -112,11 +112,6 @@ def describe_storage(store: Store) -> dict[str, Any]:
     return {"engine": "rocksdb", "counted_since": store.counted_since, "tables": rows}
 
 
-def check_tables(store: RocksStore) -> list[TableCheck]:
-    """Read every record of every table; damage in one table does not stop the others from being read."""
-    return [check_table(store, table) for table in Table]
-
-
 def check_table(store: RocksStore, table: Table) -> TableCheck:
     """Read every record of one table."""
     records = size = 0
