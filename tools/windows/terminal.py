@@ -3,8 +3,10 @@
 import json
 import subprocess
 import time
+import traceback
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -13,7 +15,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 # The longest wait for anything. Wine on a busy machine is slow.
-PATIENCE_SECONDS = 180
+PATIENCE_SECONDS = 300
 _direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -119,9 +121,19 @@ class Terminal:
 
 
 def run_steps(steps: Sequence[Callable[[T], None]], prepare: Callable[[str], T]) -> None:
-    """Run each step on what `prepare` returns for its name, and print its time. The first failure ends the tour."""
-    for step in steps:
-        print(f"{step.__name__:<28}", end="", flush=True)
+    """Run the steps, two at a time, on what `prepare` returns for their names. Exit with 1 if any has failed."""
+
+    def passes(step: Callable[[T], None]) -> bool:
         began = time.monotonic()
-        step(prepare(step.__name__))
-        print(f"passed in {time.monotonic() - began:.0f} s", flush=True)
+        try:
+            step(prepare(step.__name__))
+        except Exception:
+            print(f"{step.__name__:<20}FAILED\n{traceback.format_exc()}", flush=True)
+            return False
+        print(f"{step.__name__:<20}passed in {time.monotonic() - began:.0f} s", flush=True)
+        return True
+
+    with ThreadPoolExecutor(2) as pool:
+        results = list(pool.map(passes, steps))
+    if not all(results):
+        raise SystemExit(1)

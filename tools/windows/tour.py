@@ -25,8 +25,6 @@ from terminal import PATIENCE_SECONDS, Program, Terminal, call, coins_of, run_st
 
 from raclette import PROTOCOLS, SimConfig, Workload, simulate
 from raclette.system.files import default_cache
-from raclette.system.locks import lock_holder
-from raclette.system.signals import alarm
 
 DIGESTS = Path(__file__).with_name("digests.json")
 PAYEE = "0x" + "12" * 20
@@ -37,6 +35,13 @@ kernel = ctypes.windll.kernel32
 kernel.FreeConsole()
 assert kernel.AttachConsole(int(sys.argv[1])) and kernel.SetConsoleCtrlHandler(None, True)
 assert kernel.GenerateConsoleCtrlEvent(0, 0)
+"""
+# It ends only if the limit of CPU time interrupts it.
+ENDLESS_RUN = """
+from raclette.system.signals import alarm
+with alarm(0.2, SystemExit, counts_cpu=True):
+    while True:
+        pass
 """
 # Runs a command, and keeps each record of a payment open for some seconds when it is about to get its name.
 UNDER_A_SCANNER = """
@@ -87,7 +92,7 @@ def design_a(terminal: Terminal) -> None:
 
 def design_b(terminal: Terminal) -> None:
     """The demo's processes meet at a tracker, pay by name and mine."""
-    with no_process_left():
+    with no_process_left(terminal):
         printed = terminal.run("raclette", "demo", "--protocol", "nakamoto", "--transfers", "100")
     assert "10 payments by name committed" in printed
     assert "all five nodes have the same block" in printed
@@ -115,10 +120,9 @@ def design_b_by_hand(terminal: Terminal) -> None:
 def design_c(terminal: Terminal) -> None:
     """The voting program refuses a second vote, also after a kill."""
     (terminal.folder / "voting.py").write_text(terminal.run("raclette", "docs", "voting.py"), "utf-8")
-    with terminal.started("python", "voting.py", "--folder", "ann") as voting:
+    with no_process_left(terminal), terminal.started("python", "voting.py", "--folder", "ann") as voting:
         voting.type("a\n7\nbrie\n")
         voting.line_with("Vote of 7 added")
-    until(lambda: not any(lock_holder(lock.parent) for lock in terminal.folder.rglob("LOCK")), "end of the program")
     printed = terminal.run("python", "voting.py", "--folder", "ann", typed="a\n7\ntomme\nd\nq\n")
     assert re.search(r"(?s)Invalid/duplicate Vote!.*brie: 1", printed), printed
 
@@ -137,15 +141,10 @@ def design_e(terminal: Terminal) -> None:
 def hunt(terminal: Terminal) -> None:
     """Workers hunt, and end with Ctrl-C. An endless run is cut off."""
     assert terminal.answer("hunt", "pbft", "--seeds", "4", "--jobs", "2")
-    with no_process_left(), in_console(terminal, "hunt", "pbft", "--minutes", "10", "--jobs", "2") as hunting:
-        until(lambda: len(descendants("worker_main", of=hunting.process.pid)) >= 2, "workers")
+    with no_process_left(terminal), in_console(terminal, "hunt", "pbft", "--minutes", "10", "--jobs", "2") as hunting:
+        until(lambda: len(processes_of(terminal, "worker_main")) >= 2, "workers")
         assert press_ctrl_c(terminal, hunting) == 130
-    try:
-        with alarm(0.2, InterruptedError, counts_cpu=True):
-            while True:
-                pass
-    except InterruptedError:
-        pass
+    terminal.run("python", "-c", ENDLESS_RUN)
 
 
 def contracts(terminal: Terminal) -> None:
@@ -165,7 +164,7 @@ def contracts(terminal: Terminal) -> None:
 def wallet(terminal: Terminal) -> None:
     """Arguments stay text, the console keeps backslashes, and a blocked record stops a payment."""
     assert "no passphrase" in terminal.run("raclette", "wallet", "new", "erin", typed=None, code=2)
-    with network(terminal, "--nodes", "1", "--ledger", "community") as (_, url, _):
+    with network(terminal, "--nodes", "1", "--ledger", "community") as (url, _):
         message = "* %PATH% ~ für Łucja"
         terminal.run("raclette", "send", "bob", "1", "--message", message)
         assert message in terminal.run("raclette", "inbox", "bob")
@@ -184,15 +183,15 @@ def wallet(terminal: Terminal) -> None:
 
 def kill_and_restart(terminal: Terminal) -> None:
     """A killed validator keeps its chain and catches up. Locks hold meanwhile, and Ctrl-C ends all processes."""
-    with no_process_left(), network(terminal, "--folder", "class") as (up, url, nodes):
+    with no_process_left(terminal), network(terminal, "--folder", "class") as (url, nodes):
         terminal.run("raclette", "send", PAYEE, "1")
         victim, config = nodes[3], ("node", "--config", "class/node-3/node.toml")
         until(lambda: coins_of(victim["rpc"], PAYEE) == 1, "payment at the victim")
         assert "in use by another process" in terminal.run("raclette", *config, code=3)
         assert "runs already" in terminal.run("raclette", "up", "--folder", "class", code=3)
         assert terminal.answer("db", "stats", "class/node-3")
-        descendants("node-3", of=up.process.pid)[-1].kill()  # the interpreter, below the environment's launcher
-        until(lambda: not lock_holder(terminal.folder / "class/node-3/db"), "end of the victim")
+        processes_of(terminal, "node-3")[-1].kill()
+        until(lambda: not processes_of(terminal, "node-3"), "end of the victim")
         terminal.run("raclette", "send", PAYEE, "2")
         with in_console(terminal, *config) as restarted:
             until(lambda: coins_of(victim["rpc"], PAYEE) == 3, "catching up")
@@ -215,9 +214,10 @@ def refusals(terminal: Terminal) -> None:
     assert list(terminal.folder.iterdir()) == []
 
 
+# The longest ones come first.
 STEPS = (
-    *(simulations, design_a, design_b, design_b_by_hand, design_c, design_d, design_e),
-    *(hunt, contracts, wallet, kill_and_restart, refusals),
+    *(design_b, kill_and_restart, wallet, design_b_by_hand, hunt, simulations),
+    *(design_c, design_e, design_d, design_a, contracts, refusals),
 )
 
 
@@ -253,43 +253,32 @@ def press_ctrl_c(terminal: Terminal, program: Program) -> int:
 
 
 @contextmanager
-def network(terminal: Terminal, *options: str) -> Iterator[tuple[Program, str, list[dict[str, Any]]]]:
-    """Run `up` until Ctrl-C after the block, and let the terminal use it. Yield it, its first URL and its nodes."""
+def network(terminal: Terminal, *options: str) -> Iterator[tuple[str, list[dict[str, Any]]]]:
+    """Run `up` until Ctrl-C after the block, and let the terminal use it. Yield its first URL and its nodes."""
     with in_console(terminal, "up", "--rpc-port", "0", "--json", *options) as up:
         ready = json.loads(up.line_with('"ready"'))
         terminal.variables |= ready["environment"]
-        yield up, ready["nodes"][0]["rpc"], ready["nodes"]
+        yield ready["nodes"][0]["rpc"], ready["nodes"]
         assert press_ctrl_c(terminal, up) == 0
 
 
-def descendants(text: str, of: int) -> list[Any]:
-    """Return the descendants of a process whose command contains `text`."""
+def processes_of(terminal: Terminal, text: str = "") -> list[Any]:
+    """Return the processes that run in a terminal's folder with `text` in their command, the oldest first."""
     import psutil
 
-    return [child for child in psutil.Process(of).children(recursive=True) if text in command_of(child)]
-
-
-def command_of(process: Any) -> str:
-    """Return the command of a process; empty if it has ended, or is the system's."""
-    import psutil
-
-    with suppress(psutil.Error, OSError):
-        return " ".join(process.cmdline())
-    return ""
+    found = []
+    for process in psutil.process_iter():
+        with suppress(psutil.Error, OSError):  # it has ended, or is the system's
+            if terminal.folder.samefile(process.cwd()) and text in " ".join(process.cmdline()):
+                found.append(process)
+    return sorted(found, key=lambda process: process.create_time())
 
 
 @contextmanager
-def no_process_left() -> Iterator[None]:
-    """Wait after the block until no new process of this environment runs, also none whose parent has ended."""
-    import psutil
-
-    def ours() -> set[int]:
-        return {process.pid for process in psutil.process_iter() if sys.prefix in command_of(process)}
-
-    before = ours()
-    assert before, "this process itself is not recognised"
+def no_process_left(terminal: Terminal) -> Iterator[None]:
+    """Wait after the block until all processes of a terminal have ended, also those whose parent has."""
     yield
-    until(lambda: ours() <= before, "end of all child processes")
+    until(lambda: not processes_of(terminal), "end of all child processes")
 
 
 def main() -> None:

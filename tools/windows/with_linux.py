@@ -30,16 +30,15 @@ def laptop_pays(machines: Machines) -> None:
         ready = json.loads(up.line_with('"ready"'))
         server.variables |= ready["environment"]
         joined = laptop.answer("join", ready["join"], "--name", "wendy", "--account", "wendy", "--folder", "wendy")
-        with laptop.started("raclette", "node", "--config", r"wendy\node.toml", "--end-with-input") as node:
+        with laptop.started("raclette", "node", "--config", r"wendy\node.toml") as node:
             node.line_with("JSON-RPC on")
             laptop.variables["RACLETTE_RPC"] = joined["rpc"]
-            laptop.run("raclette", "register", "wendy", "--from", "wendy", "--fund", "10")
+            server.run("raclette", "send", joined["beneficiary"], "10")
+            until(lambda: coins_of(joined["rpc"], joined["beneficiary"]) == 10, "payment on the laptop")
             laptop.run("raclette", "send", "bob", "1", "--from", "wendy", "--message", "Grüße")
             laptop.run("raclette", "send", PAYEE, "2", "--from", "wendy")
             until(lambda: coins_of(ready["nodes"][0]["rpc"], PAYEE) == 2, "payment on the server")
             assert "Grüße" in server.run("raclette", "inbox", "bob")
-            node.process.communicate()
-            assert node.process.returncode == 0
         up.process.terminate()
         up.process.wait()
 

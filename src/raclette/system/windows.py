@@ -11,7 +11,7 @@ from typing import Any
 
 assert sys.platform == "win32"  # mypy skips the rest for other systems
 
-ERROR_SHARING_VIOLATION, ERROR_LOCK_VIOLATION = 32, 33
+ERROR_SHARING_VIOLATION, ERROR_LOCK_VIOLATION, ERROR_BROKEN_PIPE = 32, 33, 109
 GENERIC_READ, GENERIC_WRITE = 0x8000_0000, 0x4000_0000
 # FILE_APPEND_DATA, FILE_READ_ATTRIBUTES and SYNCHRONIZE: without FILE_WRITE_DATA, each write goes to the end.
 APPEND_ONLY = 0x0010_0084
@@ -79,8 +79,9 @@ def unlock(fd: int) -> None:
 
 
 def is_pipe_open(fd: int) -> bool:
-    """Return whether a pipe still has a writer, without blocking."""
-    return bool(_peek_named_pipe(msvcrt.get_osfhandle(fd), None, 0, None, None, None))
+    """Return False if a descriptor is a pipe without a writer. It does not block."""
+    is_read = _peek_named_pipe(msvcrt.get_osfhandle(fd), None, 0, None, None, None)
+    return bool(is_read) or ctypes.get_last_error() != ERROR_BROKEN_PIPE
 
 
 def is_console(fd: int) -> bool:
