@@ -38,8 +38,8 @@ class Parameters(ProtocolParameters):
         claim_bound_ms: a candidate's claimed time counts at most this long before its arrival.
         future_limit_ms: how far a claimed time may be ahead of the local clock.
         time_refresh_ms: time after which a miner's candidate gets a new claimed time and transactions.
-        quorum: part of the registered voters who must have voted; from 1/2 on also part of the weight that the elected
-            candidate must have; from 2/3 on what is elected is final.
+        quorum: part of the stake that must have voted (of the voters, with voting_version 1); from 1/2 on also part of
+            the weight that the elected candidate must have; from 2/3 on what is elected is final.
         faults: part of the weight that may be Byzantine in later rounds; empty: (2 quorum - 1) / 3.
         round_ms: timeout before votes are repeated and a next round may open; doubles with each.
         round_cap_ms: upper limit of the doubled `round_ms`.
