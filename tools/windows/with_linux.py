@@ -35,10 +35,10 @@ def laptop_pays(machines: Machines) -> None:
             laptop.variables["RACLETTE_RPC"] = joined["rpc"]
             server.run("raclette", "send", joined["beneficiary"], "10")
             until(lambda: coins_of(joined["rpc"], joined["beneficiary"]) == 10, "payment on the laptop")
-            laptop.run("raclette", "send", "bob", "1", "--from", "wendy", "--message", "Grüße")
+            laptop.run("raclette", "send", "sample-1", "1", "--from", "wendy", "--message", "Grüße")
             laptop.run("raclette", "send", PAYEE, "2", "--from", "wendy")
             until(lambda: coins_of(ready["nodes"][0]["rpc"], PAYEE) == 2, "payment on the server")
-            assert "Grüße" in server.run("raclette", "inbox", "bob")
+            assert "Grüße" in server.run("raclette", "inbox", "bob")  # whom the chain calls sample-1
         up.process.terminate()
         up.process.wait()
 
