@@ -3,18 +3,21 @@
 import errno
 import os
 import re
+import shutil
 import stat
 import sys
 import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, TypeVar
 
 if sys.platform == "win32":
     from raclette.system import windows
 if TYPE_CHECKING or sys.platform != "win32":
     import fcntl
+
+T = TypeVar("T")
 
 # How long Windows waits for another program, such as a virus scanner, to close a file that is to be renamed or deleted.
 HELD_SECONDS_MAX = 5.0
@@ -64,27 +67,30 @@ def write_at(fd: int, data: bytes, offset: int) -> None:
 def rename(source: Path, target: Path) -> None:
     """Rename a closed file over a file, or a folder over an empty folder. Raises OSError."""
     if sys.platform == "win32" and source.is_dir() and target.is_dir():
-        _when_free(target.rmdir)
-    _when_free(lambda: source.replace(target))
+        when_free(target.rmdir)
+    when_free(lambda: source.replace(target))
 
 
 def delete(path: Path) -> None:
     """Delete a closed file, if it exists. Raises OSError."""
-    _when_free(lambda: path.unlink(missing_ok=True))
+    when_free(lambda: path.unlink(missing_ok=True))
 
 
-def _when_free(change: Callable[[], object]) -> None:
+def delete_folder(folder: Path) -> None:
+    """Delete a folder with all that is in it. Raises OSError."""
+    when_free(lambda: shutil.rmtree(folder))
+
+
+def when_free(change: Callable[[], T]) -> T:
     """Call `change`; on Windows again for HELD_SECONDS_MAX, while any program has one of its files open."""
     if sys.platform == "win32":
         deadline = time.monotonic() + HELD_SECONDS_MAX
         while time.monotonic() < deadline:
             try:
-                change()
+                return change()
             except PermissionError:
                 time.sleep(_HELD_PAUSE_SECONDS)
-            else:
-                return
-    change()
+    return change()
 
 
 def is_special_name(name: str) -> bool:

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raclette.system.files import delete, open_descriptor
+from raclette.system.files import delete, open_descriptor, when_free
 
 if sys.platform == "win32":
     from raclette.system import windows
@@ -63,7 +63,8 @@ def lock_file(path: Path) -> Iterator[None]:
         if sys.platform == "win32":  # it deletes only a file that no process has open, so this comes after the closing
             held.callback(_delete_lock, path)
         while True:
-            fd = open_descriptor(path, os.O_WRONLY | os.O_CREAT, 0o600)
+            # Windows refuses to open it while its last holder is deleting it.
+            fd = when_free(lambda: open_descriptor(path, os.O_WRONLY | os.O_CREAT, 0o600))
             held.callback(os.close, fd)
             lock(fd)
             if os.fstat(fd).st_nlink:  # else its last holder has deleted it meanwhile
