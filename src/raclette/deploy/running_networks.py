@@ -64,11 +64,12 @@ def running_networks() -> list[RunningNetwork]:
 
 
 def _read_if_locked(path: Path) -> RunningNetwork | None:
-    with suppress(OSError, ConfigError, LookupError), path.open(encoding="utf-8") as file:
-        try:
-            lock(file.fileno(), is_shared=True)
-        except BlockingIOError:
-            said = read_json(path)
-            return RunningNetwork._make(said[key] for key in RunningNetwork._fields)
-        path.unlink()
+    with suppress(OSError, ConfigError, LookupError):
+        with path.open("rb") as file:
+            try:
+                lock(file.fileno(), is_shared=True)
+            except BlockingIOError:
+                said = read_json(path)
+                return RunningNetwork._make(said[key] for key in RunningNetwork._fields)
+        path.unlink()  # Windows deletes no open file
     return None

@@ -10,6 +10,7 @@ from raclette.deploy.kept_network import has_secret_election
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder
 from raclette.store.paths import parse_path
+from raclette.system.files import delete_folder, rename
 from raclette.system.shell import quote
 from raclette.wallet.folder import TEMPORARY_PREFIX, Wallet, keystores_in
 
@@ -38,7 +39,7 @@ class TemporaryNetwork:
         if self.own_keys or has_secret_election(self.folder):
             self.kept = _moved(self.folder)
         else:
-            shutil.rmtree(self.folder)
+            delete_folder(self.folder)
 
     @property
     def said(self) -> str:
@@ -63,5 +64,11 @@ def _moved(folder: Path) -> Path:
     with suppress(OSError, ConfigError):
         place = parse_path(KEPT)
         make_folder(place)
-        return Path(shutil.move(folder, place / folder.name.removeprefix(TEMPORARY_PREFIX)))
+        kept = place / folder.name.removeprefix(TEMPORARY_PREFIX)
+        try:
+            rename(folder, kept)
+        except OSError:  # it is on another drive, or Windows has one of its files open
+            shutil.copytree(folder, kept, symlinks=True)
+            shutil.rmtree(folder, ignore_errors=True)  # whatever is left, only the copy is whole
+        return kept
     return folder

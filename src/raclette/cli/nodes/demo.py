@@ -7,7 +7,6 @@ The demo passes if all five nodes have the same state and the supply of coins an
 
 import asyncio
 import secrets
-import shutil
 import tempfile
 import time
 from collections.abc import Iterator
@@ -35,6 +34,7 @@ from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.primitives.units import ETHER, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import BFT_MIN
+from raclette.system.files import delete_folder
 from raclette.wallet import operations
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, included
@@ -104,12 +104,12 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
     try:
         yield folder
     except (ConfigError, KeyboardInterrupt):
-        shutil.rmtree(folder)
+        delete_folder(folder)
         raise
     except BaseException:
         errors.print(f"logs, configurations and databases of all nodes are in {folder}", markup=False, soft_wrap=True)
         raise
-    shutil.rmtree(folder)
+    delete_folder(folder)
 
 
 def accounts_for(transfers: int) -> int:
