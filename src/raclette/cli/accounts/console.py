@@ -54,7 +54,8 @@ _QUIT = ("quit", "exit")
 # A part of a word: quoted text, an escaped character or a plain one. An unclosed quote is left for `shlex` to refuse.
 _PART = re.compile(r"""'[^']*'?|"(?:\\.|[^"\\])*"?|\\.?|[^ \t\r\n'"\\]""", re.DOTALL)
 _WORD = re.compile(f"(?:{_PART.pattern})+", re.DOTALL)
-_QUOTED_OR_BACKSLASH = re.compile(r"""'[^']*'?|"[^"]*"?|\\""")
+# A noncharacter that stands for a backslash while a line is split on Windows, where that escapes nothing.
+_PATH_BACKSLASH = "\uffff"
 
 
 def split_line(line: str) -> list[str]:
@@ -62,19 +63,14 @@ def split_line(line: str) -> list[str]:
 
     Raises ValueError for an unclosed quote.
     """
-    return shlex.split(_PART.sub(_unescaped, _without_comment(line)))
+    words = shlex.split(_PART.sub(_unescaped, _without_comment(line)))
+    return [word.replace(_PATH_BACKSLASH, "\\") for word in words] if IS_WINDOWS else words
 
 
 def _without_comment(line: str) -> str:
-    line = with_plain_signs(line)
-    if IS_WINDOWS:  # a backslash belongs to a path, and escapes nothing
-        line = _QUOTED_OR_BACKSLASH.sub(_with_escaped_backslashes, line)
+    line = with_plain_signs(line.replace("\\", _PATH_BACKSLASH) if IS_WINDOWS else line)
     comment = next((word.start() for word in _WORD.finditer(line) if word[0].startswith("#")), None)
     return line[:comment]
-
-
-def _with_escaped_backslashes(part: re.Match[str]) -> str:
-    return part[0] if part[0].startswith("'") else part[0].replace("\\", "\\\\")
 
 
 def _unescaped(part: re.Match[str]) -> str:
