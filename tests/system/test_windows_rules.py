@@ -1,6 +1,7 @@
 """Tests of the rules for Windows that need no call of Windows. `make windows` runs the rest under Wine."""
 
 import errno
+import os
 import shlex
 import subprocess
 import sys
@@ -13,11 +14,12 @@ from typer.testing import CliRunner
 from raclette.cli.accounts import console
 from raclette.cli.app import app
 from raclette.cli.commands import ENTRIES, NOT_ON_WINDOWS
-from raclette.deploy import windows_limits
+from raclette.deploy import temporary, windows_limits
 from raclette.primitives.errors import ConfigError
 from raclette.store import paths
-from raclette.system import files, shell
+from raclette.system import files, locks, shell
 from raclette.wallet import send_records
+from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.received_files import own_name
 from raclette.wallet.send_records import Record, Request
@@ -63,6 +65,7 @@ def test_printed_commands_have_the_syntax_of_powershell(windows):
         (r'share "C:\my files\" x', ["C:\\my files\\", "x"]),
         (r"share '\\server\a b' \\server\c\ # note", [r"\\server\a b", "\\\\server\\c\\"]),
         (r'''share "it's\$a"''', [r"it's\$a"]),
+        (r'share “C:\my files\” ‘say "hi"’', ["C:\\my files\\", 'say "hi"']),
     ],
 )
 def test_console_keeps_backslashes(windows, typed, words):
@@ -86,11 +89,52 @@ def test_shared_file_cannot_name_a_drive_stream_or_device(monkeypatch, name):
     assert own_name("console.txt", record) == "console.txt"
 
 
+def test_account_cannot_be_named_like_a_device(monkeypatch, tmp_path):
+    assert Wallet(tmp_path).check_free("con") == tmp_path / "con.json"
+    monkeypatch.setattr(files, "sys", SimpleNamespace(platform="win32"))
+    with pytest.raises(ConfigError, match="name of a device"):
+        Wallet(tmp_path).check_free("con")
+
+
+def refuse(*_, **__):
+    raise PermissionError(errno.EACCES, "used by another process")
+
+
+def refusing(function, is_held):
+    return lambda path, *rest, **named: (refuse if is_held(path) else function)(path, *rest, **named)
+
+
+@pytest.mark.parametrize("blocked", ["pathlib.Path.iterdir", "raclette.system.locks.open_descriptor"])
+def test_payment_stops_if_earlier_attempts_cannot_be_listed_or_locked(windows, monkeypatch, tmp_path, blocked):
+    with Record(tmp_path, Request("genesis", 1, bytes(20), "send", ()), None, pytest.fail) as record:
+        monkeypatch.setattr(blocked, refuse)
+        with pytest.raises(ConfigError, match="nothing is paid twice"):
+            record.open(is_new=False)
+
+
+def test_lock_file_waits_while_its_last_holder_deletes_it(monkeypatch, tmp_path):
+    monkeypatch.setattr(files, "sys", SimpleNamespace(platform="win32"))
+    held = [False, True]
+    monkeypatch.setattr(locks, "open_descriptor", refusing(os.open, lambda _: held.pop()))
+    with locks.lock_file(tmp_path / "lock"):
+        assert held == []
+
+
+def test_kept_network_is_named_by_its_whole_copy_if_a_file_stays_open(monkeypatch, tmp_path):
+    monkeypatch.setattr(temporary, "KEPT", str(tmp_path / "kept"))
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr(temporary, "has_secret_election", lambda folder: True)
+    with monkeypatch.context() as patch, temporary.TemporaryNetwork([]) as network:
+        for name in ("key", "log"):
+            (network.folder / name).touch()
+        patch.setattr(os, "rename", refuse)
+        patch.setattr(os, "replace", refuse)
+        patch.setattr(os, "unlink", refusing(os.unlink, lambda path: Path(path).name == "log"))
+    assert sorted(file.name for file in network.kept.iterdir()) == ["key", "log"]
+
+
 @pytest.mark.parametrize("change", ["keep", "set_aside"])
 def test_payment_stops_if_its_record_cannot_be_replaced(windows, monkeypatch, tmp_path, change):
-    def refuse(*_):
-        raise PermissionError(errno.EACCES, "used by another process")
-
     monkeypatch.setattr(send_records, "without_signature", lambda sent, chain_id: sent.raw)
     request = Request("genesis", 1, bytes(20), "send", ())
     with Record(tmp_path, request, None, pytest.fail) as record:

@@ -23,6 +23,7 @@ from raclette.primitives.text import TextError, check_typed, parse_json
 from raclette.store.files import create_file, make_folder, write_file
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
+from raclette.system.files import is_special_name
 from raclette.system.streams import can_prompt_for_secret
 
 FOLDER_VARIABLE = "RACLETTE_WALLET"
@@ -208,6 +209,8 @@ class Wallet:
         if advice := self._advice_if_ended():
             raise ConfigError(advice)
         path = self._path(name)
+        if is_special_name(path.name):
+            raise ConfigError(f"{name!r} is the name of a device on Windows; choose another account name")
         if path.exists():
             raise _taken(path)
         return path
