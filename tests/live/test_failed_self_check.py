@@ -78,7 +78,7 @@ def test_peer_does_not_start_again_after_a_failed_check(tmp_path: Path) -> None:
     with Peer("ann", folder=tmp_path) as peer:
         live = peer._live
         live.call(lambda: live.host._fail(SelfCheckFailed("planted")))
-        live.go_offline()
+        live.go_offline(timeout=0)
         with pytest.raises(SelfCheckFailed, match="planted"):
             live.call(lambda: None)
     with pytest.raises(StoreRefused, match="has failed a self-check"):
