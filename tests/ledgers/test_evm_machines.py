@@ -4,6 +4,7 @@ import ctypes
 import faulthandler
 import signal
 
+import psutil
 import pytest
 from evm_world import World
 
@@ -17,6 +18,7 @@ from raclette.ledgers.evm.native import memory_pool
 from raclette.ledgers.evm.native.regions import Region
 from raclette.ledgers.evm.opcodes import Op
 from raclette.primitives.randomness import Random
+from raclette.system.usage import physical_memory
 
 
 def between_fences(function, item):
@@ -144,3 +146,9 @@ def add_without_cached_rules(_):
 def test_machine_keeps_a_table_of_rules_that_the_cache_has_not_kept():
     """That happens to one of two threads that start their first machines at once."""
     assert between_fences(add_without_cached_rules, None) == 21_009
+
+
+@pytest.mark.slow
+def test_process_forks_although_its_regions_exceed_the_memory():
+    regions = [Region(1 << 30) for _ in range(((physical_memory() + psutil.swap_memory().total) >> 30) + 4)]
+    assert between_fences(abs, -len(regions)) == len(regions)

@@ -7,8 +7,10 @@ import sys
 
 from raclette.primitives.kernel import Field, Record
 
+# Without it, Linux refuses to fork a process whose regions exceed the memory. Python names it from 3.13 on.
+_NO_RESERVE = getattr(mmap, "MAP_NORESERVE", 0x4000 if sys.platform == "linux" else 0)
 # Pages are allocated on first access, so an unused large region costs nothing.
-_FLAGS = getattr(mmap, "MAP_PRIVATE", 0) | getattr(mmap, "MAP_ANONYMOUS", 0) | getattr(mmap, "MAP_NORESERVE", 0)
+_FLAGS = getattr(mmap, "MAP_PRIVATE", 0) | getattr(mmap, "MAP_ANONYMOUS", 0) | _NO_RESERVE
 
 
 class Region:
