@@ -90,5 +90,8 @@ def test_readme_has_the_figures_of_the_performance_page() -> None:
         (r"in flight \| ([\d,]+)", r"in flight \| [\d,]+ \| ([\d,]+)"),
     ]
     rows = rows_of(README, "[measured](docs/reference/performance.md) on two cores")
-    shown = [[cell.split()[0] for cell in row[1:3]] for row in rows]
-    assert shown == [[re.findall(pattern, page)[0] for pattern in row] for row in patterns]
+    for row, row_patterns in zip(rows, patterns, strict=True):
+        for cell, pattern in zip(row[1:3], row_patterns, strict=True):
+            measured = re.findall(pattern, page)[0]
+            rounded = f"about {float(format(float(measured.replace(',', '')), '.2g')):,.0f}"
+            assert cell.startswith((f"{measured} ", f"{rounded} "))
