@@ -43,6 +43,7 @@ class Declaration:
     Attributes:
         description: One line for lists; by default the first line of the module's docstring.
         research: It implements a research design: no published proof covers it, only the argument of its specification.
+        parameter_notes: For parameters whose names mislead, the note that a simulation prints if its scenario sets one.
         seals: Blocks carry proof of work; `make_engine` accepts `seal_check`.
         enrolls: Votes are weighted by the stake of enrolled nodes (`chain.validator_registry`).
         vote_weights: `vote_weights(parameters, members)` returns the enrolled nodes' weights by node id, or None if
@@ -87,6 +88,7 @@ class Declaration:
 
     description: str = ""
     research: bool = False
+    parameter_notes: Mapping[str, str] = field(default_factory=dict)
     seals: bool = False
     enrolls: bool = False
     vote_weights: Callable[[Values, Sequence[Member]], Mapping[bytes, int] | None] = lambda parameters, members: None

@@ -6,6 +6,7 @@ from raclette.lab.report.liar_texts import say_empty_shares
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.resolve import resolve
 from raclette.lab.scenario.summary import Row
+from raclette.protocols import find_protocol
 from raclette.sim.bad_clients.run_schedule import attacks_of
 
 # Throughput includes the wait for the last transaction, which lowers it by a sixth under a load of so many latencies.
@@ -44,11 +45,8 @@ def _empty_shares(scenario: Scenario, row: Row) -> Iterator[str]:
 def _of_run(scenario: Scenario, row: Row) -> Iterator[str]:
     if scenario.workload.mischief and not attacks_of(scenario.ledger):
         yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."
-    if scenario.protocol.name == "senate" and "malicious" in scenario.protocol.parameters:
-        yield (
-            "protocol.malicious makes no node misbehave, as [[liars]] does; it only sets when a node joins the "
-            "timeouts of others. Like any change of genesis, it redraws the lottery."
-        )
+    notes = find_protocol(scenario.protocol.name).declared.parameter_notes
+    yield from (note for name, note in notes.items() if name in scenario.protocol.parameters)
     if row.get("elections") == 0:
         yield (
             "No committee was elected, so protocol.committee_size did not size any; only the validators of genesis "

@@ -27,6 +27,10 @@ def _director(header: Header, known: Sequence[bytes]) -> bytes:
 DECLARATION = Declaration(
     description="proof of stake; a senate drawn by stake for each block signs what a director drawn by lot writes",
     research=True,
+    parameter_notes={
+        "malicious": "protocol.malicious makes no node misbehave, as [[liars]] does; it only sets when a node joins "
+        "the timeouts of others. Like any change of genesis, it redraws the lottery."
+    },
     enrolls=True,
     enroll_delay_max=STAKE_AGE_MAX,
     claim=at_most_one_in(6, "holders", "a sixth of the stake", "which seldom draws a third of the seats"),
