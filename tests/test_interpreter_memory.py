@@ -26,6 +26,8 @@ OTHER_USERS = {
     "src/raclette/ledgers/evm/native/memory_pool.py": "fills memory that `regions` has mapped",
     "src/raclette/ledgers/evm/native/regions.py": "maps memory for machine code",
     "src/raclette/live/miner/kernel.py": "calls machine code",
+    "src/raclette/system/windows.py": "calls functions of Windows",
+    "tools/windows/tour.py": "presses Ctrl-C in a console of Windows",
 }
 
 

@@ -31,7 +31,7 @@ from raclette.testing import Chain
 
 assert raclette.__file__.endswith(".pyc"), raclette.__file__
 for module in pkgutil.walk_packages(raclette.__path__, "raclette."):
-    if not module.name.endswith("__main__"):
+    if not module.name.endswith(("__main__", ".system.windows")):
         import_module(module.name)
 
 
