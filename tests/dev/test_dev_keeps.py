@@ -354,3 +354,15 @@ def test_instance_id_outlasts_a_restart_but_not_a_reset() -> None:
     assert dev.instance_id == first
     dev.reset()
     assert first != dev.instance_id == open_dev(store).instance_id
+
+
+def test_instance_id_is_read_from_the_settings_of_0_22() -> None:
+    instance = "0392a0b3906b9f1418934f429f37ce5729de3a60f9cbf6098b4f60d31ddd379a"
+    row = (
+        '{"coinbase": "0000000000000000000000000000000000000000", "gasLimit": null, '
+        f'"instanceId": "{instance}", "leastPrice": 0, "step": 0, "sameTime": false, "fixed": null}}'
+    )
+    store = MemoryStore()
+    open_dev(store)
+    store.write(Batch((Table.CONSENSUS, b"dev/settings", row.encode())))
+    assert open_dev(store).instance_id == instance

@@ -1,7 +1,9 @@
 """Tests that two intentions to pay never give one transaction, and that one intention never gives two."""
 
+import json
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from cli.repeating_proxy import repeating
@@ -108,6 +110,20 @@ def test_repeated_command_does_not_compete_with_its_own_refused_signing(ledger, 
         assert shell(*PAY, "--id", "rent").code == WAITS
         shell.env["RACLETTE_RPC"] = other.url
         assert (shell(*PAY, "--id", "rent").code, paid(shell)) == (0, 5)
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins"])
+def test_record_of_0_22_owns_every_signing_of_its_payment(ledger, shell, people, monkeypatch):
+    monkeypatch.setattr(submission, "PATIENCE_S", 0)
+    monkeypatch.setattr(submission, "INCLUSION_TIMEOUT_S", 0)
+    stored = Path(__file__).with_name("waiting_of_0_22") / ledger
+    (march,) = stored.glob("named/*")
+    sent = json.loads(march.read_text())["steps"]["0"]
+    shutil.copytree(stored, people.folder / "waiting", copy_function=shutil.copyfile)
+    with node(shell, ledger, MiningBackend):  # it lacks the stored payment
+        april = shell(*PAY, "--id", "april")
+        assert (april.code, march.name in april.err, paid(shell)) == (REFUSED, True, 0)
+        assert (shell(*PAY, "--id", "march", "--json").json["hash"], paid(shell)) == (sent["hash"], 5)
 
 
 def test_payment_behind_a_gap_names_it_and_is_released_only_after_a_notice(shell, monkeypatch):
