@@ -389,3 +389,24 @@ def test_assignment_to_a_second_copy_gets_a_notice(capsys):
     import_module("forum").OWN = 2
     measured_code(["forum"])
     assert "'forum' was loaded twice" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        {"protocol.name": "sample"},
+        {"protocol.name": "sample", "liars": [{"kind": "silent", "nodes": "25%"}]},
+        {"protocol.name": "toss", "faults": [{"kind": "crash", "nodes": "25%", "at": "100ms"}]},
+        {"protocol.name": "pbft", "ledger": "till", "workload.mischief": 1},
+    ],
+)
+def test_table_is_shown_without_the_code_that_it_measured(own, monkeypatch):
+    shutil.copy(example.__file__, "sample.py")
+    runs = raclette.run_scenario("mine.toml", 2, own, jobs=1, progress=False)
+    sweep = raclette.run_sweep("mine.toml", {"nodes": [4, 5]}, 1, own, jobs=1, progress=False)
+    Path("elsewhere").mkdir()
+    monkeypatch.chdir("elsewhere")
+    for result in (runs[0], runs, sweep):
+        page = result._repr_html_()
+        assert "<table" in page
+        assert "has no ATTACKS" not in page, "only the ledger's code can tell"

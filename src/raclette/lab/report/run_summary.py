@@ -75,11 +75,9 @@ def attack_result(reports: Sequence[Report]) -> str:
 
 def _plans(reports: Sequence[Report], scenario: "Scenario | None") -> "list[Resolved]":
     """Return what each run's seed made of the scenario's liars and faults."""
-    from raclette.lab.scenario.resolve import resolve  # late, since that package imports this module
+    from raclette.lab.scenario.resolve import resolve_finished  # late, since that package imports this module
 
-    if scenario is None or not (scenario.liars or scenario.faults):
-        return []
-    return [resolve(scenario, report["seed"]) for report in reports]
+    return [] if scenario is None else resolve_finished(scenario, (report["seed"] for report in reports))
 
 
 def _averaged(reports: Sequence[Report]) -> str:

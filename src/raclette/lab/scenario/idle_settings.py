@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from raclette.lab.report.liar_texts import say_empty_shares
 from raclette.lab.scenario.model import Scenario
-from raclette.lab.scenario.resolve import resolve
+from raclette.lab.scenario.resolve import is_code_found, resolve_finished
 from raclette.lab.scenario.summary import Row
-from raclette.protocols import find_protocol
+from raclette.protocols import declaration_of
 from raclette.sim.bad_clients.run_schedule import attacks_of
 
 # Throughput includes the wait for the last transaction, which lowers it by a sixth under a load of so many latencies.
@@ -38,14 +38,13 @@ def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) 
 
 
 def _empty_shares(scenario: Scenario, row: Row) -> Iterator[str]:
-    if scenario.liars or scenario.faults:
-        yield from say_empty_shares([resolve(scenario, row["seed"])])
+    return say_empty_shares(resolve_finished(scenario, [row["seed"]]))
 
 
 def _of_run(scenario: Scenario, row: Row) -> Iterator[str]:
-    if scenario.workload.mischief and not attacks_of(scenario.ledger):
+    if scenario.workload.mischief and is_code_found(scenario) and not attacks_of(scenario.ledger):
         yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."
-    notes = find_protocol(scenario.protocol.name).declared.parameter_notes
+    notes = declaration_of(scenario.protocol.name).parameter_notes
     yield from (note for name, note in notes.items() if name in scenario.protocol.parameters)
     if row.get("elections") == 0:
         yield (

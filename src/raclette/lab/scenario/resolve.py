@@ -1,6 +1,6 @@
 """Resolution of a scenario's random choices (hash power, stake, liars, faults), for simulator and testbed alike."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -11,6 +11,7 @@ from raclette.lab.scenario.section import ScenarioError
 from raclette.lab.scenario.stake import divide_stake, in_wei
 from raclette.lab.scenario.values import parse_duration, parse_share
 from raclette.lab.tolerance import too_many, too_many_in_terms
+from raclette.ledgers import unknown_ledger
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -73,6 +74,18 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
         votes=votes,
         empty_shares=_empty_shares(scenario, members, faults),
     )
+
+
+def is_code_found(scenario: Scenario) -> bool:
+    """Return whether protocol and ledger are found. A notebook may show a result after it has left their folder."""
+    return not (unknown_protocol(scenario.protocol.name) or unknown_ledger(scenario.ledger))
+
+
+def resolve_finished(scenario: Scenario, seeds: Iterable[int]) -> list[Resolved]:
+    """Repeat the choice of liars and faults for finished runs; empty without any, or if the code is not found."""
+    if not (scenario.liars or scenario.faults) or not is_code_found(scenario):
+        return []
+    return [resolve(scenario, seed) for seed in seeds]
 
 
 def _divide_hash_power(scenario: Scenario, seed: int) -> tuple[int, ...]:
