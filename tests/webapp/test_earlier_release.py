@@ -32,6 +32,10 @@ NOTE = {
     "details": {"replaces": STORED["receipt"]},
 }
 NOTE_KEY = f"raclette/1/confirmed/1/{NOTE['from']}/ballot/fee/"
+# The waiting ballot, written out as 0.22 stores one that would replace a ballot which its voter has not seen.
+(UNSEEN_KEY,) = (key for key in STORED["local_storage"] if key.startswith("raclette/1/outbox/0xF31B4436"))
+UNSEEN = json.loads(STORED["local_storage"][UNSEEN_KEY]) | {"replacesUnseen": True}
+del UNSEEN["consent"]
 NAMED_IMPORT = re.compile(r'^import \{([^}]*)\} from "(\.[^"]*)"', re.MULTILINE)
 RESTORE = """({ local_storage, indexed_db }) => new Promise(done => {
     Object.assign(localStorage, local_storage);
@@ -83,6 +87,10 @@ def test_each_role_continues_from_the_storage_of_an_earlier_release(tmp_path):
         browser.use("Vote again", "Check my choice")
         browser.tick("Yes")
         browser.cast("It replaced no. 1")
+        browser.ask(f"localStorage.setItem({UNSEEN_KEY!r}, JSON.stringify({json.dumps(UNSEEN)}))")
+        browser.visit(links["waiting"], "would replace one that was cast meanwhile")
+        browser.visit(f"{network.page}/elections", "Raise the fee?")
+        browser.ask(f"localStorage.setItem({UNSEEN_KEY!r}, {json.dumps(STORED['local_storage'][UNSEEN_KEY])})")
         browser.visit(links["waiting"], "Your ballot did not reach the chain")
         browser.use("Send now", "Your vote is recorded")
 
