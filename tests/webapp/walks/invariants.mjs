@@ -176,14 +176,17 @@ export function checkExecutions() {
   for (const { text, hashes } of refusals) assert(!hashes.every(isExecuted), `an act was executed despite "${text}"`);
 }
 
-/** The counted answer is the one that was last cast, unless a page has said otherwise. */
-export function checkChoice(counted) {
+/** Return the answers that may count: the one that was last cast, unless a page has said otherwise. */
+export function allowedChoices() {
   const wishes = presses.filter(({ label }) => words.CAST.test(label));
   const last = wishes.findLast(wish => !wish.isContradicted && (wish.hash || !wish.isCalledUnsent));
   const place = presses.indexOf(last);
   // Another tab may have been signing a ballot, which all tabs then show as on its way.
   const isRival = ({ page, hash }) => page !== last?.page && acts.get(hash)?.signedAfter > place;
   const allowed = [last, ...wishes.filter(wish => presses.indexOf(wish) > place || isRival(wish))];
-  const choices = allowed.filter(wish => wish === last || isExecuted(wish.hash)).map(wish => wish?.choice ?? null);
+  return allowed.filter(wish => wish === last || isExecuted(wish.hash)).map(wish => wish?.choice ?? null);
+}
+
+export function checkChoice(counted, choices) {
   assert(choices.includes(counted), `the counted choice is ${counted}, but the voter's is ${choices.join(" or ")}`);
 }

@@ -9,7 +9,18 @@ import * as invariants from "./invariants.mjs";
 import { note, steps } from "./log.mjs";
 import { CONDITIONS, control, makeBlock, setCondition } from "./network.mjs";
 import { isSubmit, labelOf, Tab, tabs, textOf } from "./tab.mjs";
-import { CHANGED_VOTE, FACTS, HOMEWARD, KEEP, ONWARD, OTHER_ACCOUNT, RARE, SIGN_IN } from "./wording.mjs";
+import {
+  CAST,
+  CHANGED_VOTE,
+  FACTS,
+  HOMEWARD,
+  KEEP,
+  ONWARD,
+  OTHER_ACCOUNT,
+  RARE,
+  REMOVE_CODE,
+  SIGN_IN,
+} from "./wording.mjs";
 
 const STEPS = 150;
 const PAUSES_MS = [0, 50, 400, 400, 1000, 3000];
@@ -48,7 +59,7 @@ function press(chosen) {
   invariants.press(tab, chosen);
 }
 
-/** Confirm an act on a connection that has already stalled, lose patience, and reload. */
+/** Confirm an act on a connection that has already stalled, lose patience, and reload. Return it if it is unsent. */
 async function confirmInStall(chosen) {
   const { form } = chosen;
   setCondition("stalled");
@@ -61,7 +72,9 @@ async function confirmInStall(chosen) {
   const signIn = tab.controls().find(one => SIGN_IN.test(labelOf(one)));
   if (signIn) press(signIn);
   await wait(2000);
-  if (isUnsent) invariants.checkUnsentActIsNamed(tab, pressed);
+  if (!isUnsent) return null;
+  invariants.checkUnsentActIsNamed(tab, pressed);
+  return pressed;
 }
 
 async function closeVoting() {
@@ -132,15 +145,38 @@ async function goHome() {
   }
 }
 
-/** Cast a changed answer. The count reveals only the last ballot, which random presses rarely make such a one. */
-async function castChangedVote() {
+/** Open the link, and press in turn those of the labels that it offers. */
+async function followLink(labels) {
   tab.openLink();
-  for (const label of CHANGED_VOTE) {
+  for (const label of labels) {
     await wait(1000);
     const chosen = tab.controls().find(one => labelOf(one).startsWith(label));
     if (chosen) press(chosen);
   }
   await wait(5000);
+}
+
+/** Abandon a ballot if the voting is open. Its notice outlasts the closing, also without the voting code. */
+async function abandonBallot() {
+  await followLink([]);
+  const other = tab;
+  switchTab();
+  await followLink(CHANGED_VOTE.slice(0, -1));
+  const cast = tab.controls().find(one => CAST.test(labelOf(one)));
+  if (!cast) return;
+  const removal = other.controls().find(one => REMOVE_CODE.test(labelOf(one)));
+  if (removal && plan.seed % 4 === 0) invariants.press(other, removal);
+  const unsent = await confirmInStall(cast);
+  if (!unsent) return;
+  await closeVoting();
+  await followLink([]);
+  invariants.checkUnsentActIsNamed(tab, unsent);
+}
+
+async function checkCount() {
+  const choices = invariants.allowedChoices(); // the abandoned ballot must not change them
+  await abandonBallot();
+  invariants.checkChoice(await control("walk_count"), choices);
 }
 
 async function checkReloadShowsTheSame() {
@@ -177,11 +213,12 @@ async function walk() {
   setCondition("sound");
   await wait(HEALING_MS);
   for (tab of tabs) await goHome();
-  if (plan.role === "voter" && plan.seed % 4 === 2) await castChangedVote();
+  // The count reveals only the last ballot, which random presses rarely make one with a changed answer.
+  if (plan.role === "voter" && plan.seed % 4 === 2) await followLink(CHANGED_VOTE);
   await wait(HEALING_MS / 2);
   for (tab of tabs) await checkReloadShowsTheSame();
   invariants.checkExecutions();
-  if (plan.role === "voter") invariants.checkChoice(await control("walk_count"));
+  if (plan.role === "voter") await checkCount();
 }
 
 function end(error) {

@@ -12,6 +12,7 @@ export const PERMISSION = /^(Suspend|Grant|Revoke|Admit|Reinstate)/;
 export const JOIN = /^Join$/;
 /** The labels that lead from a voter's link to a ballot whose answer was changed after its check. */
 export const CHANGED_VOTE = ["Continue", "Vote again", "Ada", "Check", "Change", "Bo", "Check", "Cast"];
+export const REMOVE_CODE = /^Remove my code/;
 export const KEEP = /^Keep the earlier one/;
 /** The buttons that confirm an act, each with the act's name while it waits. */
 export const CONFIRMATIONS = [
