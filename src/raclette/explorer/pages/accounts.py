@@ -10,6 +10,7 @@ from raclette.explorer.known_contracts import KnownContract
 from raclette.explorer.pages.search import show_meanings
 from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
+from raclette.ledgers.coins.limits import OUTPUTS_SHOWN_MAX
 from raclette.ledgers.evm.abi import Entry, decode, encode
 from raclette.ledgers.evm.abi.typed import values_of
 from raclette.primitives.amounts import parse_amount
@@ -43,6 +44,17 @@ class Answer(NamedTuple):
     command: str = ""
     amount: str = ""
     wei: int = 0
+
+
+class Pieces(NamedTuple):
+    """The listed unspent outputs of an account that has `total`, or more unless that `is_exact`.
+
+    A row is (amount, creating transaction); the transaction is None if the node has none with that hash.
+    """
+
+    rows: list[tuple[int, bytes | None]]
+    total: int
+    is_exact: bool
 
 
 async def show(reader: Reader, name: str) -> PageContent:
@@ -82,13 +94,13 @@ async def show(reader: Reader, name: str) -> PageContent:
     return PageContent("account.html", called or kind, values)
 
 
-def _pieces(reader: Reader, address: bytes) -> list[tuple[int, bytes | None]]:
-    """Return (amount, creating transaction) of each unspent output; the transaction is None for genesis."""
-    found = []
-    for coin in (reader.ask("outputs", address) or ())[:PIECES_MAX]:
+def _pieces(reader: Reader, address: bytes) -> Pieces:
+    coins = reader.ask("outputs", address) or ()
+    rows = []
+    for coin in coins[:PIECES_MAX]:
         made_by = bytes.fromhex(coin["hash"][2:])
-        found.append((coin["amount"], made_by if reader.view.locate(made_by) else None))
-    return found
+        rows.append((coin["amount"], made_by if reader.view.locate(made_by) else None))
+    return Pieces(rows, len(coins), len(coins) < OUTPUTS_SHOWN_MAX)
 
 
 def find_name(reader: Reader, name: str) -> bytes:
