@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from raclette.cli.nodes import inspection
+from raclette.cli.nodes.block_votes import print_elections
 from raclette.rpc.methods.raclette import block_votes
 from raclette.rpc.parameter_types import KNOWN_BLOCK
 from raclette.sim.config import SimConfig, Workload
@@ -41,3 +42,23 @@ def test_votes_shows_candidates_voters_weights_and_winner_of_past_heights(shell,
     assert shell("chain", "votes", "--json").json == 0
     monkeypatch.setattr(view, "state", lambda block_hash: None)
     assert "no longer has the state" in shell("chain", "votes", "2").out
+
+
+def test_votes_words_a_replaced_winner_and_claims_no_missing_vote_or_candidate(capsys, monkeypatch):
+    def candidate(number, *voters, **facts):
+        nodes = [{"id": "0x" + "ab" * 32, "name": name, "weight": 1} for name in voters]
+        digest = f"0x{number:02x}" + "11" * 31
+        return {"hash": digest, "miner": None, "elected": False, "weight": len(nodes), "voters": nodes} | facts
+
+    monkeypatch.setenv("COLUMNS", "200")
+    rivals = [candidate(1, "ben", replaced=True), *map(candidate, range(2, 19))]
+    election = {"number": 3, "totalWeight": 2, "candidates": [candidate(0, "ann", elected=True), *rivals]}
+    print_elections([election])
+    shown = " ".join(capsys.readouterr().out.split())
+    assert "elected, then replaced 50% ben 50%" in shown
+    assert shown.count("lost no vote known") == 17
+    assert "This node knows 19 candidates at height 3; others may be missing" in shown
+    print_elections([election, election | {"number": 4, "candidates": election["candidates"][:1]}])
+    shown = " ".join(capsys.readouterr().out.split())
+    assert "3 14 more lost no vote known" in shown
+    assert "This node knows 20 candidates at heights 3 to 4; others may be missing" in shown

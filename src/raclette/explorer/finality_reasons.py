@@ -46,11 +46,15 @@ class Confirmations(NamedTuple):
 
 
 def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | Election | None:
-    """Return a block's finality evidence; None if it is not canonical or there are no votes and no work."""
+    """Return a block's finality evidence; None if there are no votes and no work.
+
+    For a block that is not canonical, return the election at its height, if there is one.
+    """
+    if reader.declared.election is not None:
+        chosen = reader.view.canonical(header.number)
+        return None if chosen is None else election_of(reader.view, reader.declared, chosen)
     if not header.number or not reader.is_canonical(header):
         return None
-    if reader.declared.election is not None:
-        return election_of(reader.view, reader.declared, header)
     if reader.voters:
         return _signed(reader, header)
     return _buried(reader, header) if "difficulty" in reader.consensus else None

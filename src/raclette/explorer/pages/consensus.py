@@ -2,15 +2,16 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 from raclette.chain.header import Header
+from raclette.explorer import block_tree
 from raclette.explorer.finality_reasons import name_voters, weights_of
-from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.validator_changes import open_proposals, term_starts
 from raclette.rpc import committee_texts
+from raclette.rpc.block_votes import Tally, tally_of
 from raclette.rpc.render import plain
 
 # Columns and rows of the signature table, and most signatures read for it (about 3 microseconds each).
@@ -26,19 +27,6 @@ PROOF_SHOWN = 2_048
 # Most canonical blocks in the tree for wide and for narrow screens, and most blocks of side branches.
 TREE_BLOCKS = {"on-wide": 24, "on-narrow": 7}
 BESIDE_MAX = 60
-# Pixels between two blocks of the tree.
-STEP = 48
-
-
-class Leaf(NamedTuple):
-    """A block in the tree diagram, with its parent's position if that is shown. `note` is its caption."""
-
-    header: Header
-    x: int
-    y: int
-    kind: str
-    parent: tuple[int, int] | None
-    note: str
 
 
 async def show(reader: Reader) -> PageContent:
@@ -51,10 +39,13 @@ async def show(reader: Reader) -> PageContent:
     ]
     committees = reader.committees.current()
     led = await _committees(reader, headers[:LED_BLOCKS]) if committees else []
-    votes = await _votes(reader, headers)
+    beside = view.beside()
+    tallies = await _tallies(reader, headers, beside)
+    signed = {header: tallies[header.number].votes[header.hash] for header in headers if header.number in tallies}
     terms = view.terms()
     # Former validators keep their rows while blocks with their signatures are shown.
-    signers = set().union(*votes.values()) if terms is not None or committees else set()
+    signers = set().union(*signed.values()) if terms is not None or committees else set()
+    voters = name_voters(reader, reader.voters, signers)
     values = {
         "consensus": consensus,
         "about": declared.description,
@@ -62,7 +53,8 @@ async def show(reader: Reader) -> PageContent:
         "signing": declared.signing,
         "leader": _leader(reader, consensus),
         "given_up": view.facts().turn.given_up if {"view", "leader"} <= consensus.keys() else None,
-        "voters": name_voters(reader, reader.voters, signers)[:VOTERS_MAX],
+        "voters": voters[:VOTERS_MAX],
+        "voter_count": len(voters),
         "weights": weights_of(consensus),
         "committees": committees,
         "led": led,
@@ -70,10 +62,9 @@ async def show(reader: Reader) -> PageContent:
         "terms": terms,
         "starts": term_starts(reader, TERMS_MAX),
         "proposals": open_proposals(reader),
-        "headers": headers,
-        "signed": {header.hash: votes.get(header.hash, ()) for header in headers},
-        "trees": {name: grow(reader, votes if declared.election else {}, size) for name, size in TREE_BLOCKS.items()},
-        "margin": STEP // 2,
+        "signed": signed,
+        "trees": {name: _tree(reader, beside, tallies, size) for name, size in TREE_BLOCKS.items()},
+        "margin": block_tree.STEP // 2,
         "evidence": [
             (bytes.fromhex(found["accused"][2:]), _guilt(found["reason"]), bytes.fromhex(found["proof"][2:]))
             for found in view.evidence()
@@ -84,16 +75,26 @@ async def show(reader: Reader) -> PageContent:
     return PageContent("consensus.html", "Consensus", values)
 
 
-async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[bytes]]:
-    """Return the voters by block hash."""
-    found: dict[bytes, list[bytes]] = {}
+async def _tallies(reader: Reader, headers: Sequence[Header], beside: Sequence[Header]) -> dict[int, Tally]:
+    """Return the votes by height, until `SIGNATURES_MAX` are read. Without elections, they are a block's signers."""
+    found: dict[int, Tally] = {}
     seen = 0
     for header in headers:
-        if seen < SIGNATURES_MAX:
-            found |= votes_for(reader.declared, reader.view, header)
-            seen = sum(map(len, found.values()))
-            await asyncio.sleep(0)
+        if seen >= SIGNATURES_MAX:
+            break
+        if reader.declared.election is None:
+            found[header.number] = Tally({header.hash: list(reader.view.signers(header.hash))}, [])
+        else:
+            found[header.number] = tally_of(reader.view, reader.declared, header, beside)
+        seen += sum(map(len, found[header.number].votes.values()))
+        await asyncio.sleep(0)
     return found
+
+
+def _tree(reader: Reader, beside: Sequence[Header], tallies: Mapping[int, Tally], blocks: int) -> block_tree.Tree:
+    if reader.declared.election is None:
+        return block_tree.with_branches(reader, blocks, beside, BESIDE_MAX)
+    return block_tree.with_elections(reader, blocks, beside, tallies)
 
 
 async def _committees(reader: Reader, headers: Sequence[Header]) -> list[dict[str, Any]]:
@@ -122,49 +123,3 @@ def _guilt(reason: str) -> str:
 def _leader(reader: Reader, consensus: Mapping[str, str]) -> str:
     leader = consensus.get("leader")
     return reader.node_name(bytes.fromhex(leader[2:])) if leader else ""
-
-
-def grow(reader: Reader, votes: Mapping[bytes, Sequence[bytes]], blocks: int) -> list[Leaf]:
-    """Lay out the newest `blocks` as a tree: the canonical chain in the first row, side branches below.
-
-    A block's caption is the day if one begins with it, else its number of `votes`, if any.
-    """
-    view = reader.view
-    lowest = max(view.first, view.head.number - blocks + 1)
-    beside = [header for header in view.beside() if header.number > lowest][-BESIDE_MAX:]
-    chain = [header for number in range(lowest, view.head.number + 1) if (header := view.canonical(number)) is not None]
-    places: dict[bytes, tuple[int, int]] = {}
-    leaves, day = [], 0
-    for header in chain:
-        kind = "final" if header.number <= view.finalized.number else "open"
-        before, day = day, reader.declared.day(header)
-        note = f"day {day}" if day != before else _voices(votes, header)
-        leaves.append(_place(header, 0, kind, lowest, places, note))
-    rows: list[int] = [view.head.number]
-    for header, row in _rows(beside, rows):
-        kind = "lost" if header.number <= view.head.number else "open"
-        leaves.append(_place(header, row, kind, lowest, places, _voices(votes, header)))
-    return leaves
-
-
-def _voices(votes: Mapping[bytes, Sequence[bytes]], header: Header) -> str:
-    count = len(votes.get(header.hash, ()))
-    return f"{count} vote{'' if count == 1 else 's'}" if votes and header.number else ""
-
-
-def _place(header: Header, row: int, kind: str, lowest: int, places: dict[bytes, tuple[int, int]], note: str) -> Leaf:
-    at = places[header.hash] = (STEP // 2 + (header.number - lowest) * STEP, STEP // 2 + row * STEP)
-    return Leaf(header, *at, kind, places.get(header.parent_hash), note)
-
-
-def _rows(headers: Sequence[Header], ends: list[int]) -> list[tuple[Header, int]]:
-    """Assign a row to each side block, its parent's if that is free. `ends` holds each row's last height."""
-    found: dict[bytes, int] = {}
-    for header in headers:
-        row = found.get(header.parent_hash, 0)
-        if not row or ends[row] >= header.number:
-            row = next((n for n in range(1, len(ends)) if ends[n] < header.number - 1), len(ends))
-            ends += [0] * (row == len(ends))
-        found[header.hash] = row
-        ends[row] = header.number
-    return [(header, found[header.hash]) for header in headers]
