@@ -18,7 +18,7 @@ from raclette.live.metrics import HostCollector
 from raclette.node.health.condition_rules import RULES
 from raclette.node.health.conditions import Facts, Fork
 from raclette.node.node import Node, NodeConfig
-from raclette.node.view import NodeView
+from raclette.node.view import HeightEvidence, NodeView
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import ETHER, MINUTE, SECOND
@@ -235,6 +235,7 @@ def test_idle_node_probes_its_disk_and_counts_only_votes_that_have_left(monkeypa
         transport = transport_for(1)
         host = LiveHost(StubNode(transport.node_id), transport, Hanging(), decode=decode, clock=lambda: world.now)
         view = SimpleNamespace(facts=lambda: Facts(votes_cast=world.votes), genesis=SimpleNamespace(hash=b""))
+        view.height_evidence = lambda: HeightEvidence(0, 0, 0, 0, 0)
         watch = health_monitor.HealthMonitor(host, view)
         watch.stamp_with(SimpleNamespace(write=lambda number: None))
 

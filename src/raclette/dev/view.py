@@ -12,7 +12,7 @@ from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.dev.chain import DevChain
 from raclette.dev.ledger import DevLedger
 from raclette.node.block_reads import BlockReads
-from raclette.node.view import PeerInfo, SyncProgress
+from raclette.node.view import HeightEvidence, PeerInfo, SyncProgress
 
 if TYPE_CHECKING:
     from raclette.node.health.conditions import Facts
@@ -121,6 +121,11 @@ class DevView(BlockReads):
 
     def consensus(self) -> dict[str, Any]:
         return {"protocol": self._dev.genesis.protocol}
+
+    def height_evidence(self) -> HeightEvidence:
+        """Return the head for all heights: this process makes every block."""
+        head = self.head.number
+        return HeightEvidence(self.first, head, head, head, head, is_indispensable=True)
 
     def syncing(self) -> SyncProgress | None:
         return None

@@ -18,6 +18,8 @@ from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.health.condition_rules import RULES, explain_isolation
 from raclette.node.health.conditions import JOINING, Conditions, Facts, LeaderChanges, Unreached
+from raclette.node.health.lag_watch import LagWatch
+from raclette.node.horizon import Horizon
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import SECOND
@@ -63,6 +65,7 @@ class HealthMonitor:
         self._view = view
         self.conditions = Conditions(RULES)
         self.facts = Facts()
+        self._lag = LagWatch()
         self._stood_still = 0  # total stall time of the event loop, in ns
         # How the last link ended, as the transport calls it; empty if none has.
         self.parting = ""
@@ -114,6 +117,14 @@ class HealthMonitor:
             "ready": self.conditions.is_ready,
         }
 
+    def horizon(self) -> Horizon | None:
+        """Return the part of the chain that the node's answers cover now; None for a host without a chain."""
+        if self._view is None:
+            return None
+        standing = self.conditions.standing
+        awaits_peers = not self.facts.now or any(condition.name == JOINING for condition in standing)
+        return self._lag.look(self._view.height_evidence(), standing, awaits_peers=awaits_peers)
+
     def readiness(self) -> tuple[bool, str]:
         """Return whether the node can serve clients, with its health state or the blocking condition."""
         held = [condition for condition in self.conditions.standing if not condition.is_ready]
@@ -129,6 +140,7 @@ class HealthMonitor:
         if before.now:
             self._count_turns(before.turn, self.facts.turn)
         self._judge()
+        self.horizon()  # it follows the lag also while no client asks
         self.note()
         if self._stamper is not None:  # its write gives the sync something to store
             self._host.effects.probe(PROBE_SECONDS)

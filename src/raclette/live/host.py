@@ -374,9 +374,11 @@ class LiveHost:
         return await self.tracker_handler.whois(name) if self.tracker_handler is not None else None
 
     async def fund(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
-        """Pay from the operator's faucet. Raises Refused: "no-faucet", or as `Faucet.give`."""
+        """Pay from the operator's faucet. Raises Refused: "no-faucet", "syncing", or as `Faucet.give`."""
         if self.faucet is None:
             raise Refused("no-faucet", "this node has no faucet: its configuration has no [faucet] with a key_file")
+        if (horizon := self.watch.horizon()) is not None and horizon.is_behind:
+            raise Refused("syncing", f"the faucet signs nothing now; try again later. {horizon.note}")
         return await self.faucet.give(address, amount, name=name, request=request, client=client)
 
     async def request_block(self, *, client: str) -> Header:

@@ -14,13 +14,14 @@ if TYPE_CHECKING:
 
 def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
     """Return the host's identity, uptime, health, load, links and services, JSON-able."""
-    data_dir = host.settings.data_dir
+    data_dir, horizon = host.settings.data_dir, host.watch.horizon()
     return {
         "name": host.settings.name,
         "node_id": host.node.node_id.hex(),
         "started_at": host.started_at // SECOND,
         "uptime_s": (host.now() - host.started_at) // SECOND,
         **host.watch.info(),
+        "horizon": None if horizon is None else horizon.to_json(),
         "loop_lag_ms": round(host.loop_lag_seconds * 1000, 1),
         "effects_waiting": len(host.effects),
         "gate_backlog": host.scheduler.backlog_frames,

@@ -14,9 +14,9 @@ from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
 from raclette.node.health.condition_rules import BEHIND_BLOCKS
 from raclette.node.health.conditions import Facts
-from raclette.node.health.health_facts import facts_of, highest_told
+from raclette.node.health.health_facts import evidence_of, facts_of, highest_told
 from raclette.node.pool.removed_transactions import Removal
-from raclette.node.view import PeerInfo, SyncProgress
+from raclette.node.view import HeightEvidence, PeerInfo, SyncProgress
 from raclette.primitives.errors import InvalidCertificate, NotYet
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
@@ -215,6 +215,10 @@ class NodeReads(BlockReads):
         if progress is None and highest - current >= BEHIND_BLOCKS:
             return SyncProgress(current, current, highest)
         return progress
+
+    def height_evidence(self) -> HeightEvidence:
+        """Return what the node knows of later blocks."""
+        return evidence_of(self._node)
 
     def facts(self) -> Facts:
         """Return the node's inputs to the health checks."""

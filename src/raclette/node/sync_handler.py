@@ -119,6 +119,14 @@ class SyncHandler:
         """Return the height of the highest checked header whose block is not here yet; 0 if there is none."""
         return self._sync.highest()
 
+    def known_height(self) -> int:
+        """Return the height of the highest missing block that sync has evidence for; 0 if there is none."""
+        return self._sync.known_height()
+
+    def is_unrefuted(self, peer: bytes) -> bool:
+        """Return whether the peer claims a better head, and no answer of it has fallen short since its last headers."""
+        return self._sync.is_unrefuted(peer)
+
     def is_on_invalid_branch(self, block_hash: bytes) -> bool:
         """Return whether the block was dropped with the last invalid block that sync has downloaded."""
         return block_hash in self._sync.invalid_branch

@@ -43,6 +43,25 @@ class SyncProgress(NamedTuple):
     highest: int
 
 
+class HeightEvidence(NamedTuple):
+    """What a node with the blocks from `first` to `head` knows of the chain's height, by falling certainty.
+
+    `known` rests on certificates, work, a trusted block, more validators than may lie, or a download under way.
+    `believed` adds what all peers claim while no answer has refuted them, and `claimed` what they claim in any case.
+    `is_heard`: a linked peer has told its height. `is_pruned_away`: the peers with later blocks lack the next one.
+    `is_indispensable`: no block is made without this node's vote.
+    """
+
+    first: int
+    head: int
+    known: int
+    believed: int
+    claimed: int
+    is_heard: bool = True
+    is_pruned_away: bool = False
+    is_indispensable: bool = False
+
+
 @runtime_checkable
 class SkimsHeaders(Protocol):
     """A view of a stored chain that can filter headers by log bloom without decoding them."""
@@ -148,6 +167,9 @@ class NodeView(Protocol):
 
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None when not behind."""
+
+    def height_evidence(self) -> HeightEvidence:
+        """Return what the node knows of later blocks."""
 
     def facts(self) -> "Facts":
         """Return the node's inputs to the health checks."""

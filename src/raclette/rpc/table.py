@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Protocol
 
+from raclette.node.horizon import Horizon
 from raclette.node.view import NodeView
 from raclette.rpc.backend import Backend
 from raclette.rpc.config import RpcLimits
@@ -142,6 +143,12 @@ class Context:
     def view(self) -> NodeView:
         """The node's read side."""
         return self.backend.view
+
+    def horizon(self) -> Horizon:
+        """Return the part of the chain that the node's answers cover. A host that reports none has no peers."""
+        if (found := self.backend.host_info().get("horizon")) is not None:
+            return Horizon.from_json(found)
+        return Horizon(self.view.first, self.view.head.number, self.view.head.number)
 
 
 class MethodTable:

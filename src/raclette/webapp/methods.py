@@ -82,6 +82,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "permissions": list(rules.names if rules else ()),
             "treasury": ask(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
+            "horizon": context.horizon().to_json(),
             "time": int(time.time()),
             "first": view.first,
             "head": hex_data(view.head.hash),

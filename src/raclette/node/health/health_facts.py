@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
 from raclette.node.health.conditions import Facts, LeaderChanges, OpenReset
 from raclette.node.health.fork_facts import fork_of
+from raclette.node.view import HeightEvidence
 from raclette.primitives.errors import Refused
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
@@ -28,9 +29,8 @@ def facts_of(node: "Node") -> Facts:
     handler = node.terms
     term = None if handler is None else handler.engine.terms.current
     base = 0 if term is None else term.base.number
-    report = _report_of(engine, base)
+    report, seats = _report_and_seats(node, voters)
     weights, alone = ({}, 1) if report.seats is None else (report.seats, 0)
-    seats = {voter: weights.get(voter, alone) for voter in voters} if term is None else term.record.seats
     role = "" if handler is None else _role(handler.engine, me, node.out.now)
     is_excused = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
     seals = find_protocol(node.config.genesis.protocol).seals
@@ -49,7 +49,7 @@ def facts_of(node: "Node") -> Facts:
         final=node.chain.finalized.number,
         highest=highest_told(node),
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
-        offered=min((said.first for said in links.told() if said.height > node.chain.head.number), default=0),
+        offered=_offered(node),
         heard=bool(links.told()),
         peers=len(links),
         waits=len(node.mempool) > 0 and node.chain.has_executable(),
@@ -89,6 +89,19 @@ def facts_of(node: "Node") -> Facts:
         reset=None if term is None else _open_reset(node, term),
         lacks_stake=node.chain.needs_stake and not _has_stake(node),
     )
+
+
+def _report_and_seats(node: "Node", voters: tuple[bytes, ...]) -> tuple[HealthReport, Mapping[bytes, int]]:
+    """Return the engine's report for the current term, and the seats of each of the `voters`."""
+    if node.terms is not None:
+        term = node.terms.engine.terms.current
+        return _report_of(node.engine, term.base.number), term.record.seats
+    report = _report_of(node.engine, 0)
+    return report, {voter: 1 if report.seats is None else report.seats.get(voter, 0) for voter in voters}
+
+
+def _offered(node: "Node") -> int:
+    return min((said.first for said in node.links.told() if said.height > node.chain.head.number), default=0)
 
 
 def _has_stake(node: "Node") -> bool:
@@ -136,6 +149,37 @@ def highest_told(node: "Node") -> int:
     heights = sorted((said.height for said in told if said.weight > own), reverse=True)
     trusted = 0 if node.awaited is None else node.awaited.number
     return max([node.chain.head.number, node.sync.highest(), trusted, *heights[liars : liars + 1]])
+
+
+def evidence_of(node: "Node") -> HeightEvidence:
+    """Collect what the node knows of later blocks."""
+    first, head, links, own = node.chain.first, node.chain.head.number, node.links, node.sync.weight
+    voters = node.engine.validators() if node.engine.needs_certificate else ()
+    report, seats = _report_and_seats(node, voters)
+    known = max(head, node.sync.known_height(), 0 if node.awaited is None else node.awaited.number)
+    if node.signs and node.node_id in voters:
+        others = sum(seats.values()) - seats.get(node.node_id, 0)
+        if len(voters) == 1 or (not report.draws and others < report.quorum):
+            return HeightEvidence(first, head, known, known, known, is_indispensable=True)
+    told = {peer: said for peer in links if (said := links.status(peer)) is not None}
+    heights = {peer: said.height if said.weight > own else 0 for peer, said in told.items()}
+    vouched, claimed = _vouched(heights, seats), min(heights.values(), default=0)
+    # Keys without a vote are free, so they count only if no peer contradicts them.
+    agreed = claimed if all(map(node.sync.is_unrefuted, told)) else 0
+    is_pruned_away = max(vouched, agreed) > head and _offered(node) > head + 1
+    known = max(known, vouched)
+    return HeightEvidence(first, head, known, max(known, agreed), max(known, claimed), bool(told), is_pruned_away)
+
+
+def _vouched(heights: Mapping[bytes, int], seats: Mapping[bytes, int]) -> int:
+    """Return the height that validators claim with more seats than may lie: at least two of them, unless one is all."""
+    may_lie, vouching = (sum(seats.values()) - 1) // LIARS_PART, 0
+    claims = sorted(((height, seats[peer]) for peer, height in heights.items() if peer in seats), reverse=True)
+    for count, (height, weight) in enumerate(claims, 1):
+        vouching += weight
+        if vouching > may_lie and count >= min(2, len(seats)):
+            return height
+    return 0
 
 
 def _report_of(engine: Engine, base: int) -> HealthReport:

@@ -92,6 +92,21 @@ class Sync:
         """Return the height of the highest checked header whose block is not here yet; 0 if there is none."""
         return self._queue.highest()
 
+    def known_height(self) -> int:
+        """Return the height of the highest missing block that has evidence; 0 if there is none.
+
+        Evidence is a certificate or work, or the claim of a peer that is delivering the headers towards it.
+        """
+        proven = self._queue.highest_decided() if self._engine.needs_certificate else self._queue.highest()
+        following, is_better = self._chain.head.number + 1, self._downloads.is_better
+        sources = (one for one in self._peers.values() if one.delivering and one.may_have(following) and is_better(one))
+        return max([proven, *(source.delivering for source in sources)])
+
+    def is_unrefuted(self, peer: bytes) -> bool:
+        """Return whether the peer claims a better head, and no answer of it has fallen short since its last headers."""
+        known = self._peers.get(peer)
+        return known is not None and not known.is_refuted and self._downloads.is_better(known)
+
     def may_be_shown_more(self) -> bool:
         """Return whether a peer claims a better head and has not failed to deliver it."""
         untried = (known for known in self._peers.values() if not (known.failures or known.fruitless))
@@ -210,7 +225,9 @@ class Sync:
         if download.proven:
             self._note_proven(now, peer, download.proven[0][0].number, download.proven[-1][0].number)
         download.proven = []
-        self.useful_answers += bool(download.queued) and not download.target
+        if not download.target:
+            self.useful_answers += bool(download.queued)
+            self._peers[peer].showed(len(download.queued))
         for header in download.queued:
             wanted = self._queue.get(header.hash)
             if wanted is not None and wanted.state is State.HERE:
@@ -462,4 +479,5 @@ class Sync:
         if known is not None:
             known.failed(now, self.limits)
             known.forget_claim()
+            known.refute()
             self._downloads.abandon(now, peer)

@@ -37,12 +37,14 @@ class SyncPeer:
         "headers",
         "height",
         "held_until",
+        "is_refuted",
         "owed",
         "patience",
         "paused_until",
         "requests",
         "rest_until",
         "said",
+        "shown_for",
         "slow_until",
         "weight",
     )
@@ -62,6 +64,10 @@ class SyncPeer:
         # A claim that does not count until then.
         self.doubted: Claim | None = None
         self.doubted_until = 0
+        # Whether an answer has fallen short of a claim. Only new headers end that, not another claim.
+        self.is_refuted = False
+        # The height that it claimed at its last answer, if that was a batch of new headers.
+        self.shown_for = 0
         self.requests = 0
         # Answers that it may still send: one for each request, however late.
         self.owed = owed
@@ -76,6 +82,20 @@ class SyncPeer:
         self.headers = HEADERS_FIRST
         # Deadlines that an answer may take: more than one for a peer that has shown that it does answer, slowly.
         self.patience = 1
+
+    @property
+    def delivering(self) -> int:
+        """The claimed height towards which the peer is showing headers; 0 once it is refuted or silent."""
+        return min(self.shown_for, self.height) if self.failures <= STALLS_PATIENT else 0
+
+    def showed(self, count: int) -> None:
+        """Note an answer with `count` new headers of a better chain."""
+        self.is_refuted = self.is_refuted and not count
+        self.shown_for = self.height if count >= HEADERS_MIN else 0
+
+    def refute(self) -> None:
+        """Note an answer that lacks what the peer has claimed."""
+        self.is_refuted, self.shown_for = True, 0
 
     def is_busy(self, limits: SyncLimits) -> bool:
         """Return whether the peer has its limit of open requests, which is one for a slow peer."""
@@ -134,6 +154,7 @@ class SyncPeer:
         """Postpone the next main download, twice as long each time that the same claim is not fulfilled."""
         self.follow_from = max(self.follow_from, now + _back_off(self.fruitless, limits))
         self.fruitless += 1
+        self.refute()
 
     def stalled(self, now: int, limits: SyncLimits) -> None:
         """Back off and halve the batch sizes after a timeout, once for all requests that expire together."""

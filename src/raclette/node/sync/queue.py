@@ -82,6 +82,10 @@ class BlockQueue:
         """Return the highest wanted block number, or 0."""
         return max((wanted.header.number for wanted in self._wanted.values()), default=0)
 
+    def highest_decided(self) -> int:
+        """Return the highest number of a wanted block that a certificate has shown to be decided, or 0."""
+        return max((one.header.number for one in self._wanted.values() if one.certificate or one.proven), default=0)
+
     def locator(self) -> tuple[bytes, ...]:
         """Return a locator of the wanted blocks, newest first, so that a new download repeats nothing."""
         hashes = list(reversed(self._wanted))

@@ -62,6 +62,9 @@ def status(context: Context) -> dict[str, Any]:
     open `proposals`, and this node's `role`: `validator`, `newcomer` (in a proposal), `removed` or `follower`.
     Its `silent` lists the validators that are known not to sign; `may_be_offline` counts further ones.
     The blocks below `first` are pruned; it is 0 if the node has all.
+    `horizon` says what the node's answers cover: the blocks from `first` to `head`. If it is known to be `behind`,
+    `highest` is the chain's height, and else equals `head`. `doubt` says why it cannot tell, or cannot catch up.
+    `note` words both for users, and is null if the node lacks nothing of the present.
     `capabilities` lists what the ledger offers: `payments`, `names`, `messages`, `elections`, `entries`, `stamps`,
     `contracts`, `treasury`, and the format `accounts` (Ethereum's transactions) or `outputs`.
     """
@@ -70,6 +73,7 @@ def status(context: Context) -> dict[str, Any]:
     view = context.view
     head, progress = view.head, view.syncing()
     host = _host_info(context)
+    host.pop("horizon", None)
     return {
         "condition": host.pop("condition", LEVEL),
         "conditions": host.pop("conditions", []),
@@ -80,6 +84,7 @@ def status(context: Context) -> dict[str, Any]:
         "protocol": view.consensus().get("protocol"),
         "ledger": view.ledger.name,
         "first": view.first,
+        "horizon": context.horizon().to_json(),
         "capabilities": list(capabilities_of(view.ledger)),
         "height": head.number,
         "head": hex_data(head.hash),

@@ -1,0 +1,41 @@
+"""A node's horizon: the part of the chain that its answers cover. Commands, exports and pages all word this record."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+
+class Horizon(NamedTuple):
+    """The node has the blocks from `first` to `head`, and knows that the chain has reached `highest`.
+
+    `highest` is above `head` only if the node is known to be behind: blocks in transit and unproven claims do not
+    count. `doubt` says why the node cannot tell whether later blocks exist, or cannot get them.
+    """
+
+    first: int
+    head: int
+    highest: int
+    doubt: str = ""
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether the node's state is known to be old."""
+        return self.highest > self.head
+
+    @property
+    def note(self) -> str:
+        """The sentences that name what the node lacks of the present; empty if it lacks nothing."""
+        why = f" ({self.doubt})" if self.doubt else ""
+        if self.is_behind:
+            place = f"at block {self.head:,} of {self.highest:,}"
+            return f"This node is behind, {place}{why}. Its answers lack the later blocks."
+        return f"This node may be behind{why}. Its answers end at block {self.head:,}." if why else ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the JSON form, in which an empty text is null."""
+        heights = {"first": self.first, "head": self.head, "highest": self.highest}
+        return heights | {"behind": self.is_behind, "doubt": self.doubt or None, "note": self.note or None}
+
+    @classmethod
+    def from_json(cls, found: Mapping[str, Any]) -> "Horizon":
+        """Read the result of `to_json`."""
+        return cls(int(found["first"]), int(found["head"]), int(found["highest"]), str(found["doubt"] or ""))
