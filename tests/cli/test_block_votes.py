@@ -7,9 +7,11 @@ import pytest
 
 from raclette.cli.nodes import inspection
 from raclette.cli.nodes.block_votes import print_elections
+from raclette.primitives.units import SECOND
 from raclette.rpc.methods.raclette import block_votes
 from raclette.rpc.parameter_types import KNOWN_BLOCK
 from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Partition
 from raclette.sim.simulate import Simulation, view_of
 
 
@@ -62,3 +64,15 @@ def test_votes_words_a_replaced_winner_and_claims_no_missing_vote_or_candidate(c
     shown = " ".join(capsys.readouterr().out.split())
     assert "3 14 more lost no vote known" in shown
     assert "This node knows 20 candidates at heights 3 to 4; others may be missing" in shown
+
+
+@pytest.mark.slow
+def test_block_votes_marks_the_winner_of_a_replaced_branch():
+    split = Partition(SECOND, ((0, 1), (2, 3)), 30 * SECOND)
+    run = Simulation(SimConfig("ballot", seed=5, faults=(split,), duration=50 * SECOND, workload=Workload(count=1)))
+    run.run()
+    backend = SimpleNamespace(host_info=dict)
+    contexts = (SimpleNamespace(view=view_of(host), backend=backend) for host in run.world.hosts)
+    elections = [block_votes(context, KNOWN_BLOCK.read("0x2")) for context in contexts]
+    replaced = [one for election in elections for one in election["candidates"] if one["replaced"]]
+    assert {(one["elected"], len(one["voters"])) for one in replaced} == {(False, 2)}

@@ -196,7 +196,8 @@ def votes(context: Context) -> Any:
 def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     """Return the election of a block among rivals, as under `ballot`; null if it had none or is not on the chain.
 
-    Each of the `candidates` has `hash`, `miner`, `elected`, `weight` and the `voters` that the block's certificate has.
+    The `candidates` and their `voters` are those that the node knows; others may be missing. Each candidate also has
+    `hash`, `miner`, `weight`, `elected` (it is on the chain) and `replaced` (it was elected, but is not on the chain).
     Nodes have an `id` and the `name` that they claim. Weights and `totalWeight` are null if the parent's state is gone.
 
     Under `senate` and `hybrid` the block is the only candidate, and weights are seats. `committee` is then as in
@@ -221,6 +222,7 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
             "hash": hex_data(one.hash),
             "miner": describe_node(one.miner, names) if one.miner else None,
             "elected": one.hash == header.hash,
+            "replaced": one.is_replaced,
             "weight": election.weight_of(*one.voters),
             "voters": [describe_node(voter, names) | {"weight": election.weight_of(voter)} for voter in one.voters],
         }
