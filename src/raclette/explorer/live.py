@@ -6,6 +6,7 @@ They are sent as server-sent events (HTML Living Standard, section 9.2). Nothing
 import asyncio
 import logging
 from collections.abc import AsyncGenerator
+from contextlib import suppress
 
 import orjson
 
@@ -21,6 +22,8 @@ log = logging.getLogger("raclette.explorer")
 
 # Least seconds between two updates, since a chain may make many blocks a second.
 PAUSE_S = 1.0
+# Most seconds of waiting for a change: the rate and the node's condition also change without a block.
+AGE_MAX_S = 3.0
 _HEADERS = ((b"cache-control", b"no-store"),)
 
 
@@ -59,7 +62,7 @@ class Live:
                 self._task = None
 
     async def _work(self, context: Context, stream: NoticeStream) -> None:
-        """Render an update now and after each change, at most once per PAUSE_S."""
+        """Render an update now, after each change and after AGE_MAX_S without one; at most once per PAUSE_S."""
         changed = asyncio.Event()
 
         async def listen() -> None:
@@ -78,7 +81,9 @@ class Live:
                 self._fresh.set()
                 self._fresh = asyncio.Event()
                 await asyncio.sleep(PAUSE_S)
-                await changed.wait()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(AGE_MAX_S):
+                        await changed.wait()
         finally:
             stream.close()
             listening.cancel()

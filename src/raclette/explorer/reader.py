@@ -30,6 +30,7 @@ from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.ledgers.traits import PAYMENTS
 from raclette.live.transport.limits import NAME_BYTES_MAX
+from raclette.node.horizon import Horizon
 from raclette.node.view import Located
 from raclette.primitives.account_names import Meaning, PeerNames, Source, claimants_in, meanings_in, ranked
 from raclette.primitives.amounts import UNITS
@@ -47,11 +48,11 @@ from raclette.rpc.http.site import PageRequest
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, has_contracts
 from raclette.rpc.render import block_size, gas_used
 from raclette.rpc.state_snapshots import remembers
+from raclette.rpc.transaction_rate import RATE_BLOCKS
+from raclette.rpc.worst_condition import worst_condition
 
 # Most block sizes cached, about 200 bytes each.
 SIZES_MAX = 10_000
-# Blocks over which throughput is measured.
-RATE_BLOCKS = 30
 SELECTOR_BYTES = 4
 # Most transactions whose outcome is cached, about 100 bytes each.
 OUTCOMES_MAX = 30_000
@@ -427,18 +428,27 @@ class Reader:
         """Whether the ledger's transactions have a recipient and a value."""
         return PAYMENTS in capabilities_of(self.view.ledger)
 
-    def pace(self) -> dict[str, float]:
-        """Return the recent block interval in seconds (`gap`) and transactions per second (`rate`)."""
-        blocks = self.latest(RATE_BLOCKS)
-        times = [glance.header.timestamp for glance in blocks if glance.header.number]
-        span = times[0] - times[-1] if len(times) > 1 else 0
-        if not span:
-            return {}
+    def block_interval(self) -> float | None:
+        """Return the usual seconds between the newest blocks, however old those are; None if they span no time."""
+        times = [glance.header.timestamp for glance in self.latest(RATE_BLOCKS) if glance.header.number]
         gaps = [after - before for after, before in pairwise(times)]
-        return {
-            "gap": statistics.median(gaps) or span / len(gaps),
-            "rate": sum(glance.size.transactions for glance in blocks[: len(gaps)]) / span,
-        }
+        return (statistics.median(gaps) or statistics.fmean(gaps)) if any(gaps) else None
+
+    # The node
+
+    @cached_property
+    def horizon(self) -> Horizon:
+        """The part of the chain that the node's answers cover."""
+        return self.context.horizon()
+
+    @cached_property
+    def notices(self) -> list[str]:
+        """What every page says of the node: the horizon's note, and the worst condition unless that note names it."""
+        notices = [self.horizon.note] if self.horizon.note else []
+        worst = worst_condition(self.context)
+        if worst and not self.horizon.doubt.startswith(f"{worst['name']}:"):
+            notices.append(f"This node reports the problem {worst['name']}: {worst['detail']}.")
+        return notices
 
 
 def as_bytes(text: str, size: int) -> bytes | None:

@@ -83,6 +83,8 @@ class Router:
             return _file(rest[0])
         if first == "live" and not rest:
             return self._live.page(visit.context)
+        if first == "presence" and not rest:
+            return Page(b"the node answers\n", kind="text/plain", headers=(_FRESH,))
         reader = Reader(visit, self._kept)
         try:
             return await self._make(reader, first, rest)

@@ -34,6 +34,7 @@ from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare, parse_number, text_in
 from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.parameter_types import UINT64_MAX
+from raclette.rpc.transaction_rate import RATE_BLOCKS, transaction_rate
 from raclette.version import UNIDENTIFIED
 from raclette.wallet import recipients
 from raclette.wallet.client import RpcClient
@@ -41,8 +42,6 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
 from raclette.wallet.rpc_errors import RpcError
 
-# The rate is that of so many seconds, or of so many blocks if they are more.
-RATE_S, RATE_BLOCKS_MAX = 60, 32
 ELECTIONS_SHOWN = 5
 LACKS = (
     "the repository has the final block {number:,}, which this node lacks. Unless its peers have that block, this "
@@ -179,16 +178,11 @@ async def _cautions(client: RpcClient) -> list[str]:
 
 
 async def _rate(client: RpcClient, height: int) -> float:
-    """Return transactions per second over the last minute, or over the newest RATE_BLOCKS_MAX blocks."""
-    numbers = [hex(number) for number in range(max(1, height - RATE_BLOCKS_MAX + 1), height + 1)]
+    """Fetch the newest blocks, and return the present transactions per second."""
+    numbers = [hex(number) for number in range(max(1, height - RATE_BLOCKS + 1), height + 1)]
     blocks = await client.batch([("eth_getBlockByNumber", (number, False)) for number in numbers]) if numbers else []
-    now = time()
-    recent = [block for block in blocks if isinstance(block, dict) and now - int(block["timestamp"], 16) < RATE_S]
-    if not recent:
-        return 0.0
-    is_all = len(recent) < RATE_BLOCKS_MAX
-    passed = RATE_S if is_all else max(1.0, now - int(recent[0]["timestamp"], 16))
-    return sum(len(block["transactions"]) for block in recent) / passed
+    counts = [(int(one["timestamp"], 16), len(one["transactions"])) for one in blocks if isinstance(one, dict)]
+    return transaction_rate(counts, time())
 
 
 def _print_condition(found: dict[str, Any], word: str | None, conditions: list[dict[str, Any]]) -> None:

@@ -68,6 +68,6 @@ def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:
         left = election["closes_at"] - max(election["time"], int(time.time()))
         return f"in {span(left)}" if left > 0 else "with the next block"
     is_mined = reader.view.head.difficulty > 1
-    pace = reader.pace().get("gap") if is_mined else election["idle_seconds"]
+    pace = reader.block_interval() if is_mined else election["idle_seconds"]
     blocks = election["closes"] - 1 - election["height"]
     return f"{'in about' if is_mined else 'within'} {span(blocks * pace)}" if pace else ""

@@ -49,6 +49,7 @@ function keepLive(box) {
     renewAges();
   }
   function look() {
+    if (source?.readyState === EventSource.CLOSED) source = null; // a browser gives up after a proxy's error
     if (document.hidden && source) {
       source.close();
       source = null;
@@ -58,6 +59,7 @@ function keepLive(box) {
     }
   }
   document.addEventListener("visibilitychange", look);
+  setInterval(look, 5000);
   look();
 }
 
