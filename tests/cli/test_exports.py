@@ -21,6 +21,7 @@ from raclette.cli.accounts import history
 from raclette.explorer.pages import exports
 from raclette.explorer.site import Explorer
 from raclette.ledgers import written_out
+from raclette.node.horizon import Horizon
 from raclette.primitives.hashing import keccak256
 from raclette.rpc import account_history
 from raclette.store.spreadsheets import Amount, as_cell, secret_tally_csv, tally_csv, to_csv
@@ -186,6 +187,7 @@ def test_history_shows_a_note_of_the_node_everywhere(
     world.send(to=world.accounts[1], value="0x5")
     notes_of = account_history.notes_of
     pruned = SimpleNamespace(view=SimpleNamespace(genesis=SimpleNamespace(number=7, timestamp=0), first=0))
+    pruned.horizon = lambda: Horizon(0, 8, 8)
     monkeypatch.setattr("raclette.rpc.methods.explorers.notes_of", lambda context: notes_of(pruned))
     outcome = shell("wallet", "history", world.accounts[1], "--zone=UTC", "--csv", str(tmp_path / "a.csv"))
     first, payment = read((tmp_path / "a.csv").read_bytes())

@@ -159,7 +159,7 @@ def test_download_shows_the_lag_beside_a_peer_that_lags_too():
 
 def test_halted_chain_has_no_lag_and_a_lone_validator_of_four_only_a_doubt():
     isolated = (Condition("isolated", 0, "no link to any of 3 peers", "", is_ready=False),)
-    for replicas, doubt in ((2, ""), (4, "isolated: no link to any of 3 peers")):
+    for replicas, doubt in ((2, ""), (4, "its health state is isolated")):
         cluster, watch = Cluster(replicas).start().run(100), LagWatch()
         make_blocks(cluster, 1)
         assert watch.look(cluster.node(0).view.height_evidence(), (), awaits_peers=False).note == ""

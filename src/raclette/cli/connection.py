@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from raclette.cli.destination import warn_of_other_chain
+from raclette.cli.lagging_nodes import check_horizon
 from raclette.cli.output import errors
 from raclette.primitives.amounts import format_amount
 from raclette.wallet.client import RpcClient
@@ -38,11 +39,15 @@ def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | 
 
 
 def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
-    """Do `work`, then close the client. If its node has answered, `naming_the_node` knows it afterwards."""
+    """Do `work`, then close the client. If its node has answered, `naming_the_node` knows it afterwards.
+
+    A node that lags causes a warning, or a wait if the command signs: see `lagging_nodes`.
+    """
 
     async def run() -> R:
         async with client:
             try:
+                await check_horizon(client)
                 return await work(client)
             except RpcError as error:
                 raise _in_coins(error) from None

@@ -11,6 +11,7 @@ from raclette.cli.destination import accept_chain, check_chain, short_chain
 from raclette.cli.output import errors, readable
 from raclette.cli.sample_network import makes_test_account
 from raclette.cli.shared_options import DEFAULT_RPC
+from raclette.cli.signing_commands import require_current_node
 from raclette.cli.verified import warn
 from raclette.deploy.running_networks import running_networks
 from raclette.primitives.keys import AccountKey
@@ -100,7 +101,7 @@ def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:
 def signing_key(user_wallet: Wallet, name: str | None, rpc: str, fingerprint: bytes | None = None) -> AccountKey:
     """Return the key that signs for the node at `rpc`. Raises as `Wallet.opened`, `at_node` and `check_chain`.
 
-    The chain is checked before a prompt, which names it, and again afterwards, since a prompt may wait for long.
+    The chain and the node's lag are checked before a prompt, and again afterwards, since a prompt may wait for long.
     """
     account, folder = acting_account(user_wallet, name), user_wallet.folder
 
@@ -108,10 +109,12 @@ def signing_key(user_wallet: Wallet, name: str | None, rpc: str, fingerprint: by
         return f"{readable(account.name)} on chain {short_chain(chain)} at {node_of(rpc)}"
 
     def ask() -> str:
+        require_current_node()
         chain = at_node(rpc, lambda client: check_chain(client, folder, fingerprint))
         return ask_passphrase(f"Passphrase of {described(chain)}")
 
     key = _opened(user_wallet, account, ask)
+    require_current_node()
     chain = at_node(rpc, lambda client: accept_chain(client, folder, fingerprint))
     if rpc == DEFAULT_RPC and (networks := running_networks()) and not any(one.has(rpc) for one in networks):
         errors.print(f"note: signing as {described(chain)}, not on `raclette up`", markup=False, soft_wrap=True)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from rich.cells import cell_len
 
+from raclette.cli.command_horizon import lag_notes
 from raclette.cli.output import console, readable
 from raclette.cli.summaries import tell_summary
 from raclette.store.files import write_file
@@ -27,13 +28,23 @@ def print_rows(columns: Sequence[str], rows: Rows, *, numbers: Collection[str] =
 
 
 def write_rows(
-    path: Path, columns: Sequence[str], rows: Rows, *, is_secret: bool = False, decimal_comma: bool = False
+    path: Path,
+    columns: Sequence[str],
+    rows: Rows,
+    *,
+    is_secret: bool = False,
+    decimal_comma: bool = False,
+    notes: Sequence[str] = (),
 ) -> None:
-    """Write a CSV file, for its owner alone if `is_secret`. Members' names stay text. Raises OSError."""
+    """Write a CSV file, for its owner alone if `is_secret`. Members' names stay text. Raises OSError.
+
+    The file ends with the `notes`, and with the node's lag.
+    """
 
     def cell(column: str, value: object) -> object:
         return as_text(value) if column in _NAME_COLUMNS and isinstance(value, str) else value
 
     table = [columns, *(list(map(cell, columns, row)) for row in rows)]
-    write_file(path, to_csv(table, ";" if decimal_comma else ","), 0o600 if is_secret else None)
+    content = to_csv(table, ";" if decimal_comma else ",", [*notes, *lag_notes()])
+    write_file(path, content, 0o600 if is_secret else None)
     tell_summary([f"wrote {len(rows):,} row{'s' * (len(rows) != 1)} to {path}"])

@@ -72,9 +72,12 @@ class Reader:
 
         return with_client(proven_client(self.rpc, self.wallet, self.fingerprint), verified)
 
-    def print_json(self, result: Any) -> None:
-        """Print a result; a verified one under `result`, beside its block."""
-        print_json(result if self.proven is None else {"result": result, "verified": self.proven})
+    def print_json(self, result: Any, *, has_own_keys: bool = False) -> None:
+        """Print a result as `output.print_json` does; a verified one under `result`, beside its block."""
+        if self.proven is None:
+            print_json(result, has_own_keys=has_own_keys)
+        else:
+            print_json({"result": result, "verified": self.proven})
 
     def print_block(self) -> None:
         """Print the number and time of the proven block, if there is one."""

@@ -11,6 +11,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.index_queries import IndexHit, short_receipt
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
+from raclette.store.spreadsheets import note_entry
 
 _DIRECTIONS = {(True, True): "self", (True, False): "out", (False, True): "in", (False, False): None}
 _PRICES = (("gasUsed", "effectiveGasPrice"), ("blobGasUsed", "blobGasPrice"))
@@ -55,15 +56,16 @@ def entries_of(context: Context, hit: IndexHit, address: bytes) -> Iterator[dict
 def notes_of(context: Context) -> Iterator[dict[str, Any]]:
     """Yield an entry for each reason why this node's histories may be incomplete."""
     first = context.view.genesis
-    entry = {"time": first.timestamp, "block": first.number, "final": True, "kind": "note", "amount": "0"}
-    entry |= dict.fromkeys(("transaction", "succeeded", "direction", "from", "to", "token", "tokenId"))
     if first.number:
-        yield entry | {"note": f"This history begins after block {first.number}: the node lacks earlier transactions."}
+        note = f"This history begins after block {first.number}: the node lacks earlier transactions."
+        yield note_entry(note, first.number, first.timestamp)
     if (kept := context.view.first) and (header := context.view.canonical(kept)) is not None:
         note = f"This history begins with block {kept}: the node has pruned earlier transactions."
         if CONTRACTS in capabilities_of(context.view.ledger):  # a snapshot has no moves
             note += " Transfers by contracts in that block may be missing."
-        yield entry | {"time": header.timestamp, "block": kept, "note": note}
+        yield note_entry(note, kept, header.timestamp)
+    if (horizon := context.horizon()).note:
+        yield note_entry(horizon.note, horizon.head, context.view.head.timestamp) | {"horizon": horizon.to_json()}
 
 
 def _movements(context: Context, hit: IndexHit) -> Iterator[Movement]:

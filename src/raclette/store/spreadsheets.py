@@ -51,10 +51,21 @@ def as_text(text: str | None) -> str | None:
     return f"'{text}" if text and _VALUE.fullmatch(text) else text
 
 
-def to_csv(rows: Iterable[Sequence[object]], separator: str = ",") -> bytes:
-    """Encode rows by RFC 4180, in UTF-8 with the byte order mark that Excel needs."""
-    lines = (separator.join(_field(value, separator) for value in row) + "\r\n" for row in rows)
+def to_csv(rows: Iterable[Sequence[object]], separator: str = ",", notes: Sequence[str] = ()) -> bytes:
+    """Encode rows by RFC 4180, in UTF-8 with the byte order mark that Excel needs.
+
+    Each of the `notes` says what the table lacks. It gets a last row, in which only the first cell is filled.
+    """
+    lines = (separator.join(_field(value, separator) for value in row) + "\r\n" for row in _with_notes(rows, notes))
     return "".join(lines).encode("utf-8-sig")
+
+
+def _with_notes(rows: Iterable[Sequence[object]], notes: Sequence[str]) -> Iterator[Sequence[object]]:
+    width = 1
+    for row in rows:
+        width = len(row)
+        yield row
+    yield from ((f"note: {note}", *[None] * (width - 1)) for note in notes)
 
 
 def _field(value: object, separator: str) -> str:
@@ -65,7 +76,7 @@ def _field(value: object, separator: str) -> str:
     return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
-def tally_csv(tally: Mapping[str, Any]) -> bytes:
+def tally_csv(tally: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
     """Encode the answer to the query `tally`, one row per choice. Each row says whether the count is complete."""
     about = ("phase", "final", "height", "enrolled", "cast", "unrevealed")
     titles = as_text(tally["id"]), as_text(tally["question"])
@@ -73,7 +84,7 @@ def tally_csv(tally: Mapping[str, Any]) -> bytes:
         (*titles, as_text(one), tally["counts"][one], one in tally["winners"], *map(tally.get, about))
         for one in tally["choices"]
     )
-    return to_csv([("election", "question", "choice", "votes", "winner", *about), *rows])
+    return to_csv([("election", "question", "choice", "votes", "winner", *about), *rows], notes=notes)
 
 
 def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[str, int | None]]]]:
@@ -86,7 +97,7 @@ def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[s
         yield question["question"], rows[has_blank:] + rows[:has_blank]
 
 
-def secret_tally_csv(status: Mapping[str, Any]) -> bytes:
+def secret_tally_csv(status: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
     """Encode the answer to the query `secret_election` with its `electorate`, one row per answer."""
     about = {name: status.get(name) for name in ("phase", "voters", "voted", "weight", "voted_weight")}
     electorate = status.get("electorate")
@@ -97,7 +108,13 @@ def secret_tally_csv(status: Mapping[str, Any]) -> bytes:
         for question, counts in secret_counts(status)
         for answer, votes in counts
     )
-    return to_csv([("election", "question", "choice", "votes", *about), *rows])
+    return to_csv([("election", "question", "choice", "votes", *about), *rows], notes=notes)
+
+
+def note_entry(note: str, block: int, time: int) -> dict[str, Any]:
+    """Return a history's entry that only says what the history lacks. No script can take it for a payment."""
+    empty = dict.fromkeys(("transaction", "succeeded", "direction", "from", "to", "token", "tokenId"))
+    return {"time": time, "block": block, "final": True, "kind": "note", "amount": "0", **empty, "note": note}
 
 
 def history_csv(

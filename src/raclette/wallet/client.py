@@ -7,7 +7,7 @@ Wallets and tests use web3.py; this client exists because a load generator must 
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
@@ -70,6 +70,8 @@ class RpcClient:
     def __init__(self, url: str, *, timeout: float | None = None) -> None:
         self.url = as_url(url)
         self.has_answered = False
+        # Awaited once; it may use this client, and its errors are those of the request.
+        self.before_first_request: Callable[[], Awaitable[None]] | None = None
         self._next, self._timeout = 0, timeout or TIMEOUT_S
         self._local: LocalConnections | None = None
         if not self._needs_httpx and (address := loopback_of(self.url)):
@@ -116,6 +118,9 @@ class RpcClient:
         return [_error(by_id[i]) if "error" in by_id[i] else _result(by_id[i], *call) for i, call in enumerate(calls)]
 
     async def _post(self, body: Any) -> Any:
+        if (prepare := self.before_first_request) is not None:
+            self.before_first_request = None
+            await prepare()
         requests = body if isinstance(body, list) else [body]
         answer, tries = await self._exchange(body, TRIES if may_repeat(requests) else 1)
         if not (isinstance(answer, list) or (isinstance(answer, dict) and ("result" in answer or "error" in answer))):

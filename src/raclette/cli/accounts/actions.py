@@ -10,6 +10,7 @@ from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, readable
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers import LEDGERS
@@ -33,6 +34,7 @@ Arguments = Annotated[list[str] | None, typer.Argument(metavar="ARGUMENTS", help
 
 @examples('raclette ledger send write "lovely cheese"', "raclette ledger send add 5 --from bob")
 @one_line_errors
+@signs
 def do_action(
     action: Annotated[str, typer.Argument(help="Name of the action; the ledger's class has a method do_ACTION.")],
     arguments: Arguments = None,
@@ -94,7 +96,7 @@ def ask(
     reader = Reader(rpc, wallet, verify, fingerprint)
     found = reader.run(work)
     if json:
-        reader.print_json(found)
+        reader.print_json(found, has_own_keys=True)
     else:
         for line in found if isinstance(found, list) else [found]:
             console.print(readable(text_of(line)), markup=False, soft_wrap=True)

@@ -10,6 +10,7 @@ from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, console, one_line_errors, print_table, readable, short
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.values import data_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers.traits import ENTRIES
@@ -28,6 +29,7 @@ async def _require_data(client: RpcClient) -> None:
 
 @examples('raclette ledger add "the cheese has arrived"', "raclette ledger add '{\"degrees\": 21}' --from bob")
 @one_line_errors
+@signs
 def add(
     data: Annotated[str, typer.Argument(help="Text; or JSON: an object, a list, or a text in double quotes.")],
     sender: From = None,

@@ -1,5 +1,6 @@
 """Command `raclette wallet history`: an account's payments, fees and token transfers."""
 
+import time
 from collections.abc import Callable
 from datetime import UTC, tzinfo
 from typing import Annotated, Any
@@ -7,11 +8,12 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.accounts.removals import Notice, notices_of
+from raclette.cli.command_horizon import command_horizon
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.listing import print_rows
 from raclette.cli.names import names_at
-from raclette.cli.output import Json, console, errors, one_line_errors, print_json, readable
+from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, Rpc
@@ -20,7 +22,7 @@ from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
-from raclette.store.spreadsheets import history_csv
+from raclette.store.spreadsheets import history_csv, note_entry
 from raclette.store.times import WITHOUT_ZONE, format_time
 from raclette.wallet.chain_facts import height_of
 from raclette.wallet.client import RpcClient
@@ -76,11 +78,13 @@ def history(
 
     entries = at_node(rpc, work, Wallet(wallet).folder)
     currency = at_node(rpc, currency_of)
+    notes = [entry["note"] for entry in entries if entry.get("note")]
+    if (horizon := command_horizon().warned) is not None:
+        entries.insert(0, note_entry(horizon.note, horizon.head, int(time.time())) | {"depth": None})
     content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
     if csv is not None:
         write_file(csv, content)
-    for note in filter(None, (entry.get("note") for entry in entries)):
-        errors.print(readable(note), markup=False, soft_wrap=True)
+    tell_summary(notes)
     if json:
         print_json(entries[::-1])
     elif csv is not None:
@@ -103,9 +107,8 @@ async def _add_depths(client: RpcClient, entries: list[dict[str, Any]]) -> None:
 def _note(notice: Notice) -> dict[str, Any]:
     """Return the entry of a removed transaction. Without `amount` and `transaction`, no script takes it for paid."""
     removal = notice.removal
-    entry = {"time": removal["time"], "block": removal["block"], "removed": removal["transaction"]["hash"]}
-    entry |= dict.fromkeys(("transaction", "succeeded", "direction", "from", "to", "token", "tokenId", "depth"))
-    return entry | {"final": False, "kind": "note", "amount": "0", "note": notice.text}
+    entry = note_entry(notice.text, removal["block"], removal["time"])
+    return entry | {"final": False, "depth": None, "removed": removal["transaction"]["hash"]}
 
 
 async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -141,7 +144,8 @@ async def read_entries(
         bar = progress.add_task("reading entries", total=None)
         while True:
             page = await client.call(_METHOD, f"0x{address.hex()}", cursor, _PAGE)
-            entries += page["entries"]
+            # The command names a lag itself: the node's note is of the last page only, and older nodes have none.
+            entries += [entry for entry in page["entries"] if "horizon" not in entry]
             progress.update(bar, completed=len(entries))
             if page["next"] is None or is_enough(entries):
                 return entries
@@ -157,6 +161,6 @@ def _row(entry: dict[str, Any], currency: Currency | None, zone: tzinfo) -> tupl
     amount = f"{units} of {entry['token']}" if entry["token"] else show_money(units, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
-    time = format_time(entry["time"], WITHOUT_ZONE, zone)
+    moment = format_time(entry["time"], WITHOUT_ZONE, zone)
     depth = "" if entry["depth"] is None else f"{entry['depth']:,}"
-    return entry["block"], time, kind, entry["direction"] or "", other or "", amount, depth
+    return entry["block"], moment, kind, entry["direction"] or "", other or "", amount, depth

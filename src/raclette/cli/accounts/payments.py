@@ -26,6 +26,7 @@ from raclette.cli.output import (
 )
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.bank.directory import check_name
@@ -57,6 +58,7 @@ _NUMBER_START = re.compile(r"(?!0[xX])[-+.]?\d")
 )
 @takes_numbers
 @one_line_errors
+@signs
 def send(
     name: Annotated[
         str | None,
@@ -167,6 +169,7 @@ def _read_amount(text: str, rpc: str) -> int:
 
 @examples("raclette register erin --fund 25", "raclette register erin-at-work --from work")
 @one_line_errors
+@signs
 def register(
     name: Annotated[str, typer.Argument(help="1 to 32 characters of a-z, 0-9 and -. A name is unique and permanent.")],
     sender: From = None,
@@ -346,7 +349,7 @@ def balance(
     reader = Reader(rpc, wallet, verify, fingerprint)
     found, currency = reader.run(work)
     if json:
-        reader.print_json({name: str(wei) for name, wei in found.items()})
+        reader.print_json({name: str(wei) for name, wei in found.items()}, has_own_keys=True)
     elif found:
         rows = ((shown[name], show_money(wei, currency)) for name, wei in found.items())
         title = "balance" if currency else "coins"

@@ -12,6 +12,7 @@ from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import address_of, checksum_address
 from raclette.primitives.shared_file import KEYS_MAX, SharedFile
@@ -36,6 +37,7 @@ Entry = Annotated[
     "raclette file share scan.dcm --for dr-huber,alice --link http://clinic.example:8545/files/",
 )
 @one_line_errors
+@signs
 def share(
     file: Annotated[Path, typer.Argument(help="The file, of any size.")],
     readers: Annotated[

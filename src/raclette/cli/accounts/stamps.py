@@ -33,6 +33,7 @@ from raclette.cli.output import (
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify, proven_client, warn
 from raclette.ledgers.traits import NAMES
 from raclette.primitives.errors import ConfigError, RacletteError, Refused
@@ -52,6 +53,7 @@ _NAMED_MAX = 50
 
 @examples("raclette file stamp contract.pdf", "raclette file stamp photo.jpg --from bob --out proof.json")
 @one_line_errors
+@signs
 def stamp(
     file: File,
     out: Annotated[

@@ -12,6 +12,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raclette.cli.command_horizon import lag_notes
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.elections.election_deadline import (
@@ -35,6 +36,7 @@ from raclette.cli.options import typed as typed_command
 from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment
@@ -154,6 +156,7 @@ def _act(
     "raclette election vote -",
 )
 @one_line_errors
+@signs
 def vote(
     context: typer.Context,
     election: Annotated[
@@ -233,6 +236,7 @@ def _after_voting(election: str, sealed: bool, ending: Deadline | None) -> str:
 
 @examples("raclette election reveal board", "raclette election reveal board --from bob")
 @one_line_errors
+@signs
 def reveal(
     election: Named,
     sender: From = None,
@@ -302,7 +306,7 @@ def tally(
     found, ending = reader.run(work)
     has_trustees = "trustees" in found
     if csv is not None:
-        write_file(csv, secret_tally_csv(found) if has_trustees else tally_csv(found))
+        write_file(csv, (secret_tally_csv if has_trustees else tally_csv)(found, lag_notes()))
     if json:
         reader.print_json(found if has_trustees else found | _shown(ending))
         return
@@ -368,6 +372,7 @@ def _shown_ending(election: dict[str, Any], ending: Deadline | None) -> str:
     "--trustee Dora --trustee Emil --trustee Fay --page https://vote.example.org",
 )
 @one_line_errors
+@signs
 def open_election(
     context: typer.Context,
     election: Annotated[
@@ -499,6 +504,7 @@ def open_election(
 
 @examples("raclette election add-voters lunch -v carol", "raclette election add-voters board --voters members.csv")
 @one_line_errors
+@signs
 def add_voters(
     context: typer.Context,
     election: Named,

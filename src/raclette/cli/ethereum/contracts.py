@@ -12,6 +12,7 @@ from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, errors, one_line_errors, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
 from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown_value, values_of
@@ -103,6 +104,7 @@ async def _transact(
 )
 @takes_numbers
 @one_line_errors
+@signs
 def deploy(
     file: Annotated[
         str, typer.Argument(help="Output file of solc, Foundry or Hardhat, or the name of a bundled contract.")

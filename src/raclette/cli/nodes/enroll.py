@@ -12,6 +12,7 @@ from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer
@@ -27,6 +28,7 @@ LOOK_S = 0.5
 
 @examples("raclette node enroll data/node.key --from bob", "raclette node enroll --leave --from bob")
 @one_line_errors
+@signs
 def enroll(
     key_file: Annotated[
         Path | None, typer.Argument(help="The node's key; `raclette node --id` makes one before the first start.")

@@ -13,6 +13,7 @@ from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.ledgers.data.entry import SALT_BYTES, sign_entry
 from raclette.ledgers.permissions import (
     ADMIN,
@@ -145,6 +146,7 @@ async def _subject(client: RpcClient, wallet: Wallet, who: str, *, is_node: bool
     f"raclette permissions grant 0x{'5a' * 32} connect",
 )
 @one_line_errors
+@signs
 def grant(
     who: Subjects,
     permissions: Names,
@@ -163,6 +165,7 @@ def grant(
 
 @examples("raclette permissions revoke bob carol send", "raclette permissions revoke alice admin --from bob")
 @one_line_errors
+@signs
 def revoke(
     who: Subjects,
     permissions: Names,

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raclette.cli.command_horizon import lag_notes
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.listing import print_rows
@@ -96,7 +97,7 @@ def _write(folder: Path, found: dict[str, Any], period: Period, currency: Curren
         return Amount(currency.number(int(wei)))
 
     files = {
-        name: to_csv(table(found, period, number, currency.symbol), separator)
+        name: to_csv(table(found, period, number, currency.symbol), separator, lag_notes())
         for name, table in (("balances.csv", _balances), ("movements.csv", _movements))
     }
     make_folder(folder, is_private=False)

@@ -18,6 +18,7 @@ from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.results import file_for
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import tell_summary
 from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
 from raclette.cli.treasury.labels import member_labels
@@ -51,6 +52,7 @@ _COLUMNS = ("for", "status", "amount", "until", "member", "ticket", "link")
     "raclette treasury invite 50 --days 3 --page https://taler.example.org --csv links.csv",
 )
 @one_line_errors
+@signs
 def invite(
     who: Annotated[list[str], typer.Argument(help="Names for your own list, or the number of invitations.")],
     amount: Annotated[str, typer.Option(help="Each new member's money from the reserve (default: 0).")] = "0",
@@ -185,6 +187,7 @@ def invitations(
 
 @examples('raclette treasury uninvite "Finn Aebi"', "raclette treasury uninvite --all")
 @one_line_errors
+@signs
 def uninvite(
     who: Annotated[
         list[str] | None, typer.Argument(help="Names as given to invite, addresses of tickets, or links.")

@@ -14,6 +14,7 @@ from raclette.cli.links import node_of
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
+from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import tell_summary
 from raclette.cli.treasury.acting import Yes, named, preview, send_actions
 from raclette.ledgers.bank.directory import check_name
@@ -33,6 +34,7 @@ _CLOSED = {"used": "was already used", "expired": "has expired by this machine's
 
 @examples("raclette treasury join - erin", "raclette treasury join - erin --from savings --yes")
 @one_line_errors
+@signs
 def join(
     context: typer.Context,
     link: Annotated[str, typer.Argument(help="The invitation's link, or - to read it from standard input.")],

@@ -10,6 +10,7 @@ from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.treasury.acting import Yes, preview, send_actions
 from raclette.ledgers.community.treasury.actions import RESERVE, Issue
 from raclette.primitives.currency import Currency
@@ -27,6 +28,7 @@ Amount = Annotated[str, typer.Argument(help="Amount in the community's currency,
 @examples("raclette treasury issue 500", "raclette treasury issue 500 --id spring-market --yes")
 @takes_numbers
 @one_line_errors
+@signs
 def issue(
     amount: Amount,
     sender: From = None,
@@ -51,6 +53,7 @@ def issue(
 @examples("raclette treasury withdraw 120.50")
 @takes_numbers
 @one_line_errors
+@signs
 def withdraw(
     amount: Amount,
     sender: From = None,

@@ -14,6 +14,7 @@ from raclette.cli.names import names_at
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc, Wait
+from raclette.cli.signing_commands import signs
 from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
 from raclette.ledgers.community.treasury.actions import Action, Cancel, Claim, Recover, Refuse, verb_of
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
@@ -29,6 +30,7 @@ Old = Annotated[str, typer.Argument(help="The account whose key is lost, by name
 
 @examples("raclette treasury recover bob 0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045")
 @one_line_errors
+@signs
 def recover(
     old: Old,
     new: Annotated[str, typer.Argument(help="The owner's new, unused account: an address, or a name in the wallet.")],
@@ -99,6 +101,7 @@ def _cautions(member: dict[str, Any]) -> list[str]:
 
 @examples("raclette treasury refuse", "raclette treasury refuse --from bob")
 @one_line_errors
+@signs
 def refuse(
     sender: From = None,
     wait: Wait = True,
@@ -114,6 +117,7 @@ def refuse(
 
 @examples("raclette treasury cancel bob")
 @one_line_errors
+@signs
 def cancel(
     old: Old,
     sender: From = None,
@@ -142,6 +146,7 @@ def _end(sending: Sender, rpc: str, sender: str | None, member: dict[str, Any], 
 
 @examples("raclette treasury claim", "raclette treasury claim --from bob-new")
 @one_line_errors
+@signs
 def claim(
     sender: From = None,
     yes: Yes = False,

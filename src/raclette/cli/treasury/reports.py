@@ -64,7 +64,7 @@ def overview(
     tell_summary(notes)
     if csv is not None:
         rows = [_change_cells(change, treasury.currency) for change in changes]
-        write_rows(csv, _CHANGES, rows, decimal_comma=decimal_comma)
+        write_rows(csv, _CHANGES, rows, decimal_comma=decimal_comma, notes=notes)
     if json:
         print_json(treasury.answer | {"block": treasury.block, "changes": changes, "notes": notes})
         return

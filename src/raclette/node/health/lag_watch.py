@@ -44,7 +44,7 @@ class LagWatch:
         if seen.is_pruned_away:
             return f"its peers have pruned block {seen.head + 1:,}"
         if found := next((one for one in conditions if not one.is_ready and one.name not in _OF_CLAIMS), None):
-            return f"{found.name}: {found.detail}"
+            return f"its health state is {found.name}"  # the detail may name peers, and public pages show this
         if is_behind:
             return ""
         if self._goal is None:

@@ -11,6 +11,7 @@ from raclette.cli.elections.secret.results import Named, next_step, report, turn
 from raclette.cli.elections.secret.terms import Links, end_of
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc
+from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import tell_summary
 from raclette.ledgers.poll.secret.records import CANCELLED, CEREMONY, CLOSED, VOTING
 from raclette.primitives.errors import Refused
@@ -41,6 +42,7 @@ def _confirm(lines: list[str], *, yes: bool) -> None:
 
 @examples('raclette election remove board "Ann Meier" bo@example.org')
 @one_line_errors
+@signs
 def remove(
     election: Named,
     voters: Annotated[list[str], typer.Argument(help="Names or mail addresses, as in the list of voters.")],
@@ -79,6 +81,7 @@ def remove(
 
 @examples("raclette election extend board --lasting 2days", 'raclette election extend board --until "2031-05-17 18:00"')
 @one_line_errors
+@signs
 def extend(
     election: Named,
     lasting: Annotated[str, typer.Option(help="The new end, counted from now: 30min, 1h, 2days.")] = "0",
@@ -108,6 +111,7 @@ def extend(
 
 @examples("raclette election cancel board")
 @one_line_errors
+@signs
 def cancel(
     election: Named,
     yes: Yes = False,

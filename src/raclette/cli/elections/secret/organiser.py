@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli import prompts
+from raclette.cli.command_horizon import lag_notes
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.elections.secret.desk import Desk as Desk
@@ -18,6 +19,7 @@ from raclette.cli.elections.secret.voter_list import read_members
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
+from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.belenios.ballots import VERSION, Question
@@ -305,6 +307,7 @@ def _correct_only(desk: Desk, who: str, name: str | None, email: str | None, jso
     'raclette election replace board "Ann Meier" --email ann@example.org',
 )
 @one_line_errors
+@signs
 def replace(
     election: Named,
     voters: Annotated[list[str], typer.Argument(help="Names or mail addresses, as in the list of voters.")],
@@ -370,6 +373,7 @@ def replace(
 
 @examples("raclette election restart board", "raclette election restart board --trustee Ann --trustee Dora")
 @one_line_errors
+@signs
 def restart(
     election: Named,
     trustee: Trustees = None,
@@ -399,6 +403,7 @@ def restart(
 
 @examples("raclette election close board")
 @one_line_errors
+@signs
 def close(
     election: Named, sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json
 ) -> None:
@@ -431,7 +436,7 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     if unknown := len(roll) - sum(row[-1] is not None for row in rows):
         warn(f"enrolled links that are not in {files.folder}: {unknown}")
     if csv is not None:
-        write_file(csv, to_csv([columns, *rows]), 0o600)
+        write_file(csv, to_csv([columns, *rows], notes=lag_notes()), 0o600)
     if json:
         print_json(status | {"people": [dict(zip(columns, row, strict=True)) for row in rows]})
     else:

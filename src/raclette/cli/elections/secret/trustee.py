@@ -22,6 +22,7 @@ from raclette.cli.elections.secret.results import (
 from raclette.cli.elections.secret.secret_input import read_link, secret_in
 from raclette.cli.output import Json, errors, one_line_errors, readable
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.cli.signing_commands import signs
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
@@ -58,6 +59,7 @@ async def _confirm_terms(session: Session, status: dict[str, Any]) -> None:
 
 @examples("raclette election ceremony - --secret board.secret")
 @one_line_errors
+@signs
 def ceremony(
     context: typer.Context,
     link: Annotated[str, typer.Argument(help="The trustee's link; - asks for it, unseen by other users.")],
@@ -108,6 +110,7 @@ def ceremony(
 
 @examples("raclette election decrypt board --secret board.secret")
 @one_line_errors
+@signs
 def decrypt(
     election: Named,
     secret: Annotated[Path, typer.Option(metavar="FILE", help="File with your secret; - asks for it.")] = Path("-"),

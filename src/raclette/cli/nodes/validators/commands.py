@@ -11,6 +11,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.cli.signing_commands import signs
 from raclette.primitives.errors import ConfigError
 
 Config = Annotated[
@@ -56,6 +57,7 @@ def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> Non
 
 @examples(f"raclette validators add {ANN} --config node.toml")
 @one_line_errors
+@signs
 def add(
     ids: Annotated[list[str], typer.Argument(metavar="ID[=WEIGHT]...", help="Node ids, as `raclette join` prints.")],
     config: Config = None,
@@ -74,6 +76,7 @@ def add(
 
 @examples(f"raclette validators remove {ANN} --config node.toml --yes")
 @one_line_errors
+@signs
 def remove(
     ids: Annotated[list[str], typer.Argument(metavar="ID...", help="Node ids of validators.")],
     config: Config = None,
@@ -88,6 +91,7 @@ def remove(
 
 @examples(f"raclette validators replace {ANN} {BEN} --config node.toml --wait")
 @one_line_errors
+@signs
 def replace(
     ids: Annotated[list[str], typer.Argument(metavar="OLD NEW...", help="One or more pairs of node ids.")],
     config: Config = None,
@@ -108,6 +112,7 @@ def replace(
     "raclette validators change --set pipeline=2 --config node.toml",
 )
 @one_line_errors
+@signs
 def change(
     add: Annotated[
         list[str] | None, typer.Option(metavar="ID[=WEIGHT]", help="A new validator, or a new weight; repeatable.")
@@ -143,6 +148,7 @@ def change(
     "raclette validators renew rc3c3c3c3c3c3c3c3c3c3c3c3c3c3c3c3a1a1a1a1a1a1a1a19d1f9070 --config node.toml --wait"
 )
 @one_line_errors
+@signs
 def renew(
     codes: Annotated[
         list[str],
@@ -173,6 +179,7 @@ def renew(
     "raclette validators approve 0x9d41e6f07a2b58c3e01d7f6425ba93c8 --config node.toml --yes",
 )
 @one_line_errors
+@signs
 def approve(
     proposal: Annotated[str, typer.Argument(help="A proposal's id, or its start; needed if several are open.")] = "",
     config: Config = None,
@@ -189,6 +196,7 @@ def approve(
 
 @examples("raclette validators withdraw --config node.toml", "raclette validators withdraw -c node.toml --yes --json")
 @one_line_errors
+@signs
 def withdraw(config: Config = None, rpc: Rpc = None, yes: Yes = False, json: bool = Json) -> None:
     """Withdraw your approvals of the next term. A border that is already under way cannot be stopped.
 
