@@ -31,10 +31,11 @@ async def history(reader: Reader, name: str) -> PageContent:
 
 
 async def tally(reader: Reader, name: str) -> PageContent:
-    """Return an election's tally."""
+    """Return an election's tally, with the horizon's note."""
+    notes = [reader.horizon.note] if reader.horizon.note else []
     if (status := await reader.secret_election(name)) is not None:
-        return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(status)))
+        return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(status, notes)))
     found = reader.ask("tally", name)
     if found is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
-    return PageContent("", download=(f"tally-{found['id']}.csv", tally_csv(found)))
+    return PageContent("", download=(f"tally-{found['id']}.csv", tally_csv(found, notes)))
