@@ -22,7 +22,7 @@ RECORDER = """{
 RESOURCES = "performance.getEntriesByType('resource').map(entry => entry.toJSON())"
 PARSED_AT = "performance.getEntriesByType('navigation')[0].domContentLoadedEventEnd"
 PRELOADS = "[...document.querySelectorAll('link[rel=modulepreload]')].map(link => link.href)"
-BALLOT_MODULES_MAX = 54
+BALLOT_MODULES_MAX = 55
 
 
 @pytest.fixture(scope="module")

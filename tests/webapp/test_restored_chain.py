@@ -207,9 +207,10 @@ def test_wallet_allows_for_a_history_that_fails_or_lags(server, tmp_path):
         member.use("Pay 3 coins", "Paid")
         member.open("about:blank")
         server.restore("copy")
+        doubt = {"behind": False, "note": "This node may be behind."}
         server.proxy.changes["page_activity"] = lambda page: page and page | {"ready": False}
-        server.proxy.changes["page_chain"] = lambda chain: chain | {"ready": False, "hasBlock": None}
-        visit(member, server.page, "Balances and activity may be old")
+        server.proxy.changes["page_chain"] = lambda chain: chain | {"ready": False, "hasBlock": None, "horizon": doubt}
+        visit(member, server.page, "The node may be behind")
         member.preview("sample-1", "4")
         member.sees("Pay 4 coins")
         assert "first payment" not in member.text()

@@ -16,6 +16,7 @@ from raclette.rpc.errors import server_error
 from raclette.rpc.index_queries import IndexHit, find
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
+from raclette.rpc.worst_condition import worst_condition
 
 PAGE = 100
 # Bytes of a transaction's data that the page reads, unless it is a message: a public key and a name are the most.
@@ -27,7 +28,19 @@ _SIGNS = {"in": 1, "out": -1, "self": 0}
 
 def is_ready(context: Context) -> bool:
     """Return whether the node has caught up with its chain."""
-    return bool(context.backend.host_info().get("ready", True)) and context.view.syncing() is None
+    host = context.backend.host_info()
+    is_behind = (host.get("horizon") or {}).get("behind")
+    return bool(host.get("ready", True)) and not is_behind and context.view.syncing() is None
+
+
+def condition_of(context: Context) -> str | None:
+    """Return the name of the node's worst condition besides lag. Its details are not for this public port."""
+    return str(worst["name"]) if (worst := worst_condition(context)) else None
+
+
+def note_on_past(context: Context) -> str:
+    """Return why histories may lack early transactions. The pages word the horizon's note themselves."""
+    return " ".join(entry["note"] for entry in notes_of(context) if "horizon" not in entry)
 
 
 def header_at(context: Context, number: int) -> Header | None:
@@ -86,7 +99,7 @@ async def activity_of(
         "finalized": {"number": view.finalized.number},
         "safe": view.safe.number,
         "safeHash": hex_data(view.safe.hash),
-        "note": " ".join(entry["note"] for entry in notes_of(context)),
+        "note": note_on_past(context),
     }
     end = Place.decode(cursor) if cursor else Place(view.head.number + 1, 0)
     async for hit in find(context, (SENT, MET), address, Place(min(after, view.head.number) + 1, 0), end):

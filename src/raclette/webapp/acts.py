@@ -6,10 +6,10 @@ from raclette.chain.address_index import MET, START, Place
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.primitives.keys import checksum_address
-from raclette.rpc.account_history import notes_of
 from raclette.rpc.index_queries import IndexHit, find
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
+from raclette.webapp.activity import note_on_past
 
 # Transactions that one call covers. Each can name 200 accounts.
 PAGE = 50
@@ -26,7 +26,7 @@ async def acts_of(context: Context, cursor: bytes | None) -> dict[str, Any]:
     return {
         "acts": [_act(hit) for hit in hits if _is_act(hit)],
         "next": hex_data(hits[-1].place.encode()) if len(hits) == PAGE else None,
-        "note": " ".join(entry["note"] for entry in notes_of(context)),
+        "note": note_on_past(context),
     }
 
 

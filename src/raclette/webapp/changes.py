@@ -14,7 +14,7 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import up_to_date
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
-from raclette.webapp.activity import ask, has_treasury, header_at, is_ready
+from raclette.webapp.activity import ask, condition_of, has_treasury, header_at, is_ready
 
 _DIGEST_BYTES = 8
 
@@ -53,10 +53,13 @@ class PageChanges:
 
     async def digest(self, context: Context, address: bytes, with_tallies: bool) -> str:
         """Return a text that changes with the account, its transactions and the elections, but not with each block."""
-        view = context.view
+        view, horizon = context.view, context.horizon()
         facts = [
             self._genesis_hash,
             is_ready(context),
+            horizon.is_behind,
+            horizon.doubt,
+            condition_of(context),
             ask(context, "balance", address),
             ask(context, "nonce", address),
         ]

@@ -15,13 +15,14 @@ from raclette.rpc.methods.terms import terms
 from raclette.rpc.parameter_types import ADDRESS, BLOCK, BOOLEAN, COUNT, HASH, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
-from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, is_ready, names_of
+from raclette.webapp.activity import PAGE, activity_of, ask, condition_of, has_treasury, header_at, is_ready, names_of
 from raclette.webapp.acts import acts_of
 from raclette.webapp.ballot_times import BallotTimes
 from raclette.webapp.batched_sender import BatchedSender
 from raclette.webapp.changes import PageChanges
 from raclette.webapp.election_queries import ElectionQueries
 from raclette.webapp.election_transactions import election_transactions
+from raclette.webapp.public_horizon import with_public_horizon
 
 ALLOWED = (
     "eth_estimateGas",
@@ -83,6 +84,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "treasury": ask(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
             "horizon": context.horizon().to_json(),
+            "condition": condition_of(context),
             "time": int(time.time()),
             "first": view.first,
             "head": hex_data(view.head.hash),
@@ -120,4 +122,5 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.methods["raclette_query"] = replace(of_node["raclette_query"], handler=shared.query)
     table.add("page_weights", Reads.NODE, election, returns="array")(shared.weights)
     table.add("page_ballotTimes", Reads.NODE, election, address, returns="array")(BallotTimes().read)
+    table.methods = {name: with_public_horizon(method) for name, method in table.methods.items()}
     return table

@@ -1,6 +1,7 @@
 // Entry point of the election pages: the choice of a page by the URL's path. `webapp/site.py` has the routes.
 import { banner } from "../lib/components.js";
-import { NodeError } from "../lib/rpc.js";
+import { watchNode } from "../lib/horizon.js";
+import { NodeError, chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { FINAL, LATEST, ask, pause } from "./chain.js";
 import { lossOfLink } from "./last-ballot.js";
@@ -17,7 +18,7 @@ const stop = (headline, text, loss = "") => show(headline + loss, () => [title(t
 /** Return the election or the list if the page can start, and else say why not. */
 async function lookUp() {
   try {
-    if (!name) return await ask(LATEST, "elections", 0);
+    if (!name) return (await Promise.all([ask(LATEST, "elections", 0), chainInfo()]))[0];
     const [found, chain] = await Promise.all([ask(FINAL, "election", name), followChain()]);
     if (found && role !== "vote") await markSample(found.organiser); // the voter's page asks beside its own reads
     if (found && !fitsLink(found, chain)) {
@@ -43,4 +44,5 @@ document.getElementById("app").replaceChildren(root); // until here, `start.js` 
 drawNotices({ election: role ? name : undefined });
 let found;
 while (!(found = await lookUp())) await pause(2000);
+watchNode(chainInfo);
 page.start(name, found);

@@ -2,6 +2,7 @@
 import { banner } from "../lib/components.js";
 import { chainSince } from "../lib/continuity.js";
 import { fill, h } from "../lib/dom.js";
+import { stopWatching } from "../lib/horizon.js";
 import { Unreachable } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 
@@ -100,6 +101,7 @@ export function poll(step, pace = () => PACE.working) {
     return running;
   }
 
+  stopWatching();
   document.addEventListener("visibilitychange", () => document.hidden || refresh());
   addEventListener("online", refresh);
   refresh();

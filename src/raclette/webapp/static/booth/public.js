@@ -8,6 +8,7 @@ import { electorateLines, hasWeights, weightNote, withElectorate } from "./elect
 import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { PACE, poll, rereader, stageOf } from "./polling.js";
 import { asText, formatTable } from "../lib/csv.js";
+import { noteRows } from "../lib/horizon.js";
 import { Verdict, isReceipt, receiptList } from "./receipts.js";
 import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
@@ -32,7 +33,7 @@ function resultTable(status) {
     for (const unit of ["voters", "weight"]) totals.set(`${part}_${unit}`, status.electorate[part][unit] ?? "");
   }
   return formatTable([["election", "question", "choice", "votes", ...totals.keys()], ...status.questions.flatMap((question, i) =>
-    countsOf(question, status.result[i], "(blank)").map(([choice, votes]) => [...[status.id, question.question, choice].map(asText), votes, ...totals.values()]))]);
+    countsOf(question, status.result[i], "(blank)").map(([choice, votes]) => [...[status.id, question.question, choice].map(asText), votes, ...totals.values()])), ...noteRows(4 + totals.size)]);
 }
 
 function changeRow(status, { place, kind, size, time, height }) {

@@ -9,6 +9,7 @@ import { bySecret, identity, mergeByLink, setDetails } from "./details.js";
 import { linkKey, linkUrl, newLink } from "./links.js";
 import { submit, submitAttempt } from "./sending.js";
 import { formatTable } from "../lib/csv.js";
+import { noteRows } from "../lib/horizon.js";
 
 export const keyOf = status => `election/${status.uuid}/roster`;
 export const loadRoster = status => mergeByLink(storage.load(keyOf(status)) ?? []);
@@ -92,5 +93,5 @@ export function turnoutTable(voters, enrolled) {
   return formatTable([["name", "email", "weight", "voted"], ...voters.map(voter => {
     const { weight, ballots } = enrolled.get(validLink(voter, enrolled).account);
     return [voter.name, voter.email, weight, ballots ? "yes" : "no"];
-  })]);
+  }), ...noteRows(4)]);
 }

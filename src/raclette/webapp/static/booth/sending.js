@@ -9,6 +9,7 @@ import { banner, toast } from "../lib/components.js";
 import { consentAt } from "../lib/consent.js";
 import { fill, h } from "../lib/dom.js";
 import { electionTitle, fullTitle } from "../lib/election-titles.js";
+import { refuseIfBehind } from "../lib/horizon.js";
 import { settle, unsettled } from "../lib/outbox.js";
 import { awaitOutcome, Cover, pendingBanner, pendingScreen, unsentBanner } from "../lib/pending.js";
 import { call, chainInfo } from "../lib/rpc.js";
@@ -213,11 +214,13 @@ export function pollAsSender(step, { accounts, pace, report }) {
 async function signAndStore(attempt, key, make) {
   const from = key.address;
   const outrun = unsettled(from).filter(isOutrun);
-  const [{ chainId, genesisHash, finalized, time }, count] = await Promise.all([
+  const [chain, count] = await Promise.all([
     chainInfo(),
     call("eth_getTransactionCount", from, "pending"),
     ...outrun.map(settle), // or a reload would report them as the last act
   ]);
+  refuseIfBehind(chain);
+  const { chainId, genesisHash, finalized, time } = chain;
   const nonce = Number(count);
   const replacesUnseen = await wouldReplaceUnseen(attempt.note, nonce);
   if (waitingActs(from).length) throw new Error(BUSY);

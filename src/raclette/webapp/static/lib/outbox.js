@@ -7,6 +7,7 @@
 import { quantity, toHex } from "./bytes.js";
 import { consentAt, isCurrent } from "./consent.js";
 import { chainSince } from "./continuity.js";
+import { refuseIfBehind } from "./horizon.js";
 import { call, chainInfo, NodeError } from "./rpc.js";
 import * as storage from "./storage.js";
 import { t } from "./texts.js";
@@ -119,11 +120,13 @@ async function sign(key, fields, isInvited = false) {
  * @returns {Promise<Outgoing>}
  */
 export async function prepare(key, { to, value = 0n, data = new Uint8Array(), isInvited }) {
-  const [{ chainId, genesisHash, finalized, time }, nonce, next] = await Promise.all([
+  const [chain, nonce, next] = await Promise.all([
     chainInfo(),
     nonceAt(key.address, "latest"),
     nonceAt(key.address, "pending"),
   ]);
+  refuseIfBehind(chain);
+  const { chainId, genesisHash, finalized, time } = chain;
   if (next !== nonce || unsettled(key.address).some(record => record.nonce >= nonce)) throw new Error(WAITING);
   const bytes = typeof data === "function" ? data({ chainId, nonce }) : data;
   const signed = await sign(key, { chainId, nonce, to, value, data: bytes, isUnique: true }, isInvited);
@@ -197,6 +200,7 @@ export function discard(record) {
  */
 export async function useUpNonce(key, { nonce, genesisHash }) {
   const chain = await chainInfo();
+  if (chain.horizon?.behind) return; // the record stays "cancelling"
   if (chain.genesisHash !== genesisHash || (await nonceAt(key.address, "latest")) !== nonce) return;
   try {
     const { raw } = await sign(key, {

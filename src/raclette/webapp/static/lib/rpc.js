@@ -1,5 +1,6 @@
 // JSON-RPC to the server of the page; `webapp/methods.py` lists the methods.
 import { read } from "./batches.js";
+import { noteHealth } from "./horizon.js";
 import { explain } from "./refusals.js";
 import { postOnce } from "./server.js";
 import { t } from "./texts.js";
@@ -43,4 +44,4 @@ export async function call(method, ...params) {
 export const query = (name, ...values) => call("raclette_query", name, values);
 
 /** Describe the chain. With a final `block` {number, hash} seen earlier, `hasBlock` is false after a restart. */
-export const chainInfo = block => call("page_chain", ...(block ? [block.number, block.hash] : []));
+export const chainInfo = block => call("page_chain", ...(block ? [block.number, block.hash] : [])).then(noteHealth);

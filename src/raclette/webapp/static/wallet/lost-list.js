@@ -2,6 +2,7 @@
 import { shortAddress } from "../lib/bytes.js";
 import { banner, form, row, sheet } from "../lib/components.js";
 import { download, h } from "../lib/dom.js";
+import { horizonNote } from "../lib/horizon.js";
 import { showAmount } from "../lib/local-amounts.js";
 import { dateTime, t } from "../lib/texts.js";
 import { contacts } from "./contacts.js";
@@ -71,7 +72,7 @@ async function save(items, file) {
   const module = await import("./statement.js").catch(() => null);
   if (!module) throw new Error(NOT_LOADED);
   const owner = session.name ?? session.key.address.slice(0, 10);
-  download(`raclette-${file}-${owner}.csv`, module.lossesOf(items, nameOf), "text/csv");
+  download(`raclette-${file}-${owner}.csv`, module.lossesOf(items, nameOf, horizonNote()), "text/csv");
 }
 
 /**

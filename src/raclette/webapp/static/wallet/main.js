@@ -2,7 +2,9 @@
 import { checksummed, shortAddress } from "../lib/bytes.js";
 import { banner, insecureBanner, toast } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
+import { watchNode } from "../lib/horizon.js";
 import { icon, identicon } from "../lib/icons.js";
+import { chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { isExposed, keep, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
@@ -72,11 +74,11 @@ function draw() {
 }
 
 function currentBanners() {
-  const { key, account, chain, outage, maySend } = session;
+  const { key, account, outage, maySend } = session;
   const button = (label, action) => h("button.link", { "data-key": label, onclick: () => [action(), draw()] }, label);
   return [
     insecureBanner(),
-    outage ? banner("bad", outage) : chain?.ready === false && banner("info", t("The node is not up to date. Balances and activity may be old, and sending may be slow.")),
+    outage && banner("bad", outage),
     !storedAccount(key.address) && banner("bad", t("This browser's storage was cleared. Your key now exists only in this tab."), button(t("Keep it"), () => {
       session.account = keep(key, account.keystore);
       openBackup();
@@ -104,6 +106,7 @@ for (const type of ["dragover", "dragleave", "drop"]) {
 }
 
 addEventListener("hashchange", () => openedLink().path === "join" && location.reload());
+watchNode(chainInfo);
 const link = openedLink();
 let firstScreen = link.path === "accounts" && "welcome";
 if (link.path === "join") {

@@ -1,5 +1,6 @@
 // The form of a payment, which an opened or pasted request fills.
 import { banner, field, form, sheet } from "../lib/components.js";
+import { refuseIfBehind } from "../lib/horizon.js";
 import { coins } from "../lib/local-amounts.js";
 import { t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
@@ -40,6 +41,7 @@ function showForm(request, opened) {
     const link = readLink(values.to);
     if (link?.path === "join") return location.assign(link.hash);
     if (link?.path === "pay") return openPay(readRequest(link.argument), opened);
+    refuseIfBehind(); // before names and balance, which may be old
     const value = amount.read();
     const text = values.message?.trim() ?? "";
     if (!value && !text) throw new Error(t("Enter an amount above 0."));

@@ -6,6 +6,7 @@ import { shortAddress } from "../lib/bytes.js";
 import { banner, toast } from "../lib/components.js";
 import { chainSince } from "../lib/continuity.js";
 import { electionTitle } from "../lib/election-titles.js";
+import { hasHealthBanner, stopWatching } from "../lib/horizon.js";
 import { showAmount, useCurrency } from "../lib/local-amounts.js";
 import { loadCipher } from "../lib/memos.js";
 import { cancellationOf, deliver, keepWithoutConsent, settle, unsettled, useUpNonce } from "../lib/outbox.js";
@@ -237,6 +238,7 @@ export async function refresh(isForced = true) {
  */
 export function startSession(opened) {
   Object.assign(session, opened);
+  stopWatching();
   let usedAt = performance.now();
   let polledAt = -Infinity;
   for (const type of ["click", "keydown", "visibilitychange"]) {
@@ -277,7 +279,8 @@ async function poll(isForced) {
   session.readsOn = false;
   const [digest, chain] = await Promise.all([
     call("page_digest", address, showsVotes() || showsTreasury()),
-    isForced || !session.chain ? chainSince(seen) : null,
+    // A banner's cause can begin and end between two digests.
+    isForced || !session.chain || hasHealthBanner() ? chainSince(seen) : null,
     session.chain ? null : fetchNames([address]),
   ]);
   if (knownName(address)) loadCipher().catch(() => {}); // it travels beside the reads; `readCipher` reports a failure

@@ -2,7 +2,8 @@
 import { checksummed } from "../lib/bytes.js";
 import { form, sheet } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
-import { call } from "../lib/rpc.js";
+import { horizonNote } from "../lib/horizon.js";
+import { call, chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { Item } from "./history.js";
 import { fileName, periodFields, periodOf } from "./periods.js";
@@ -70,6 +71,8 @@ async function save(address, period, progress) {
   const tell = text => {
     if (!progress(text)) throw new Error("the sheet is closed");
   };
+  await chainInfo();
+  const lack = horizonNote(); // before the reads, after which the node may have caught up
   const history = await (address === session.key.address ? ownHistory(tell) : publicHistory(address, tell));
   const items = await acrossRecoveries(history.items, tell);
   await fetchNames([...new Set([address, ...items.flatMap(item => item.peer ?? [])])].filter(one => !knownName(one)));
@@ -77,7 +80,8 @@ async function save(address, period, progress) {
   const nameOf = peer => (isFaucet(peer) ? labelOf(peer) : knownName(peer));
   /** @type {(done: number, count: number) => void} */
   const onProgress = (done, count) => tell(t("Writing row {done} of {count}…", { done, count }));
-  const text = await statementOf({ ...history, items }, nameOf, undefined, { period, onProgress });
+  const note = [history.note, lack].filter(Boolean).join(" ");
+  const text = await statementOf({ ...history, items, note }, nameOf, undefined, { period, onProgress });
   download(fileName(`statement-${knownName(address) ?? address.slice(0, 10)}`, period), text, "text/csv");
 }
 

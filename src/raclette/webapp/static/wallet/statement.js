@@ -53,7 +53,7 @@ class Table {
 
 /**
  * Return the statement, oldest first. Each row's balance is the one before it, plus amount, minus fee.
- * @param {{items: Item[], balance: bigint, note?: string}} history The note says why older items are missing.
+ * @param {{items: Item[], balance: bigint, note?: string}} history The note says why items are missing.
  * @param {NameOf} nameOf
  * @param {string} [locale]
  * @param {{period?: import("./periods.js").Period, onProgress?: (done: number, count: number) => void}} options
@@ -79,9 +79,11 @@ export async function statementOf({ items, balance, note }, nameOf, locale, { pe
  * Return lost transactions, oldest first, in the statement's columns without the balance.
  * @param {Item[]} items
  * @param {NameOf} nameOf
+ * @param {string} [note] What the node lacks.
  */
-export function lossesOf(items, nameOf) {
+export function lossesOf(items, nameOf, note) {
   const table = new Table(COLUMNS.filter(column => column !== "balance"));
   for (const item of [...items].reverse()) table.add([...cellsOf(item, nameOf), item.state, item.hash]);
+  if (note) table.add(["", "note", "", "", note, "", "", "", ""]);
   return table.text;
 }

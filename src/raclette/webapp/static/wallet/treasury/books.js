@@ -3,8 +3,9 @@ import { RESERVE } from "../../lib/actions.js";
 import { banner, facts, form, sheet } from "../../lib/components.js";
 import { asText, formatTable } from "../../lib/csv.js";
 import { download, h } from "../../lib/dom.js";
+import { horizonNote, noteRows } from "../../lib/horizon.js";
 import { decimalMark } from "../../lib/local-amounts.js";
-import { call } from "../../lib/rpc.js";
+import { call, chainInfo } from "../../lib/rpc.js";
 import { number, t } from "../../lib/texts.js";
 import { localTime } from "../local-time.js";
 import { fileName, periodFields, periodOf } from "../periods.js";
@@ -34,8 +35,8 @@ function movementCells(one) {
   return [...what, amount(one.amount), session.chain.treasury.symbol, one.from, one.to, one.transaction];
 }
 
-/** @type {(books: Books, period: Period) => string} */
-function balancesOf({ members, closed }, { first, last, zone }) {
+/** @type {(books: Books, period: Period, note: string) => string} */
+function balancesOf({ members, closed }, { first, last, zone }, note) {
   const about = [session.chain.treasury.symbol, first, last, zone, closed ? "yes" : "no"];
   const rows = members.map(one => [
     party(one.name, one.address),
@@ -43,15 +44,17 @@ function balancesOf({ members, closed }, { first, last, zone }) {
     ...SUMS.map(sum => amount(one[sum])),
     ...about,
   ]);
-  return table([BALANCES, ...rows]);
+  return table([BALANCES, ...rows, ...noteRows(BALANCES.length, note)]);
 }
 
 /**
- * Return the first page, and the file of its period's movements; null if the sheet was closed meanwhile.
+ * Return the first page, the file of its period's movements and the horizon's note; null if the sheet was closed.
  * @param {Period} period
  * @param {(text: string) => boolean} progress
  */
 async function readBooks({ start, end, zone }, progress) {
+  await chainInfo();
+  const note = horizonNote(); // before the reads, after which the node may have caught up
   /** @type {Books | undefined} */
   let books;
   let movements = table([[`time (${zone})`, ...MOVEMENTS]]);
@@ -67,7 +70,8 @@ async function readBooks({ start, end, zone }, progress) {
     const [done, count] = page.progress ?? [read, books?.count];
     if (!progress(t("Reading: {done} of {count}…", { done, count }))) return null;
   }
-  return { books, movements };
+  movements += table(noteRows(1 + MOVEMENTS.length, note)).slice(1);
+  return { books, movements, note };
 }
 
 export function openBooks() {
@@ -76,7 +80,7 @@ export function openBooks() {
     const period = periodOf(values);
     const found = await readBooks(period, progress);
     if (!found) return;
-    const { books, movements } = found;
+    const { books, movements, note } = found;
     /** @param {string} sum */
     const total = sum => money(String(books.members.reduce((all, one) => all + BigInt(one[sum]), 0n)));
     /** @type {(label: string, name: string, text: string) => HTMLElement} */
@@ -91,7 +95,7 @@ export function openBooks() {
         [t("Closing balances"), total("closing")],
         [t("Movements"), number(books.count)],
       ),
-      offer(t("Save the balances (CSV)"), "balances", balancesOf(books, period)),
+      offer(t("Save the balances (CSV)"), "balances", balancesOf(books, period, note)),
       offer(t("Save the movements (CSV)"), "movements", movements),
     );
   };

@@ -38,10 +38,10 @@ function ticketIn(text) {
  * @param {Key} ticket
  */
 async function lookUp(ticket) {
-  const { treasury, time, ready } = await chainInfo();
+  const { treasury, time, horizon } = await chainInfo();
   /** @type {Invitation | null} */
   const invitation = treasury ? (await query("invitations", ticket.address))[0] : null;
-  if (!invitation) throw new Error(REASONS[ready ? "no-invitation" : "syncing"]);
+  if (!invitation) throw new Error(REASONS[horizon?.note ? "syncing" : "no-invitation"]);
   if (!invitation.member) {
     if (invitation.status !== "open") throw new Error(REASONS[`invitation-${invitation.status}`]);
     if (time >= invitation.until) throw new Error(REASONS["invitation-expired"]);
