@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from raclette import LEDGERS, PROTOCOLS, SimConfig, simulate
-from raclette.cli.testbed.run import run_on_processes
 from raclette.deploy.links import Loopback
+from raclette.lab.testbed.run import run_on_processes
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import Workload
 from raclette.sim.faults import Crash

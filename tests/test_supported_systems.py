@@ -80,7 +80,7 @@ def test_scripts_use_only_tools_that_macos_has(file: Path) -> None:
         # Each of these works without /proc, or runs only on Linux.
         (
             r"[\"']/(proc|sys|dev/shm)\b",
-            {"cli/benchmarks/all.py", "cli/ethereum/dev.py", "cli/testbed/namespaces.py", "system/usage.py"}
+            {"cli/benchmarks/all.py", "cli/ethereum/dev.py", "lab/testbed/namespaces.py", "system/usage.py"}
             | {"deploy/launcher.py", "live/transport/tls.py", "store/view.py"},
         ),
         (

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from cli.shell import Shell
-from raclette.cli.testbed.run import RunResult
 from raclette.lab.experiments import find
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.scenario import run as running
+from raclette.lab.testbed.run import RunResult
 from raclette.sim.record import RunRecord
 
 SMALL = ("quiet-pbft", "--set", "workload.count=1", "--set", "stop.seconds=1")
@@ -76,7 +76,7 @@ def test_interrupted_testbed_reports_its_progress(shell: Shell, monkeypatch: pyt
         os.kill(os.getpid(), signal.SIGTERM)
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("raclette.cli.testbed.command._Placement.run", until_told)
+    monkeypatch.setattr("raclette.cli.laboratory.testbed._Placement.run", until_told)
     outcome = shell("testbed", "quiet-pbft")
     assert (outcome.code, outcome.err) == (130, "interrupted: 1.2 s  4 transactions are not executed\n")
 
@@ -92,7 +92,7 @@ def test_testbed_reports_process_results_if_the_simulation_is_interrupted(
     def stop(_: Any) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("raclette.cli.testbed.command._Placement.run", forked)
+    monkeypatch.setattr("raclette.cli.laboratory.testbed._Placement.run", forked)
     monkeypatch.setattr("raclette.sim.simulate.Simulation.run", stop)
     outcome = shell("testbed", "quiet-pbft")
     assert outcome.code == 130

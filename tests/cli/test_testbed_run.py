@@ -12,14 +12,14 @@ from typer.testing import CliRunner
 
 from cli.machines import install, stand_ins
 from raclette.cli.app import app
-from raclette.cli.testbed.faults import FaultPlan
-from raclette.cli.testbed.observe import RunObserver
-from raclette.cli.testbed.skipped import applied, not_done
-from raclette.cli.testbed.verdicts import Verdicts
 from raclette.deploy.links import Loopback
 from raclette.deploy.local_network import LocalNode
 from raclette.deploy.ports import free_port
 from raclette.lab.scenario import Scenario, resolve, to_config
+from raclette.lab.testbed.faults import FaultPlan
+from raclette.lab.testbed.observe import RunObserver
+from raclette.lab.testbed.skipped import applied, not_done
+from raclette.lab.testbed.verdicts import Verdicts
 from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig

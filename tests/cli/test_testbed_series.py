@@ -10,11 +10,12 @@ import pytest
 
 from cli.pages import ROOT, mentioned
 from cli.shell import Shell
-from raclette.cli.testbed import command, namespaces
-from raclette.cli.testbed.kept_runs import MARKER, cleared, marking
-from raclette.cli.testbed.run import RunResult
-from raclette.cli.testbed.series import Forecast, clock
+from raclette.cli.laboratory import testbed as command
+from raclette.cli.laboratory.testbed_series import Forecast, clock
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan, ProcessFailed
+from raclette.lab.testbed import namespaces
+from raclette.lab.testbed.kept_runs import MARKER, cleared, marking
+from raclette.lab.testbed.run import RunResult
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation

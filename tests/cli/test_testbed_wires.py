@@ -13,15 +13,15 @@ from pathlib import Path
 import pytest
 from waiting import PATIENCE_S
 
-from raclette.cli.testbed import remote
-from raclette.cli.testbed.command import _open
-from raclette.cli.testbed.emulator import CONTROL, Emulator
-from raclette.cli.testbed.inventory import Host, Inventory, place_nodes, read_inventory, remote_path, remote_program
-from raclette.cli.testbed.namespaces import Namespaces, network_from_json, open_namespaces, why_not
-from raclette.cli.testbed.remote import Hosts, claim_remotely
+from raclette.cli.laboratory.testbed import _open
+from raclette.deploy import remote_hosts as remote
+from raclette.deploy.inventory import Host, Inventory, place_nodes, read_inventory, remote_path, remote_program
 from raclette.deploy.links import Loopback
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
+from raclette.deploy.remote_hosts import Hosts, claim_remotely
 from raclette.lab.scenario import open_scenario, read_scenario
+from raclette.lab.testbed.emulator import CONTROL, Emulator
+from raclette.lab.testbed.namespaces import Namespaces, network_from_json, open_namespaces, why_not
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND

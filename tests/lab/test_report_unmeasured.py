@@ -3,7 +3,6 @@
 from dataclasses import replace
 from typing import Any
 
-from raclette.cli.testbed.observe import RunObserver
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer, attack_result
 from raclette.lab.report.side_by_side import figures
@@ -11,6 +10,7 @@ from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.lab.scenario.metrics import METRICS
 from raclette.lab.scenario.notes import notes
 from raclette.lab.scenario.summary import over_seeds
+from raclette.lab.testbed.observe import RunObserver
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
 from raclette.sim.record import NEVER, BlockRecord, FaultPeriod, Finality, RunRecord, TransactionTimes

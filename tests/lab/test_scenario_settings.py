@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from raclette.cli.testbed.run import not_done
 from raclette.lab.scenario import ScenarioError, scenario_from
 from raclette.lab.scenario.resolve import resolve
 from raclette.lab.scenario.translate import to_config
+from raclette.lab.testbed.run import not_done
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.simulate import Simulation
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from violations import found
 
-from raclette.cli.testbed.command import _check_fidelity
+from raclette.cli.laboratory.testbed import _check_fidelity
 from raclette.explorer.film import FilmRecorder, film_run
 from raclette.lab.scenario import ScenarioError, ScenarioFile, open_scenario, read_scenario, run_seed
 from raclette.primitives.errors import ConfigError

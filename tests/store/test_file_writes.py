@@ -26,7 +26,7 @@ _OUTPUTS = {
     "cli/laboratory/scenarios.py",
     "cli/laboratory/sim.py",
     "cli/nodes/check_workers.py",
-    "cli/testbed/remote.py",
+    "deploy/remote_hosts.py",
     "store/view.py",
 }
 

@@ -186,7 +186,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
             "progress",
         ),
         Entry("lab audit", "Simulate double spending and audit every balance", "laboratory.audit:audit", "audit"),
-        Entry("lab testbed", "Run a scenario on real processes", "testbed.command:run_testbed", "testbed"),
+        Entry("lab testbed", "Run a scenario on real processes", "laboratory.testbed:run_testbed", "testbed"),
         Entry("lab load", "Measure a network of real processes under load", "laboratory.load_command:load", "load"),
         Entry("lab explore", "Check every schedule of a small network", "laboratory.exploration:explore", "explore"),
         Entry("lab mutants", "Plant known bugs and check that hunts find them", "laboratory.hunt:mutants", "mutants"),

@@ -104,7 +104,7 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
         await loop.run(clients[0])
         seconds, cpu_after = time.perf_counter() - start, network.cpu_seconds()
         # Only now: what the testbed counts with takes as long to import as all the rest.
-        from raclette.cli.testbed.observe import count_frames
+        from raclette.lab.testbed.observe import count_frames
         from raclette.sim.record import RunRecord
 
         record = RunRecord(protocol=plan.protocol, seed=SEED, nodes=plan.nodes, fidelity="processes")

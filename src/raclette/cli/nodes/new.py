@@ -30,10 +30,10 @@ from raclette.cli.nodes.currency_options import (
 from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.summaries import tell_summary
-from raclette.cli.testbed.inventory import read_inventory
 from raclette.deploy.compose import check_compose, containers, write_compose
 from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted
 from raclette.deploy.host_lists import ListedHost, has_inventory, hosts_in
+from raclette.deploy.inventory import read_inventory
 from raclette.deploy.network_folders import (
     PEER_PORT,
     RPC_PORT,

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from raclette.cli.testbed.inventory import (
+from raclette.deploy.extension_files import own_code
+from raclette.deploy.inventory import (
     Host,
     Inventory,
     place_nodes,
@@ -20,7 +21,6 @@ from raclette.cli.testbed.inventory import (
     remote_path,
     remote_program,
 )
-from raclette.deploy.extension_files import own_code
 from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import STOP_TIMEOUT_S, LocalNode, ProcessFailed
 from raclette.deploy.network_folders import listen_host

@@ -16,7 +16,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from raclette.cli.testbed.emulator import CONTROL, MTU_BYTES
+from raclette.lab.testbed.emulator import CONTROL, MTU_BYTES
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.models import NetworkSpec, RegionTable
 from raclette.system.interpreters import python_command
@@ -111,7 +111,7 @@ class Namespaces:
 
     async def _start_emulator(self, setup: Mapping[str, Any]) -> None:
         self._emulator = await asyncio.create_subprocess_exec(
-            *python_command("-m", "raclette.cli.testbed.emulator"),
+            *python_command("-m", "raclette.lab.testbed.emulator"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,

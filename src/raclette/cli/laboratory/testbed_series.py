@@ -9,17 +9,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from raclette.cli.progress_bars import progress_bar
-from raclette.cli.testbed.namespaces import Namespaces
-from raclette.cli.testbed.skipped import applied, not_done
+from raclette.lab.testbed.namespaces import Namespaces
+from raclette.lab.testbed.skipped import applied, not_done
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.units import SECOND
 from raclette.store.times import format_time
 
 if TYPE_CHECKING:
     from raclette.cli.laboratory.grid import Grid
-    from raclette.cli.testbed.run import RunResult
     from raclette.lab.sweep import Axis, Cell, Journal, Plan
     from raclette.lab.sweep.results import Row
+    from raclette.lab.testbed.run import RunResult
     from raclette.sim.config import SimConfig
 
 RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, Any, RunResult]]"

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from raclette.cli.testbed.observe import RunObserver
 from raclette.deploy.local_network import LocalNode
+from raclette.lab.testbed.observe import RunObserver
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
 from raclette.sim.record import NEVER, TransactionTimes

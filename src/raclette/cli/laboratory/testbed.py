@@ -35,10 +35,10 @@ from raclette.cli.results import PAGE, folder_for, write_report
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
-    from raclette.cli.testbed.run import RunResult
     from raclette.deploy.links import Wires
     from raclette.lab.report import Run
     from raclette.lab.scenario import Scenario
+    from raclette.lab.testbed.run import RunResult
     from raclette.sim.config import SimConfig
 
 Progress: TypeAlias = Callable[[str], None]
@@ -178,7 +178,7 @@ class _Placement:
         self, config: "SimConfig", folder: Path, profiles: Path | None, progress: Progress = lambda text: None
     ) -> "RunResult":
         """Open the network, execute one run and close the network."""
-        from raclette.cli.testbed.run import run_on_processes
+        from raclette.lab.testbed.run import run_on_processes
 
         wires = await _open(config, self.wires, self.hosts, progress)
         try:
@@ -207,9 +207,9 @@ def _run_series(
     json: bool,
 ) -> None:
     """Run every combination of values and seed, after validating all of them."""
-    from raclette.cli.testbed.inventory import place_nodes, read_inventory
-    from raclette.cli.testbed.namespaces import why_not
-    from raclette.cli.testbed.series import Series, refuse_skipped_axes, skipped_axis
+    from raclette.cli.laboratory.testbed_series import Series, refuse_skipped_axes, skipped_axis
+    from raclette.deploy.inventory import place_nodes, read_inventory
+    from raclette.lab.testbed.namespaces import why_not
 
     need("pyarrow", *DRAWING)
     inventory = read_inventory(bed.hosts) if bed.hosts is not None else None
@@ -244,9 +244,9 @@ def _check_fidelity(scenario: "Scenario") -> None:
 
 async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: Progress) -> "Wires":
     """Open the requested kind of network, or the best that this machine supports."""
-    from raclette.cli.testbed.namespaces import WiresFailed, open_namespaces, why_not
-    from raclette.cli.testbed.remote import open_hosts
     from raclette.deploy.links import Loopback
+    from raclette.deploy.remote_hosts import open_hosts
+    from raclette.lab.testbed.namespaces import WiresFailed, open_namespaces, why_not
     from raclette.sim.models import NetworkSpec
 
     if hosts is not None:

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Any
 
-from raclette.cli.testbed.observe import RunObserver
 from raclette.deploy.local_network import LocalNode
+from raclette.lab.testbed.observe import RunObserver
 from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.outcomes import surprise

@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from raclette.cli.testbed.clients import Clients
-from raclette.cli.testbed.faults import FaultPlan
-from raclette.cli.testbed.kept_runs import cleared, marking
-from raclette.cli.testbed.observe import RunObserver, count_frames
-from raclette.cli.testbed.skipped import applied, not_done
-from raclette.cli.testbed.verdicts import Verdicts
 from raclette.deploy.links import Wires
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.lab.testbed.clients import Clients
+from raclette.lab.testbed.faults import FaultPlan
+from raclette.lab.testbed.kept_runs import cleared, marking
+from raclette.lab.testbed.observe import RunObserver, count_frames
+from raclette.lab.testbed.skipped import applied, not_done
+from raclette.lab.testbed.verdicts import Verdicts
 from raclette.ledgers.samples import sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of, find_protocol

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from raclette.cli.testbed.faults import Skipped, split_faults
-from raclette.cli.testbed.verdicts import CHECKERS
+from raclette.lab.testbed.faults import Skipped, split_faults
+from raclette.lab.testbed.verdicts import CHECKERS
 from raclette.sim.config import SimConfig
 from raclette.sim.models import NetworkSpec
 

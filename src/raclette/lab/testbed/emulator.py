@@ -7,7 +7,7 @@ needed.
 netem is more precise, but has one delay per queue and no per-pair Pareto tables, and sharing the simulator's model
 makes the two reports comparable. Loss differs: TCP retransmits a lost packet, while the simulator drops a whole frame.
 
-`namespaces.Namespaces` starts it as `python -m raclette.cli.testbed.emulator`. Commands and replies are JSON lines on
+`namespaces.Namespaces` starts it as `python -m raclette.lab.testbed.emulator`. Commands and replies are JSON lines on
 standard input and output.
 """
 
@@ -202,7 +202,7 @@ class Emulator:
 
 async def serve(setup: Mapping[str, Any]) -> None:
     """Open the devices, report readiness, and execute commands until standard input ends."""
-    from raclette.cli.testbed.namespaces import network_from_json
+    from raclette.lab.testbed.namespaces import network_from_json
 
     devices = {int(node): open_tun(name) for node, name in setup["devices"].items()}
     addresses = {bytes(map(int, address.split("."))): node for address, node in setup["addresses"].items()}
