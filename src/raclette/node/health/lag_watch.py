@@ -13,7 +13,7 @@ from raclette.node.horizon import Horizon
 from raclette.node.view import HeightEvidence
 
 # Conditions that peers' claims alone can cause. The evidence decides instead.
-_OF_CLAIMS = ("behind", "too-far-behind", JOINING)
+CONDITIONS_OF_CLAIMS = ("behind", "too-far-behind", JOINING)
 
 
 class LagWatch:
@@ -43,7 +43,8 @@ class LagWatch:
     def _doubt(self, seen: HeightEvidence, conditions: Sequence[Condition], is_behind: bool) -> str:
         if seen.is_pruned_away:
             return f"its peers have pruned block {seen.head + 1:,}"
-        if found := next((one for one in conditions if not one.is_ready and one.name not in _OF_CLAIMS), None):
+        blocking = (one for one in conditions if not one.is_ready and one.name not in CONDITIONS_OF_CLAIMS)
+        if found := next(blocking, None):
             return f"its health state is {found.name}"  # the detail may name peers, and public pages show this
         if is_behind:
             return ""
