@@ -138,6 +138,14 @@ def test_starting_miner_believes_its_peers_unless_one_contradicts():
     assert watched.look() == Horizon(0, 0, 0)
 
 
+@pytest.mark.parametrize("is_pruned_away", [False, True])
+def test_believed_claim_ends_when_its_peer_leaves(is_pruned_away):
+    watch = LagWatch()
+    claim = HeightEvidence(0, 5, 5, FAR, FAR, is_pruned_away=is_pruned_away)
+    assert watch.look(claim, (), awaits_peers=True).is_behind
+    assert watch.look(HeightEvidence(0, 6, 6, 6, 6, is_heard=False), (), awaits_peers=False) == Horizon(0, 6, 6)
+
+
 @pytest.mark.slow
 def test_download_shows_the_lag_beside_a_peer_that_lags_too():
     cluster = Cluster(1, 3, accounts=40).start(0, 1)

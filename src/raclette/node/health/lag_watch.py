@@ -22,14 +22,14 @@ class LagWatch:
     def __init__(self) -> None:
         # The node is catching up while its head is below this block. None until it knows where the chain is.
         self._goal: int | None = None
+        # The last height with evidence. It outlasts the peers that gave it, and a mere claim does not.
+        self._known = 0
 
     def look(self, seen: HeightEvidence, conditions: Sequence[Condition], *, awaits_peers: bool) -> Horizon:
         """Return the horizon. `awaits_peers`: the node has just started, and expects a peer to report its height."""
-        known = seen.known
+        known = self._known = seen.known if seen.is_heard else max(seen.known, self._known)
         if self._goal is None or seen.head < self._goal or seen.is_pruned_away:
             known = max(known, seen.believed)
-        if self._goal is not None and not seen.is_heard:
-            known = max(known, self._goal)  # the chain does not shrink when its peers leave
         if known - seen.head >= BEHIND_BLOCKS or seen.is_pruned_away:
             self._goal = known
         elif self._goal is not None:
