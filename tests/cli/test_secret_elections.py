@@ -29,7 +29,9 @@ from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
 from raclette.deploy.kept_network import has_secret_election
 from raclette.explorer import Explorer
 from raclette.ledgers.poll.belenios.ballots import Question
+from raclette.node.horizon import Horizon
 from raclette.primitives.errors import ConfigError, Refused
+from raclette.wallet import horizons
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.secret_elections import organiser, trustee
@@ -89,6 +91,25 @@ def hold_ceremony(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(trustee, "hold_ceremony", together)
     assert done(shell, "election", "ceremony", "-", "--secret=tea", typed=first + "\n")["phase"] == "voting"
+
+
+@pytest.mark.slow
+def test_node_that_falls_behind_during_the_choice_gets_no_ballot(chain: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    done(chain, *OPEN, *THREE, "-c", "Ida", "-c", "Jon")
+    hold_ceremony(chain, monkeypatch)
+    link = links("voters-1")[0]
+    with monkeypatch.context() as lag:
+
+        def choose(prompt: str) -> str:
+            lag.setattr(horizons, "horizon_in", lambda status: Horizon(0, 5, 700))
+            return "Ida"
+
+        lag.setattr(horizons, "CATCH_UP_S", 0)
+        lag.setattr("raclette.cli.elections.secret.voter.ask", choose)
+        refused = chain("election", "vote", link)
+    assert (refused.code, "This node is behind" in refused.err) == (REFUSED, True)
+    assert done(chain, "election", "turnout", "board")["voted"] == 0
+    done(chain, "election", "vote", link, "Jon")
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ from raclette.cli.elections.secret.results import mark_sample, next_step, report
 from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.cli.output import errors, readable
 from raclette.cli.prompts import ask
+from raclette.cli.signing_commands import require_current_node
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import Refused
 from raclette.primitives.spelling import did_you_mean, same_text
@@ -130,6 +131,7 @@ def vote_secret(
         make_folder(path.parent)
         create_file(path, (credential := voter.new_credential()) + "\n")
     own = credential
+    require_current_node()  # the voter may have taken long to choose
     counted = in_session(node, link.name, link.pin, lambda session: voter.vote(session, link, own, selected), wallet)
     kept = None if str(path) == "-" else str(path)
     lines = [f"your vote is recorded, in block {counted.block}", f"receipt: {counted.receipt}"]
