@@ -14,9 +14,13 @@ from raclette.wallet.folder import Wallet
 
 
 class Staked(MiningBackend):
-    """Backend of a proof-of-stake chain. With `blocks_come`, each status request mines a block."""
+    """Backend of a proof-of-stake chain. With `blocks_follow`, each status request after a submission mines a block."""
 
-    blocks_come = False
+    blocks_follow = blocks_come = False
+
+    async def submit(self, raw: bytes) -> bytes:
+        self.blocks_come = self.blocks_follow
+        return await super().submit(raw)
 
     def host_info(self) -> dict[str, Any]:
         if self.blocks_come:
@@ -61,11 +65,11 @@ def test_enroll_leave_reports_when_node_can_be_switched_off(
         told = shell("enroll", "--leave", COLUMNS="200").out
         assert "Keep the node running until block 5 is final" in told
         assert shell("enroll", "data/node.key", "--json").json["needed_until"] == 6
-        # Block 4 comes before --leave, which is in block 5; three more are needed.
+        # --leave is in block 4; three more are needed.
         monkeypatch.setattr(enroll, "LOOK_S", 0)
-        world.backend.blocks_come = True
-        assert "Block 8 is final: the node can be switched off." in shell("enroll", "--leave", "--drain").out
-        assert world.backend.finalized.number == 8
+        world.backend.blocks_follow = True
+        assert "Block 7 is final: the node can be switched off." in shell("enroll", "--leave", "--drain").out
+        assert world.backend.finalized.number == 7
     assert "--drain waits for a block" in shell.refusal(2, "enroll", "--leave", "--drain", "--no-wait")
 
 

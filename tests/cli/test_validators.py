@@ -349,7 +349,9 @@ def test_node_stops_at_unknown_rules_and_says_what_to_install(pair):
     # Both nodes log the new state, and a line that comes later would count as output of the next command.
     for url in (pair.url(0), pair.url(1)):
         eventually(lambda url=url: "install a newer release" in pair.shell("status", "--rpc", url).out, "the state")
-    assert "install a newer release" in refusal(pair, 0, 5, "add", GHOST, "--yes")
+    stopped = pair.run(0, "add", GHOST, "--yes")
+    warning, error = stopped.err.splitlines()
+    assert (stopped.code, "upgrade-needed" in warning, "install a newer release" in error) == (5, True, True)
     pair.stop(0, 1)
     assert "rules: 1, was 99" in pair.agree([0], "reset", pair.id(0))[0].out
     pair.start(0)

@@ -1,7 +1,7 @@
 """Registry of RPC methods with their parameters and handlers; docs/reference/rpc.md is generated from it."""
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Protocol
@@ -144,9 +144,12 @@ class Context:
         """The node's read side."""
         return self.backend.view
 
-    def horizon(self) -> Horizon:
-        """Return the part of the chain that the node's answers cover. A host that reports none has no peers."""
-        if (found := self.backend.host_info().get("horizon")) is not None:
+    def horizon(self, host: Mapping[str, Any] | None = None) -> Horizon:
+        """Return the part of the chain that the node's answers cover. A host that reports none has no peers.
+
+        `host` is the backend's `host_info`, if the caller has read it already.
+        """
+        if (found := (self.backend.host_info() if host is None else host).get("horizon")) is not None:
             return Horizon.from_json(found)
         return Horizon(self.view.first, self.view.head.number, self.view.head.number)
 

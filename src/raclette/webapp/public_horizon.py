@@ -1,5 +1,6 @@
 """The node's horizon on the page's port, which is public: the reason of a doubt can name peers, addresses and paths."""
 
+from collections.abc import Mapping
 from dataclasses import fields, replace
 from functools import wraps
 from typing import Any
@@ -11,9 +12,9 @@ _DOUBT = "it cannot be sure to get the latest blocks"
 
 
 class _PublicContext(Context):
-    def horizon(self) -> Horizon:
+    def horizon(self, host: Mapping[str, Any] | None = None) -> Horizon:
         """Return the horizon, with a fixed text for any doubt."""
-        found = super().horizon()
+        found = super().horizon(host)
         return found._replace(doubt=found.doubt and _DOUBT)
 
 

@@ -73,6 +73,7 @@ def status(context: Context) -> dict[str, Any]:
     view = context.view
     head, progress = view.head, view.syncing()
     host = _host_info(context)
+    horizon = context.horizon(host)
     host.pop("horizon", None)
     return {
         "condition": host.pop("condition", LEVEL),
@@ -84,7 +85,7 @@ def status(context: Context) -> dict[str, Any]:
         "protocol": view.consensus().get("protocol"),
         "ledger": view.ledger.name,
         "first": view.first,
-        "horizon": context.horizon().to_json(),
+        "horizon": horizon.to_json(),
         "capabilities": list(capabilities_of(view.ledger)),
         "height": head.number,
         "head": hex_data(head.hash),
