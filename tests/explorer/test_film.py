@@ -232,3 +232,17 @@ def test_film_shows_the_attack_on_the_first_screen(name, changes, event, trees, 
         assert page.errors == []
     finally:
         page.close()
+
+
+@pytest.mark.slow
+def test_film_counts_the_votes_of_each_view_apart(tmp_path):
+    """Two replicas commit in view 0, and all in view 1."""
+    (tmp_path / "views.toml").write_text(
+        'nodes = 4\nprotocol = {name = "pbft", view_timeout_ms = 100}\n'
+        'network = {model = "constant", latency = "10ms"}\nworkload.count = 1\nstop.seconds = 3\n'
+        'faults = [{kind = "partition", at = "1005ms", for = "100ms", groups = [[1, 2], [0, 3]], one_way = true}]\n'
+    )
+    texts = [step.text for step in film_of(str(tmp_path / "views.toml"))[0].steps]
+    counts = [int(found[1]) for text in texts if (found := re.search(r"commit.*: (\d) of 4", text))]
+    assert counts == [1, 2, 1, 2, 3, 4]
+    assert any(text.startswith("The network is partitioned in one direction:") for text in texts)

@@ -175,6 +175,7 @@ class Narrator:
         """
         known: dict[Role, int] = {}
         voters: dict[tuple[Any, ...], set[int]] = defaultdict(set)
+        proposers: dict[int, set[int]] = {}
         asked: dict[int, int] = {}
         starts = [term.start for term in self._scenes.terms]  # views restart in each term
         for said in self._scenes.said:
@@ -184,11 +185,13 @@ class Narrator:
             who, block = self.who(said.teller), self.what(said.block, said.teller)
             text = f"{who} {kind.tells.format(block=block)}"
             if kind.role is BLOCK:
-                voters[VOTE, said.block].add(said.teller)
+                proposers[said.block] = {said.teller}
                 yield Step(said.sent, f"{text}.", Weight.STEP, said.teller, said.block)
             elif kind.role in (VOTE, PROMISE):
                 if said.block != UNKNOWN:
-                    yield from self._votes(said, text, voters[kind.role, said.block])
+                    # Votes add up only within one view, in which a proposal counts as its author's vote.
+                    first = set(proposers.get(said.block, ()) if kind.role is VOTE else ())
+                    yield from self._votes(said, text, voters.setdefault((kind.role, said.block, said.turn), first))
             elif said.kind == "get-headers":
                 if said.sent - asked.get(said.teller, -self._scenes.end) > _ASKING_UNITS * self._scenes.unit:
                     yield Step(said.sent, f"{text}.", Weight.STEP, said.teller)
@@ -288,7 +291,7 @@ class Narrator:
             lost = lost if len(left) == 1 else f"{len(left)} blocks, from {lost} on,"
             verb = "gives" if len(who) == 1 else "give"
             weight = Weight.TURN if honest and len(who) + len(left) > 2 else Weight.STEP
-            text = f"{_capital(self.them(who))} {verb} up {lost} for the longer branch with {self.what(new)}."
+            text = f"{_capital(self.them(who))} {verb} up {lost} for the branch with {self.what(new)}."
             is_attack = honest and any(actor.lie for actor in self._scenes.actors)
             yield Step(stands[0].time, text, weight, stands[0].actor, new, _REORGANISATION if is_attack else 0)
 
@@ -303,7 +306,8 @@ class Narrator:
                 sides = sorted({tuple(entry.detail["with"]) for entry in entries})
                 first, *others = (self.them(side) for side in sides)
                 rest = ", ".join(f"{other} on another" for other in others)
-                yield Step(time, f"The network is partitioned: {first} on one side, {rest}.", Weight.TURN)
+                how = " in one direction" if entries[0].detail.get("one_way") else ""
+                yield Step(time, f"The network is partitioned{how}: {first} on one side, {rest}.", Weight.TURN)
             elif what == "heal":
                 if apart:
                     yield Step(time, "The partition heals.", Weight.TURN)

@@ -106,7 +106,7 @@ def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
         "Protocol": report["protocol"],
         "Nodes": f"{record.nodes:,}",
         "Simulated time": lasting(record.end),
-        "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are stale",
+        "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are not on the chain",
         "Messages": f"{sent:,}, which is {sent // max(1, report['height']):,} for each block" if sent else "",
         "Seed": str(report["seed"]),
         "Digest": report["digest"],
