@@ -1,4 +1,4 @@
-"""Engine exam: one replica cannot set the time of the chain.
+"""Engine exam: the times of blocks that a replica proposes with a false clock.
 
 A replica with a false clock proposes blocks. Those that honest replicas adopt must keep these bounds:
 
@@ -6,6 +6,8 @@ A replica with a false clock proposes blocks. Those that honest replicas adopt m
   `future_limit_ms`; by at most LIMIT_S_MAX if it has none;
 - not before the parent; with a limit and without certificates, not before the median of eleven ancestors;
 - with a limit, a block of an honest proposer is not held back by the false clock.
+
+Not tried: a vote for a block that a replica has fetched by its hash.
 """
 
 from collections.abc import Callable, Iterator, Mapping

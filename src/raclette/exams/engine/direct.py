@@ -42,7 +42,7 @@ TIMERS = Question(
     "it; `--without patience` skips this",
 )
 TIMES = Question(
-    "one replica cannot set the time of the chain",
+    "no block that a replica proposed with a false clock was adopted out of bounds",
     "refuse a block before its parent or ahead of the local clock; `--without timestamps` skips this",
 )
 REORGANISATIONS = Question(
