@@ -37,7 +37,11 @@ CURVES = [
     curve("mysticeti", THERE, (2, 330.0), (40_000, 500.0)),
     Curve("nakamoto", THERE, why="nothing was final"),
 ]
-TROUBLES = [Trouble("pbft", 2_000.0, 2_100.0), Trouble("mysticeti", 600.0, 700.0), Trouble("nakamoto", None, 28_000.0)]
+TROUBLES = [
+    Trouble("pbft", 2_000.0, 2_100.0),
+    Trouble("mysticeti", 600.0, 700.0),
+    Trouble("nakamoto", None, 28_000.0, virtual_s=90),
+]
 
 
 @pytest.mark.slow
@@ -51,12 +55,11 @@ def test_choice_idle_latency_of_engines_matches_full_nodes() -> None:
     assert found.most > 1_000
 
 
-def test_outcome_computes_mean_and_longest_latency_and_speed() -> None:
+def test_outcome_computes_latencies_and_speed() -> None:
     """Two transactions a second; each pair is final half a second later, but for the last, which waits for two."""
     ends = (*((place * SECOND + SECOND // 2, 2) for place in range(7)), (9 * SECOND, 2))
     outcome = Outcome(ends, 2, SECOND)
-    assert outcome.latency == pytest.approx((7 * 0.5 + 2) / 8 * SECOND)
-    assert outcome.longest == 2 * SECOND
+    assert outcome.waits == [SECOND / 2] * 7 + [2 * SECOND]
     assert Outcome(ends[:7], 2, SECOND).speed == pytest.approx(2)
 
 
@@ -75,14 +78,33 @@ def test_advice_names_fastest_highest_throughput_and_unmeasured() -> None:
     assert "Far away: lowest latency: pbft and mysticeti (320 ms to 330 ms)" in said
     assert "nakamoto stays below that in every network" in said
     assert "When the leader crashes, the longest wait is 600 ms with mysticeti and 2 s with pbft." in said
-    assert "When the leader crashes, some transactions did not become final with nakamoto." in said
+    assert "When the leader crashes, some transactions were not final with nakamoto after a run of 90 s." in said
     assert "Not measured: nakamoto, far away: nothing was final." in said
 
 
-def test_advice_respects_required_rate() -> None:
-    said = list(advice(CURVES, TROUBLES, 20_000))
-    assert any("lowest latency at 20,000 transactions/s: mysticeti" in line for line in said)
-    assert any("at 99,000 transactions/s: no protocol sustains" in line for line in advice(CURVES, TROUBLES, 99_000))
+def test_advice_for_a_rate_comes_only_from_runs_at_that_rate() -> None:
+    curves = [replace(CURVES[0], asked=Load(500, 30, whole_nodes=True)), replace(CURVES[1], asked=Load(500, 21))]
+    said = "\n".join(advice(curves, [], 500))
+    assert "lowest latency at 500 transactions/s: mysticeti (21 ms)" in said
+    assert "only the engines of mysticeti ran" in said
+    assert any("at 500 transactions/s: no protocol sustains" in line for line in advice(CURVES, TROUBLES, 500))
+
+
+@pytest.mark.slow
+def test_choice_runs_the_rate_and_both_faults_in_the_users_network(monkeypatch: pytest.MonkeyPatch) -> None:
+    place = Place("mine", 4, 300, 20)
+    (found,), (trouble,) = choice_module.measure_all(Comparison(protocols=("hotstuff",)), (place,), rate=10)
+    whole = Comparison(("hotstuff",), 4, place.network, seconds=39, rate=1, warm_up=0)
+    died, lied = (run_job(whole, Job("hotstuff", case, 1)) for case in ("crash", "liar"))
+    assert (trouble.died_ms, trouble.lied_ms) == (died.latency_quantiles_ms[-1], lied.latency_quantiles_ms[-1])
+    assert trouble.lied_ms > 1_000 * lied.pause_s > found.latency_ms
+    assert "4 replicas, 300 ms apart, with uplinks of 20 Mbit/s" in " ".join(advice([found], [trouble]))
+    calm = run_job(replace(whole, seconds=12, rate=10, warm_up=3), Job("hotstuff", "calm", 1))
+    assert (found.asked.speed, found.asked.whole_nodes) == (10, True)
+    assert found.asked.latency_ms == pytest.approx(calm.latency_p50_ms, rel=0.06)
+    monkeypatch.setattr(choice_module, "WHOLE_NODES_MAX", 3)
+    engines = Trial(Comparison(), "hotstuff", place, 7)._asked(SECOND // 2, found.loads[0])
+    assert (engines.speed, engines.whole_nodes) == (pytest.approx(7), False)
 
 
 def test_the_picture_names_every_protocol_in_every_place(tmp_path: Path) -> None:
@@ -91,7 +113,7 @@ def test_the_picture_names_every_protocol_in_every_place(tmp_path: Path) -> None
     words = [element.text or "" for element in picture.iter("{http://www.w3.org/2000/svg}text")]
     assert [sum(word.startswith(name) for word in words) for name in ("pbft", "mysticeti", "nakamoto")] == [3, 3, 2]
     assert "Far away" in words
-    assert "not final / 28 s" in words
+    assert "cut off / 28 s" in words
     assert "lowest latency: pbft" in (tmp_path / "report.html").read_text(encoding="utf-8")
 
 
@@ -122,7 +144,7 @@ def test_choice_refuses_invalid_parameters_before_measuring() -> None:
 def test_choice_uses_custom_network_and_prints_partial_results_on_interrupt(monkeypatch: pytest.MonkeyPatch) -> None:
     def measure_all(comparison: Comparison, places: tuple[Place, ...], *, progress: Any, **_: object) -> None:
         assert places == (Place("in your network", 7, 30, 20),)
-        progress(replace(CURVES[0], place=places[0]))
+        progress(replace(CURVES[0], place=places[0], asked=Load(500, 5)))
         raise KeyboardInterrupt
 
     monkeypatch.setattr(choice_module, "measure_all", measure_all)

@@ -9,19 +9,20 @@ import pytest
 from typer.testing import CliRunner
 
 from raclette.cli.app import app
-from raclette.lab.compare import CASES, Comparison, FinalWatch, Row, run_comparison, summarise
+from raclette.lab.compare import CASES, Comparison, Row, run_comparison, summarise
 from raclette.lab.compare.page import costs, figures, trouble, write_page
 from raclette.lab.compare.plan import Job, aftermath, case_of, lie_in, parameters_of
-from raclette.lab.compare.run import longest_pause, world_of
+from raclette.lab.compare.run import world_of
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.figures import Dots
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols import PROTOCOLS
+from raclette.sim import measures
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Partition
 from raclette.sim.liars import LIARS
-from raclette.sim.simulate import Simulation, view_of
+from raclette.sim.simulate import Simulation
 
 SMALL = Comparison(protocols=("pbft", "simplex"), nodes=4, network="wan", seeds=1, seconds=6, rate=4)
 
@@ -112,8 +113,8 @@ def test_comparison_extends_run_only_for_depth_finality() -> None:
         config = case_of(comparison, Job(protocol, "calm", 1)).config
         simulation, depth = world_of(comparison, config)
         found[protocol] = depth, simulation.config.duration - config.duration
-    assert found == {"hybrid": (0, 0), "nakamoto": (2, aftermath(comparison))}
-    assert aftermath(comparison) == 30 * SECOND
+    assert found == {"hybrid": (0, 0), "nakamoto": (2, 150 * SECOND)}
+    assert aftermath("ballot", {"window_ms": 60_000}, 1) == 1_200 * SECOND
 
 
 @pytest.mark.slow
@@ -128,14 +129,11 @@ def test_what_is_final_by_depth_may_be_reverted_and_is_counted() -> None:
         faults=(Partition(10 * SECOND, ((0, 1), (2, 3)), 80 * SECOND),),
         duration=110 * SECOND,
     )
-    reverted = []
-    for depth in (1, 1_000):
-        simulation = Simulation(config)
-        watch = FinalWatch(view_of, depth)
-        simulation.world.observers.append(watch)
-        simulation.run()
-        reverted.append((watch.reverted > 0, bool(watch.final_at), watch.said))
-    assert reverted == [(True, True, 0), (False, False, 0)]
+    simulation = Simulation(config, record=True)
+    simulation.run()
+    for depth, is_reached in ((1, True), (1_000, False)):
+        assert bool(measures.reverted_blocks(simulation.record, depth)) == is_reached
+        assert {end >= 0 for _, end in measures.confirmations(simulation.record, depth)} == {is_reached}
 
 
 @pytest.mark.parametrize(
@@ -152,7 +150,7 @@ def test_what_is_final_by_depth_may_be_reverted_and_is_counted() -> None:
 def test_a_pause_is_a_time_in_which_something_waits_and_nothing_becomes_final(
     spans: list[tuple[int, int]], end: int, longest: int
 ) -> None:
-    assert longest_pause(spans, end) == longest
+    assert measures.longest_pause(spans, end) == longest
 
 
 @pytest.mark.parametrize(

@@ -87,7 +87,7 @@ def test_warm_up_is_excluded_from_latency_but_not_from_the_pause() -> None:
     assert (whole.measured, warm.measured, warm.submitted, warm.timeout_ms) == (6, 4, 6, 400)
     assert warm.pause_s == whole.pause_s > 0.4
     assert set(warm.latency_quantiles_ms) < set(whole.latency_quantiles_ms)
-    assert warm.throughput != whole.throughput
+    assert warm.throughput == whole.throughput == comparison.rate
     assert None is not warm.messages_per_block != whole.messages_per_block
     assert warm.latency_quantiles_ms[PERCENTS.index(50)] == warm.latency_p50_ms
 

@@ -11,22 +11,28 @@ from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
 
 
-def test_progress_latency_of_pbft_is_three_hops() -> None:
+def test_progress_latency_of_pbft_is_three_hops_after_its_own() -> None:
     latency = measure(Case("pbft", 4, 0, 200))
-    assert latency.median_ms == pytest.approx(600, abs=5)
-    assert latency.longest_ms == pytest.approx(600, abs=5)
+    assert latency.median_ms == pytest.approx(800, abs=5)
+    assert latency.longest_ms == pytest.approx(800, abs=5)
 
 
 def test_progress_pays_a_view_change_for_an_offline_primary_once() -> None:
     latency = measure(Case("pbft", 4, 1, 5))
-    assert latency.median_ms < 20
+    assert latency.median_ms < 25
     assert latency.longest_ms > 1_000
 
 
 def test_progress_reports_payments_that_never_become_final() -> None:
     latency = measure(Case("pbft", 4, 2, 5))
     assert (latency.median_ms, latency.longest_ms) == (None, None)
-    assert latency.why == f"0 of {PAYMENTS} payments became final"
+    assert latency.why == f"0 of {PAYMENTS} payments became final within the run's time limit"
+    assert rows_of([latency])[0][-1] == "over 2 min 12 s"
+
+
+@pytest.mark.slow
+def test_progress_gives_miners_the_time_of_their_interval() -> None:
+    assert measure(Case("nakamoto", 4, 0, 50, {"block_interval_s": 30})).median_ms > 120_000
 
 
 @pytest.mark.slow
@@ -52,15 +58,15 @@ FOUND = [Latency("pbft", 4, 0, 5, 15.0, 15.0), Latency("pbft", 4, 0, 1_000, 3_00
 
 
 def test_progress_table_has_a_row_for_each_committee() -> None:
-    assert rows_of(FOUND) == [("pbft", "4", "0", "15 ms", "3 s / 6 s"), ("pbft", "4", "1", "not final", "")]
+    assert rows_of(FOUND) == [("pbft", "4", "0", "15 ms", "3 s / 6 s"), ("pbft", "4", "1", "failed", "")]
     assert "| `pbft` | 4 | 0 | 15 ms | 3 s / 6 s |\n" in markdown(FOUND)
-    assert markdown(FOUND).endswith("| offline | 5 ms |\n|---|---:|---:|---:|\n| `pbft` | 4 | 1 | not final |")
+    assert markdown(FOUND).endswith("| offline | 5 ms |\n|---|---:|---:|---:|\n| `pbft` | 4 | 1 | failed |")
 
 
 @pytest.mark.slow
 def test_progress_page_names_runs_without_progress(tmp_path: Path) -> None:
     page = write_page(FOUND, tmp_path).read_text()
-    assert "1 of 3 runs had payments that did not become final." in page
+    assert "1 of 3 runs failed, or ended before every payment was final." in page
     assert [one["median_ms"] for one in json.loads((tmp_path / "progress.json").read_text())["latencies"]] == [
         15.0,
         3_000.0,

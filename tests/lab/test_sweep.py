@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from raclette.lab.scenario import scenario_from
+from raclette.lab.scenario.idle_settings import sweep_notes
 from raclette.lab.sweep import Axis, Journal, Plan, make_plan, parse_axis, read_rows, run_sweep, write_parquet
 from raclette.lab.sweep import run as sweep_run
 from raclette.lab.sweep.results import JOURNAL, TABLE, flat
@@ -290,3 +292,11 @@ def test_a_scheduler_that_is_not_there_is_named(tmp_path: Path, monkeypatch: pyt
     monkeypatch.setattr("raclette.lab.sweep.run.CONNECT_S", 1)
     with journal(tmp_path, plan()) as kept, pytest.raises(ConfigError, match=r"--scheduler tcp://127.0.0.1:1"):
         run_sweep(plan(), kept, product_of, scheduler="tcp://127.0.0.1:1")
+
+
+def test_sweep_notes_name_the_runs_beyond_the_tolerance() -> None:
+    scenario = scenario_from({"nodes": 4})
+    runs = [(scenario, {"share": share, "seed": 1, "beyond": share > 0.3}) for share in (0.2, 0.4)]
+    (note,) = sweep_notes(runs, ["share"])
+    assert note.startswith("The liars exceeded what pbft tolerates")
+    assert note.endswith("This concerns 1 of 2 runs, first share=0.4, seed=1.")

@@ -33,7 +33,24 @@ runs at instant fidelity, `nodes` all others. See the [glossary](../concepts/glo
 - **A block's proposal** is the first message that carries it, or the moment it is mined. Where nodes derive blocks from
   a graph (`mysticeti`), it is the leader's vertex. A protocol of your own that derives blocks sets `mix_hash` to the
   digest of that message's claim; otherwise its finality and propagation are empty. The testbed sees no proposals, so
-  it measures finality only for `nakamoto`.
+  it measures finality and stale blocks only for `nakamoto`.
+
+## Related quantities
+
+These have names of their own, since they measure something else than the metrics above.
+
+- **Submission to finality** (`lab compare`, `responsiveness`) is a latency that ends when the block is final, or
+  `--depth` deep, at the first honest node.
+- **The longest pause** is the longest time in which a transaction waited and none was executed; in `lab compare`, none
+  became final.
+- **Reverted blocks** (`lab compare`) were `--depth` deep at an honest node, and were then replaced. Each counts once.
+- **Throughput and traffic** in `lab compare` are the metrics above, but end with the load.
+- **The latency of engines** (`lab compare --which`, `lab progress`) runs from a payment's arrival at all engines until
+  the first engine has it final; in `lab progress`, half of the engines. One hop is added for the payment's own way.
+- **The throughput limit** (`lab compare --which`) is the highest offered load at which that latency stays steady.
+- **Delays to finality, and transactions a second** (`hops`, `uplinks`) end when the last engine has decided.
+- **Blocks given up** (`ballot-quorum`) had been adopted by an honest node. Stale blocks also include mere candidates.
+- **`attack.stale`** counts the mined blocks beside the chain over the whole run, without a warm-up.
 
 ## Intervals
 
@@ -65,6 +82,9 @@ and nodes are named by their position in the lists.
 | `power` | each node's relative hash power where nodes mine, otherwise its stake or seats at genesis |
 | `honest`, `regions`, `liars`, `down` | the nodes; `down` lists those that do not run at the end |
 | `faults`, `warm_up`, `end` | the timeline |
+| `orders` of a block | the positions of its transactions in `orders`; only for simulated whole nodes |
+| `conditions.caveats` | what limits the figures, such as liars beyond the tolerance |
+| other `conditions` | for whole nodes: resolved `parameters`, `network`, `transactions`, their `interval`, `limit` |
 """
 
 

@@ -17,6 +17,7 @@ from raclette.lab.scenario.named_files import named_files
 from raclette.lab.scenario.run import Job, outcome_of, run_job
 from raclette.lab.sweep.axes import Axis
 from raclette.lab.sweep.plan import check_size, combinations
+from raclette.lab.sweep.results import beside_values
 from raclette.lab.sweep.scenario import check_axes, row_of
 from raclette.lab.workers import Workers
 from raclette.primitives.errors import ConfigError
@@ -41,7 +42,8 @@ class Run(dict[str, Any]):
     def __init__(
         self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: MeasuredCode | None = None
     ) -> None:
-        super().__init__({**values, "seed": job.seed} | row_of(job.scenario, outcome.report, outcome.numbers))
+        results = row_of(job.scenario, outcome.report, outcome.numbers)
+        super().__init__(beside_values({**values, "seed": job.seed}, results))
         self.report: dict[str, Any] = outcome.report | {"metrics": outcome.metrics}
         self._title, self._job, self._outcome = title, job, outcome
         self._code = code or MeasuredCode()

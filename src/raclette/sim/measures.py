@@ -1,14 +1,15 @@
-"""Measurements of a recorded run: the same definitions for every protocol and fidelity.
+"""Measurements of a recorded run: one definition of each, for every protocol, fidelity and command.
 
 Times are virtual nanoseconds. Each function returns None, or nothing, where the record has no measurement. The warm-up
 (`RunRecord.warm_up`) is excluded. A wait that had not ended with the run is censored: it is known only to be longer.
 """
 
 from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 
 from raclette.primitives.units import SECOND
 from raclette.sim.censored_waits import Waits
-from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, RunRecord
+from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, RunRecord, TransactionTimes
 
 
 def decided_blocks(record: RunRecord) -> list[BlockRecord]:
@@ -17,9 +18,19 @@ def decided_blocks(record: RunRecord) -> list[BlockRecord]:
     return [block for block in record.blocks[1:] if block.born >= record.warm_up and block.height <= tip]
 
 
+def stale_blocks(record: RunRecord) -> list[BlockRecord]:
+    """Return those of `decided_blocks` that are not on the chain."""
+    return [block for block in decided_blocks(record) if not block.canonical]
+
+
 def chain_blocks(record: RunRecord) -> list[BlockRecord]:
     """Return the blocks of the chain that were made after the warm-up."""
     return [block for block in record.blocks[1:] if block.canonical and block.born >= record.warm_up]
+
+
+def window_blocks(record: RunRecord) -> list[BlockRecord]:
+    """Return those of `chain_blocks` that were made before `rates_until`, if the record has that."""
+    return [block for block in chain_blocks(record) if _is_in_window(block.born, record)]
 
 
 def block_interval(record: RunRecord) -> float | None:
@@ -28,24 +39,65 @@ def block_interval(record: RunRecord) -> float | None:
     return (max(born) - min(born)) / (len(born) - 1) if len(born) > 1 else None
 
 
-def latencies(record: RunRecord) -> Waits:
-    """Return the times from submission to execution of the transactions submitted after the warm-up."""
-    return Waits.of((order for order in record.orders if order.submitted >= record.warm_up), record.end)
+def latencies(record: RunRecord, orders: Iterable[TransactionTimes] | None = None) -> Waits:
+    """Return the waits of the transactions submitted after the warm-up: to their execution, or as `orders` have it."""
+    orders = record.orders if orders is None else orders
+    return Waits.of((order for order in orders if order.submitted >= record.warm_up), record.end)
+
+
+def standstills(orders: Iterable[TransactionTimes], end: int) -> list[tuple[int, int]]:
+    """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
+    waits = sorted((end if done == NEVER else done, sent) for sent, done in orders if sent != NEVER)
+    begins: dict[int, int] = {}
+    first = end
+    for done, sent in reversed(waits):
+        begins[done] = first = min(first, sent)
+    found, before = [], 0
+    for done, begin in sorted(begins.items()):
+        found.append((max(before, begin), done))
+        before = done
+    return found
+
+
+def longest_pause(orders: Iterable[TransactionTimes], end: int) -> int:
+    """Return the length of the longest of the `standstills`, also in the warm-up; 0 without one."""
+    return max((done - begin for begin, done in standstills(orders, end)), default=0)
 
 
 def throughput(record: RunRecord) -> float | None:
-    """Return transactions executed per second, until the last one; until the end of the run if some never were."""
+    """Return transactions executed per second, until the last one; until the end of the run if some never were.
+
+    A record with `rates_until` is measured up to that time.
+    """
     sent = [order for order in record.orders if order.submitted != NEVER]
     if not sent:
         return None
     start = max(record.warm_up, min(order.submitted for order in sent))
     times = [order.executed for order in sent if order.executed != NEVER]
     end = max(times) if len(times) == len(sent) else max([record.end, *times])
-    return sum(time >= start for time in times) * SECOND / (end - start) if end > start else None
+    end = end if record.rates_until == NEVER else record.rates_until
+    return sum(start <= time <= end for time in times) * SECOND / (end - start) if end > start else None
+
+
+def traffic_per_block(record: RunRecord) -> list[float] | None:
+    """Return the messages and bytes of `record.traffic` for each block of the chain that was made meanwhile."""
+    return _traffic_per(record, len(window_blocks(record)))
+
+
+def traffic_per_transaction(record: RunRecord) -> list[float] | None:
+    """Return the messages and bytes of `record.traffic` for each transaction that was submitted meanwhile."""
+    return _traffic_per(record, sum(_is_in_window(order.submitted, record) for order in record.orders))
+
+
+def _traffic_per(record: RunRecord, count: int) -> list[float] | None:
+    return [total / count for total in record.traffic] if count and record.traffic else None
 
 
 def finalities(record: RunRecord) -> Waits:
-    """Return the times from proposal to finality: one for each block and each observing node."""
+    """Return the times from proposal to finality: one for each height and each observing node.
+
+    A height that is not final waits since the proposal of the chain's block; above the tip, since the first honest one.
+    """
     ended: list[int] = []
     reached = dict.fromkeys(_observers(record), 0)
     for time, node, block in record.finalisations():
@@ -53,16 +105,84 @@ def finalities(record: RunRecord) -> Waits:
             reached[node] = max(reached[node], block.height)
             if _is_timed(block, record):
                 ended.append(time - block.born)
-    wanted = [block for block in record.blocks[1:] if (block.canonical or block.final) and _is_timed(block, record)]
+    awaited: dict[int, BlockRecord] = {}
+    for block in sorted(record.blocks[1:], key=lambda block: (not block.canonical, block.born)):
+        if block.canonical or block.final or _is_honest(block, record):
+            awaited.setdefault(block.height, block)
     heights = Counter(reached.values())
     waiting = [
         record.end - block.born
-        for block in (wanted if ended else ())
+        for block in (awaited.values() if ended else ())
         for height, nodes in heights.items()
-        if height < block.height
+        if height < block.height and _is_timed(block, record)
         for _ in range(nodes)
     ]
     return Waits(sorted(ended), sorted(waiting))
+
+
+def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
+    """Return the orders, each ended when its block was first final at an honest node.
+
+    That is when the node says so, or has `depth` blocks on top of it. With `depth` 0, only its word counts.
+    """
+    moments = [final for final in record.finals if record.honest[final.node]] + list(_deep_blocks(record, depth))
+    ends, seen = [NEVER] * len(record.orders), {0, UNKNOWN}
+    for time, _, place in sorted(moments):
+        while place not in seen:
+            seen.add(place)
+            for order in record.blocks[place].orders:
+                ends[order] = time if ends[order] == NEVER else ends[order]
+            place = record.blocks[place].parent
+    return [TransactionTimes(order.submitted, end) for order, end in zip(record.orders, ends, strict=True)]
+
+
+def reverted_blocks(record: RunRecord, depth: int) -> set[int]:
+    """Return the blocks that an honest node had `depth` blocks deep, and then replaced. Each counts once."""
+    blocks, deepest, reverted = record.blocks, [0] * record.nodes, set[int]()
+    for _, node, head, _ in record.heads if depth else ():
+        if not record.honest[node]:
+            continue
+        own, other = deepest[node], _ancestor(record, head, blocks[deepest[node]].height)
+        if _ancestor(record, own, blocks[other].height) != other:
+            while own != _ancestor(record, other, blocks[own].height):
+                reverted.add(own)
+                own = blocks[own].parent
+        deep = _ancestor(record, head, blocks[head].height - depth)
+        deepest[node] = max(own, deep, key=lambda place: blocks[place].height)
+    return reverted
+
+
+def _deep_blocks(record: RunRecord, depth: int) -> Iterator[Finality]:
+    """Yield the block that is `depth` below each new head of an honest node."""
+    for time, node, head, _ in record.heads if depth else ():
+        if record.honest[node]:
+            yield Finality(time, node, _ancestor(record, head, record.blocks[head].height - depth))
+
+
+def _ancestor(record: RunRecord, place: int, height: int) -> int:
+    """Return the block at this height on the branch of `place`; `place` itself if it is lower."""
+    while place > 0 and record.blocks[place].height > height:
+        place = record.blocks[place].parent
+    return max(place, 0)
+
+
+def portion_waits(ends: Sequence[tuple[int, int]], items: int, pace: int) -> list[float]:
+    """Return the mean wait of each portion of `items` transactions that became final; one arrives every `pace` ns.
+
+    This is the latency of bare engines, whose transactions have no identity and are taken to go in order. `ends` has
+    each block's time of finality, from the first arrival on, and its number of transactions.
+    """
+    waits: list[float] = []
+    total = filled = 0
+    for end, number in ends:
+        left = number
+        while left:
+            taken = min(left, items - filled)
+            total, filled, left = total + taken * end, filled + taken, left - taken
+            if filled == items:
+                waits.append(total / items - len(waits) * pace)
+                total = filled = 0
+    return waits
 
 
 def propagation(record: RunRecord, percent: int) -> float | None:
@@ -75,8 +195,8 @@ def propagation(record: RunRecord, percent: int) -> float | None:
     observers, made = _observers(record), Counter(block.height for block in record.blocks)
     place, times = min(len(observers) - 1, len(observers) * percent // 100), []
     for block, reached in zip(record.blocks[1:], record.reached[1:], strict=True):
-        is_honest = block.miner == UNKNOWN or record.honest[block.miner]
-        if observers and block.canonical and is_honest and made[block.height] == 1 and _is_timed(block, record):
+        is_alone = block.canonical and made[block.height] == 1
+        if observers and is_alone and _is_honest(block, record) and _is_timed(block, record):
             arrivals = sorted(reached[node] for node in observers if reached[node] != NEVER)
             if place >= len(arrivals):
                 return None
@@ -87,6 +207,14 @@ def propagation(record: RunRecord, percent: int) -> float | None:
 def _observers(record: RunRecord) -> list[int]:
     """Return the honest nodes that run at the end."""
     return [node for node, is_honest in enumerate(record.honest) if is_honest and node not in record.down]
+
+
+def _is_honest(block: BlockRecord, record: RunRecord) -> bool:
+    return block.miner == UNKNOWN or record.honest[block.miner]
+
+
+def _is_in_window(time: int, record: RunRecord) -> bool:
+    return time >= record.warm_up and (record.rates_until == NEVER or time < record.rates_until)
 
 
 def _is_timed(block: BlockRecord, record: RunRecord) -> bool:

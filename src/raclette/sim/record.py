@@ -42,6 +42,7 @@ class BlockRecord:
     sent, or first some node's head. `bytes` is header and body; `work` its difficulty; `canonical`: on the branch of
     the head at the end; `final`: called final by an honest node. `timed` is False if the record cannot tell when the
     block was proposed: no message carried it or named it (see `Recorder._hear`), and `born` is its first adoption.
+    `orders` has the places of its transactions in `RunRecord.orders`, for simulated whole nodes.
     """
 
     hash: str
@@ -55,6 +56,7 @@ class BlockRecord:
     canonical: bool = False
     final: bool = False
     timed: bool = True
+    orders: list[int] = field(default_factory=list)
 
 
 class HeadChange(NamedTuple):
@@ -129,6 +131,22 @@ NO_WARM_UP = WarmUp()
 
 
 @dataclass
+class Conditions:
+    """What a run was given, for its captions. A value is empty or 0 where it does not apply.
+
+    `parameters` are the protocol's, with all defaults and without the validators. The load has `transactions`, one
+    every `interval` ns. The run would have been cut off at `limit` ns. `caveats` say why its figures may mislead.
+    """
+
+    parameters: dict[str, Any] = field(default_factory=dict)
+    network: str = ""
+    transactions: int = 0
+    interval: int = 0
+    limit: int = 0
+    caveats: list[str] = field(default_factory=list)
+
+
+@dataclass
 class RunRecord:
     """Data of one run. Per-node lists are in node order; times are virtual ns.
 
@@ -139,7 +157,7 @@ class RunRecord:
     Metrics exclude the time before `warm_up`. `traffic`, if known, has the messages and bytes sent from then until the
     last node had adopted or finalised the chain's last block. `terms` begins with term 0, and is empty if the
     validators never changed. `holders` (by node) is filled where stake draws the committees, and `days` where mining
-    elects them; both include the warm-up.
+    elects them; both include the warm-up. If `rates_until` is set, throughput and traffic end at that time instead.
     """
 
     protocol: str
@@ -167,6 +185,13 @@ class RunRecord:
     terms: list[TermPeriod] = field(default_factory=list)
     holders: list[HolderRecord] = field(default_factory=list)
     days: list[DayRecord] = field(default_factory=list)
+    rates_until: int = NEVER
+    conditions: Conditions = field(default_factory=Conditions)
+
+    @property
+    def has_all_blocks(self) -> bool:
+        """Whether it has the proposals that lost. Voting engines keep none, and a testbed sees only nodes' heads."""
+        return self.by_node and (self.fidelity != "processes" or declaration_of(self.protocol).final_by_work)
 
     @property
     def hash_power(self) -> list[int]:
@@ -192,6 +217,7 @@ class RunRecord:
                 "terms": [TermPeriod(*row) for row in data.get("terms", ())],
                 "holders": [HolderRecord(**row) for row in data.get("holders", ())],
                 "days": [DayRecord(*row) for row in data.get("days", ())],
+                "conditions": Conditions(**data.get("conditions", {})),
             }
             return cls(**(data | rows))
         except (KeyError, TypeError) as error:
@@ -200,7 +226,7 @@ class RunRecord:
     # Derived figures
 
     def stale(self) -> list[int]:
-        """Return the blocks that are not on the canonical branch."""
+        """Return the blocks that are not on the canonical branch, also undecided ones: see `measures.stale_blocks`."""
         return [number for number, block in enumerate(self.blocks) if not block.canonical]
 
     def delays(self, block: int) -> list[int]:
@@ -229,12 +255,6 @@ class RunRecord:
             while place > 0 and self.blocks[place].height > lowest:
                 yield time, node, self.blocks[place]
                 place = self.blocks[place].parent
-
-    def times_to_finality(self) -> list[int]:
-        """Return the sorted ns from creation to finality, one for each block and honest node."""
-        return sorted(
-            time - block.born for time, node, block in self.finalisations() if self.honest[node] and block.timed
-        )
 
     def heights(self, points: int = 200) -> list[tuple[int, int, int, int]]:
         """Sample (time, lowest honest head, highest honest head, highest final) at equal intervals.
@@ -281,7 +301,8 @@ class Recorder:
     ) -> None:
         """Start recording. `miners` has the beneficiary of each node's blocks."""
         self._warm_up = warm_up
-        # Messages and bytes sent: in all, before each time at which the warm-up may end, and at the last progress.
+        # Messages and bytes sent: in all, before each time at which a measurement may begin or end, and at the last
+        # progress.
         self._sent = self._sent_at_progress = (0, 0)
         self._sent_before: dict[int, tuple[int, int]] = {}
         # When each proposal was first sent, by the digest that its author signed.
@@ -319,17 +340,19 @@ class Recorder:
             if host.honest and self._committees.wants(notice.header):
                 self._committees.read(self._view_of(host))
 
-    def finish(self, orders: Iterable[TransactionTimes] = ()) -> RunRecord:
-        """Add unadopted blocks, sizes and the canonical branch; return the record."""
+    def finish(self, orders: Iterable[TransactionTimes] = (), raws: Sequence[bytes] = ()) -> RunRecord:
+        """Add unadopted blocks, sizes and the canonical branch; return the record. `raws` are the orders' bytes."""
         record, world = self.record, self._world
         record.end = world.kernel.now
         record.orders = list(orders)
+        places = {raw: place for place, raw in enumerate(raws)}
         self._sweep()
         for place, header in enumerate(self._headers):
             block = self._block(header.hash)
             if block is not None:
                 record.blocks[place].bytes = len(header.encoded) + len(block.encoded_body)
                 record.blocks[place].transactions = len(block.transactions)
+                record.blocks[place].orders = [places[raw] for raw in block.transactions if raw in places]
         self._mark_winners()
         record.terms = self._terms()
         for host in world.hosts:
@@ -342,7 +365,9 @@ class Recorder:
         record.down = [host.index for host in world.hosts if not host.alive]
         record.warm_up = self._warm_up.end(record)
         before = self._sent_before.get(record.warm_up, self._sent)
-        record.traffic = [max(0, late - early) for late, early in zip(self._sent_at_progress, before, strict=True)]
+        is_open = record.rates_until == NEVER
+        after = self._sent_at_progress if is_open else self._sent_before.get(record.rates_until, self._sent)
+        record.traffic = [max(0, late - early) for late, early in zip(after, before, strict=True)]
         return record
 
     def _terms(self) -> list[TermPeriod]:
@@ -445,8 +470,9 @@ class Recorder:
         counts[sender] += 1
         size = len(payload) + FRAME_OVERHEAD_BYTES
         record.sent_bytes[kind][sender] += size
-        if self._world.kernel.now >= self._warm_up.time:
-            self._sent_before.setdefault(self._warm_up.time, self._sent)
+        for border in (self._warm_up.time, record.rates_until):
+            if self._world.kernel.now >= border:
+                self._sent_before.setdefault(border, self._sent)
         if kind not in self._blockless:
             self._hear(frame)
         self._sent = self._sent[0] + 1, self._sent[1] + size

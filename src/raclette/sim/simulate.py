@@ -56,7 +56,7 @@ from raclette.sim.log import Entry, EventLog
 from raclette.sim.measured_code import measured_code
 from raclette.sim.models import internet_2019, make_model
 from raclette.sim.new_accounts import count_pairs, newcomers
-from raclette.sim.record import NO_WARM_UP, Recorder, RunRecord, TransactionTimes, WarmUp, stretch_of
+from raclette.sim.record import NEVER, NO_WARM_UP, Conditions, Recorder, RunRecord, TransactionTimes, WarmUp, stretch_of
 from raclette.sim.replay import Replayer, scheduled_reward
 from raclette.sim.resets import Resets
 from raclette.sim.revenue import Revenue, beneficiary_of
@@ -162,8 +162,9 @@ class Simulation:
         record: bool = False,
         warm_up: WarmUp = NO_WARM_UP,
         lemmas: bool = False,
+        rates_until: int = NEVER,
     ) -> None:
-        """Build the world. `log` gets every entry of the event log; `warm_up` goes into the record.
+        """Build the world. `log` gets every entry of the event log; `warm_up` and `rates_until` go into the record.
 
         With `lemmas`, the default checkers include the protocol's lemmas. Raises ConfigError.
         """
@@ -232,7 +233,7 @@ class Simulation:
         )
         if self._revenue is not None:
             self.world.observers.append(self._revenue)
-        self._recorder = self._make_recorder(warm_up) if record else None
+        self._recorder = self._make_recorder(warm_up, rates_until) if record else None
         # Called after each slice of virtual time.
         self.on_slice: Callable[[], None] = lambda: None
 
@@ -283,7 +284,7 @@ class Simulation:
         for checker in self.checkers:
             checker.finish(self.world)
         if self._recorder is not None:
-            self._recorder.finish(TransactionTimes(*span) for span in self.clients.spans())
+            self._recorder.finish((TransactionTimes(*span) for span in self.clients.spans()), self.clients.raws)
         return self.report()
 
     def _run_on(self, horizon: int) -> None:
@@ -435,7 +436,7 @@ class Simulation:
         demand = replace(demand, count=demand.count - 2 * count_pairs(self.config))
         return [decode(raw) for raw in sample_transactions(self.genesis, demand) + newcomers(self.config, self.genesis)]
 
-    def _make_recorder(self, warm_up: WarmUp) -> Recorder:
+    def _make_recorder(self, warm_up: WarmUp, rates_until: int) -> Recorder:
         config, world = self.config, self.world
         mining = whole_parts(hash_rates(config, self.genesis))
         record = RunRecord(
@@ -447,6 +448,8 @@ class Simulation:
             power=mining if any(mining) else list(voting_power(config).amounts),
             liars={str(node): str(config.liars[node]) for node in sorted(config.liars)},
             faults=[stretch_of(fault) for fault in config.faults],
+            rates_until=rates_until,
+            conditions=conditions_of(config, self.genesis),
         )
         miners = [beneficiary_of(signer.public_key) for signer in self._signers]
         return Recorder(world, record, self.archive.view_of, miners, warm_up)
@@ -515,6 +518,19 @@ class Simulation:
             ledger_error=next((host.refusal_texts[RAISED] for host in world.hosts if RAISED in host.refusal_texts), ""),
             double_spends=self._double_spends(honest),
         )
+
+
+def conditions_of(config: SimConfig, genesis: Genesis) -> Conditions:
+    """Return the conditions of a run of whole nodes, simulated or real, that begins with this genesis."""
+    load = config.workload
+    planned = max(config.duration, quiet_from(config.faults), load.end(config.seed))
+    return Conditions(
+        parameters={key: value for key, value in genesis.protocol_parameters.items() if key != "validators"},
+        network=str(config.network),
+        transactions=load.count,
+        interval=load.interval,
+        limit=max(planned, config.limit if config.blocks or config.final_blocks else 0) + config.settle,
+    )
 
 
 def choose_checkers(found: list[RunChecker], names: Sequence[str], *, lemmas: bool = False) -> list[RunChecker]:

@@ -151,12 +151,12 @@ def _run(comparison: "Comparison", carry_out: Any, jobs: int) -> tuple[list["Row
 
 def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
     from raclette.lab.compare import summarise
-    from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, costs, method, trouble
+    from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, caveats, costs, method, trouble
 
     found = summarise(rows)
     print_table("while nothing goes wrong", COSTS_HEAD, costs(found), numbers=COSTS_HEAD[2:])
     print_table("in trouble", TROUBLE_HEAD, trouble(found), numbers=TROUBLE_HEAD[3:-1])
-    for line in (*answer(found), method(comparison)):
+    for line in (*answer(found), *caveats(rows), method(comparison)):
         console.print(line, markup=False)
 
 
@@ -185,7 +185,8 @@ def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -
         "--nodes",
         str(comparison.nodes),
     ]
-    words += ["--network", comparison.network, "--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
+    words += ["--network", str(comparison.network)]
+    words += ["--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
     words += ["--seconds", str(comparison.seconds), "--rate", str(comparison.rate)]
     words += ["--warm-up", str(comparison.warm_up_s)]
     words += ["--ledger", comparison.ledger] if comparison.ledger != DEFAULT_LEDGER else []

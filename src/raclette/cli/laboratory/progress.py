@@ -41,7 +41,7 @@ def progress(
     """Measure the time to finality of payments with slow messages and permanently offline members.
 
     Each committee is measured with all members online, and with as many offline as the protocol tolerates. Exit code 1
-    if a payment never became final.
+    if a payment was not final when its run ended.
     """
     from raclette.lab.compare.progress import Latency, cases_of, measure_all
     from raclette.lab.compare.progress_page import head_of, rows_of, to_json, write_page

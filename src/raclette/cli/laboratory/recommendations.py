@@ -31,9 +31,11 @@ def choose(
     """Measure and print the recommendations; `rate` is the required throughput, or 0. Raises ConfigError."""
     from raclette.lab.compare.choice import effort, in_order, measure_all, orders_of
     from raclette.lab.compare.choice_report import (
+        ASKED_HEAD,
         HEAD,
         TROUBLE_HEAD,
         advice,
+        asked_table,
         table,
         to_json,
         trouble_table,
@@ -42,7 +44,7 @@ def choose(
     from raclette.lab.figures.amounts import say_time
 
     comparison.validate()
-    about = say_time(1_000 * effort(comparison, places) / jobs)
+    about = say_time(1_000 * effort(comparison, places, rate) / jobs)
     errors.print(f"this takes about {about} on {jobs} idle core{'' if jobs == 1 else 's'}", markup=False)
     total, ended = len(list(orders_of(comparison, places))), list["Curve | Trouble"]()
     with progress_bar() as progress:
@@ -53,7 +55,7 @@ def choose(
             progress.advance(bar)
 
         try:
-            curves, troubles = measure_all(comparison, places, jobs=jobs, progress=heard)
+            curves, troubles = measure_all(comparison, places, rate=rate, jobs=jobs, progress=heard)
         except KeyboardInterrupt:
             if not ended:
                 raise
@@ -65,6 +67,8 @@ def choose(
         print_json(to_json(curves, troubles, rate))
     else:
         print_table("which protocol for me?", HEAD, table(curves), numbers=HEAD[2:])
+        if rate:
+            print_table(f"at {rate:,} transactions a second", ASKED_HEAD, asked_table(curves), numbers=ASKED_HEAD[2:3])
         if troubles:
             print_table("the longest wait", TROUBLE_HEAD, trouble_table(troubles), numbers=TROUBLE_HEAD[1:])
         for line in advice(curves, troubles, rate):

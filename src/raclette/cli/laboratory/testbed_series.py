@@ -28,8 +28,6 @@ RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, An
 # Seconds to start and stop a network, until a run has shown how long it takes.
 START_S = 5.0
 DAY_S = 86_400
-# What only the simulator can measure.
-_UNSEEN = {"evidence"}
 
 
 class Series:
@@ -69,7 +67,7 @@ class Series:
             self._forecast.took(cell.name, time.monotonic() - began)
 
     def _row(self, number: int, values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
-        from raclette.lab.scenario.metrics import measure, metrics_of
+        from raclette.lab.scenario.metrics import measure
         from raclette.lab.sweep.scenario import row_of
 
         scenario, profiles = self._grid.scenario(dict(values)), None
@@ -81,8 +79,7 @@ class Series:
             if self._profiles is not None:
                 profiles = self._profiles / f"run-{number}"
             real = asyncio.run(self._run(_config(self._grid, values, seed), folder, profiles))
-        names = [name for name in scenario.metrics or metrics_of(race=False) if name not in _UNSEEN]
-        row = row_of(scenario, real.report, measure(names, real.report, real.record))
+        row = row_of(scenario, real.report, measure(scenario.metrics, real.report, real.record))
         return row if profiles is None else {**row, "profiles": str(profiles)}
 
     def skipped(self, neighbours: str, cell: "Cell", row: "Row") -> list[str]:

@@ -3,35 +3,37 @@
 A *place* is a number of replicas, a delay and an uplink. Engines order transactions there without a ledger. As between
 nodes, a transaction travels ahead of its block, which costs a hop and uplink capacity. A burst finds the throughput
 limit; then fractions of it are measured in the steady state, extending runs while latency grows.
-Processing takes no time (see `PROCESSOR`). Byzantine leaders need whole nodes and run as in `raclette lab compare`.
+Processing takes no time (see `PROCESSOR`). The user's rate and the faulty leaders run on whole nodes, within limits.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import cached_property
 from itertools import accumulate
-from statistics import linear_regression
+from math import ceil
+from statistics import fmean, linear_regression
 from typing import Any, NamedTuple
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.chain.transaction import GAS_PER_TRANSACTION
 from raclette.engine.contract import Engine
-from raclette.lab.compare.plan import Comparison, Job, parameters_of
-from raclette.lab.compare.run import run_job
+from raclette.lab.compare.plan import Comparison, Job, block_time, parameters_of
+from raclette.lab.compare.run import run_job, run_until_final
 from raclette.lab.compare.steady import growth, steady_mean
-from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.measured_runs import each_run
 from raclette.lab.workers import Died
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of
-from raclette.sim.config import MINING_INTERVAL_S
+from raclette.sim import measures
+from raclette.sim.config import MINING_INTERVAL_S, SimConfig, Workload
 from raclette.sim.engines import EnginesRun, run_engines
 from raclette.sim.engines.run import WORK_START
-from raclette.sim.faults import Crash
 from raclette.sim.measured_code import measured_code
-from raclette.sim.models import Lan
+from raclette.sim.models import Lan, NetworkSpec
+from raclette.sim.record import NEVER
+from raclette.sim.simulate import Simulation
 
 # Size of a gossiped transaction; blocks carry its short id.
 ITEM_BYTES = 250
@@ -41,8 +43,8 @@ BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
 PROCESSOR = 5_000
 # Batches in which the load arrives.
 PORTIONS = 24
-# Blocks, loads and interval for finality by depth. At the limit itself its queue has no steady state.
-MINED, MINED_PARTS, MINED_NS = 32, (0.5, 0.85), MINING_INTERVAL_S * SECOND
+# Blocks and loads for finality by depth. At the limit itself its queue has no steady state.
+MINED, MINED_PARTS = 32, (0.5, 0.85)
 # Resolution of the search, as a share of the limit.
 STEP = 0.16
 # Share of an uplink left for votes and blocks at the highest load.
@@ -54,10 +56,14 @@ STEADY, UNBOUNDED = 1.04, 1.25
 QUEUED = 1.75
 # Share of the load that must become final in a run that was extended twice.
 CARRIED = 0.95
-# Virtual time after the last arrival at which a run is given up.
+# Virtual time after the last arrival at which a run is given up; miners get as many blocks at any interval.
 DEADLINE = 900 * SECOND
-# Transactions of a run with a faulty leader; a crash comes after a fifth of them.
-TROUBLED = 40
+# Seconds of a run with a faulty leader, each with one transaction. A crash lasts for the middle third.
+TROUBLED = 39
+# Most replicas that run as whole nodes, and most executions (replicas times transactions) of such a run.
+WHOLE_NODES_MAX, EXECUTIONS_MAX = 20, 30_000
+# Whole nodes carry the user's rate for so many idle latencies, for this many seconds, and for this many transactions.
+ASKED_SPAN, ASKED_SECONDS, ASKED_COUNT = 8, 2, PORTIONS
 
 
 class Schedule(NamedTuple):
@@ -81,6 +87,8 @@ FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 3
 MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
 # Factor by which the longer runs for a steady state raise the declared `effort` of a protocol (measured).
 STEADY_EFFORT = 2.4
+# The same for the two runs with a faulty leader, and the CPU seconds of an execution at the user's rate.
+TROUBLE_EFFORT, EXECUTION_S = 1, 0.001
 
 
 @dataclass(frozen=True)
@@ -100,6 +108,14 @@ class Place:
     def left(self, speed: float) -> float:
         """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
         return self.mbit_s * 1e6 - speed * 8 * ITEM_BYTES * (self.nodes - 1) / self.nodes
+
+    @property
+    def network(self) -> NetworkSpec:
+        """Its links, for whole nodes."""
+        return NetworkSpec("constant", latency=self.delay_ms * MILLISECOND, bits_per_s=self.mbit_s * 10**6)
+
+    def __str__(self) -> str:
+        return f"{self.nodes} replicas, {self.delay_ms} ms apart, with uplinks of {self.mbit_s:,} Mbit/s"
 
     @property
     def most(self) -> float:
@@ -127,7 +143,8 @@ class Load:
     """Transactions a second, and their mean time from submission to finality after the warm-up.
 
     `low_ms` and `high_ms` are its 95 % confidence interval, None without one. `seconds` is the virtual time of load.
-    `growing`: the latency still rose in the longest run, so that of the steady state is higher.
+    `growing`: the latency still rose in the longest run, so that of the steady state is higher. `whole_nodes`: they
+    were run, not only their engines.
     """
 
     speed: float
@@ -136,6 +153,7 @@ class Load:
     high_ms: float | None = None
     seconds: float | None = None
     growing: bool = False
+    whole_nodes: bool = False
 
     @property
     def bounds(self) -> tuple[float, float]:
@@ -147,13 +165,17 @@ class Load:
 
 @dataclass(frozen=True)
 class Curve:
-    """A protocol's loads in a place; if there are none, `why` has the reason. `by_depth`: finality by depth."""
+    """A protocol's loads in a place; if there are none, `why` has the reason. `by_depth`: finality by depth.
+
+    `asked` is the run at the user's rate; None without such a rate, or if the protocol does not sustain it.
+    """
 
     protocol: str
     place: Place
     loads: tuple[Load, ...] = ()
     by_depth: bool = False
     why: str = ""
+    asked: Load | None = None
 
     @property
     def latency_ms(self) -> float:
@@ -165,18 +187,6 @@ class Curve:
         """Transactions a second at its limit."""
         return max(load.speed for load in self.loads)
 
-    def load_at(self, speed: float) -> Load | None:
-        """Interpolate latency and interval between the loads that were tried; return None above the limit."""
-        before = self.loads[0]
-        for load in self.loads:
-            if load.speed >= speed:
-                part = (speed - before.speed) / (load.speed - before.speed) if load.speed > before.speed else 0.0
-                pairs = zip((before.latency_ms, *before.bounds), (load.latency_ms, *load.bounds), strict=True)
-                latency, low, high = (first + max(0.0, part) * (second - first) for first, second in pairs)
-                return Load(speed, latency, low, high)
-            before = load
-        return None
-
     def to_json(self) -> dict[str, Any]:
         """Return the fields for JSON."""
         return asdict(self)
@@ -184,10 +194,11 @@ class Curve:
 
 @dataclass(frozen=True)
 class Trouble:
-    """Longest waits among ten replicas whose first leader crashed (`died_ms`) or equivocated (`lied_ms`).
+    """Longest waits of whole nodes in `place`, whose first leader crashed (`died_ms`) or equivocated (`lied_ms`).
 
-    A wait is None if a transaction never became final, or if the run failed with the error `why`. `timeout_parameter`
-    sets the leader timeout `timeout_ms`.
+    A wait is None if a transaction was not final when its run ended, after at least `virtual_s`,
+    or if the run failed with the error `why`. `timeout_parameter` sets the leader timeout `timeout_ms`.
+    `beyond` says how the liar exceeded what the protocol tolerates.
     """
 
     protocol: str
@@ -196,6 +207,9 @@ class Trouble:
     timeout_ms: float | None = None
     timeout_parameter: str = ""
     why: str = ""
+    place: Place = COUNTRY
+    virtual_s: float | None = None
+    beyond: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields for JSON."""
@@ -221,35 +235,9 @@ class Outcome:
         return sum(number for _, number in self.ends)
 
     @property
-    def latency(self) -> float:
-        """The mean, in ns: the mean end less the mean arrival, whatever the order was."""
-        whole, rest = divmod(self.count, self.items)
-        arrived = self.pace * (self.items * whole * (whole - 1) / 2 + rest * whole)
-        return (sum(end * number for end, number in self.ends) - arrived) / self.count
-
-    @property
     def waits(self) -> list[float]:
-        """The mean wait (ns) of each portion that became final completely, if transactions went in order."""
-        waits: list[float] = []
-        total = filled = 0
-        for end, number in self.ends:
-            left = number
-            while left:
-                taken = min(left, self.items - filled)
-                total, filled, left = total + taken * end, filled + taken, left - taken
-                if filled == self.items:
-                    waits.append(total / self.items - len(waits) * self.pace)
-                    total = filled = 0
-        return waits
-
-    @property
-    def longest(self) -> int:
-        """The longest wait in ns, if transactions went in order."""
-        longest = before = 0
-        for end, number in self.ends:
-            longest = max(longest, end - before // self.items * self.pace) if number else longest
-            before += number
-        return longest
+        """The mean wait (ns) of each portion that became final completely."""
+        return measures.portion_waits(self.ends, self.items, self.pace)
 
     @property
     def speed(self) -> float:
@@ -263,11 +251,12 @@ class Outcome:
 
 @dataclass(frozen=True)
 class Trial:
-    """A protocol in a place, to be run with several loads."""
+    """A protocol in a place, to be run with several loads, and with the user's `rate` if that is not 0."""
 
     comparison: Comparison
     protocol: str
     place: Place
+    rate: int = 0
 
     def validate(self) -> None:
         """Raise ConfigError for invalid parameters."""
@@ -278,6 +267,14 @@ class Trial:
         """Whether blocks are final by depth instead of by certificate."""
         return not self._engine().needs_certificate
 
+    @cached_property
+    def _block_time(self) -> int:
+        return block_time(self.protocol, self.parameters)
+
+    @property
+    def _deadline(self) -> int:
+        return DEADLINE * self._block_time // (MINING_INTERVAL_S * SECOND) if self.by_depth else DEADLINE
+
     def _engine(self) -> Engine:
         run = EnginesRun.make(protocol=self.protocol, nodes=self.place.nodes, parameters=self.parameters)
         return run.world.nodes[0].engine
@@ -287,7 +284,7 @@ class Trial:
         """The parameters that override the protocol's defaults."""
         return parameters_of(replace(self.comparison, nodes=self.place.nodes), self.protocol)
 
-    def run(self, portions: int, items: int, pace: int, faults: Sequence[Crash] = ()) -> Outcome | None:
+    def run(self, portions: int, items: int, pace: int) -> Outcome | None:
         """Send `portions` of `items` transactions, `pace` ns apart. Return None if none became final."""
         speed = items * SECOND / pace if pace else 0.0
         report = run_engines(
@@ -302,8 +299,7 @@ class Trial:
             pace=pace,
             seed=self.comparison.first_seed,
             kernel="reference",
-            faults=faults,
-            deadline=WORK_START + portions * pace + DEADLINE,
+            deadline=WORK_START + portions * pace + self._deadline,
         )
         # Where depth decides, a block is final with the one that comes so many later.
         below = self.comparison.depth if self.by_depth else 0
@@ -313,17 +309,18 @@ class Trial:
 
     def measure(self) -> Curve:
         """Measure the curve from idle to the limit."""
-        deep, schedule = self.by_depth, self.place.schedule
+        deep, schedule, mined = self.by_depth, self.place.schedule, self._block_time
         full = self.run(MINED if deep else schedule.full, BLOCK_ITEMS, 0)
-        idle = full and (self.run(MINED, 1, MINED_NS) if deep else self.run(schedule.single, 1, 2 * full.ends[0][0]))
+        idle = full and (self.run(MINED, 1, mined) if deep else self.run(schedule.single, 1, 2 * full.ends[0][0]))
         if full is None or idle is None:
-            return Curve(self.protocol, self.place, why=f"nothing was final after {DEADLINE // SECOND} virtual seconds")
+            why = f"nothing was final after {self._deadline // SECOND:,} virtual seconds"
+            return Curve(self.protocol, self.place, why=why)
         if not deep and idle.count < schedule.single:
             why = f"only {idle.count} of {schedule.single} transactions became final in an idle network"
             return Curve(self.protocol, self.place, why=why)
         limit = min(full.speed or self.place.most, self.place.most)
-        span = schedule.span * idle.latency or full.ends[-1][0]
-        pace = round(MINED * MINED_NS if deep else span) // PORTIONS
+        span = schedule.span * fmean(idle.waits) or full.ends[-1][0]
+        pace = round(MINED * mined if deep else span) // PORTIONS
         loads, reached = [self._load(idle)], 0.0
         # The first load is the processor's limit, if that is lower than the schedule's.
         for part in MINED_PARTS if deep else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
@@ -333,7 +330,32 @@ class Trial:
                 break
             loads.append(load)
             reached = part
-        return Curve(self.protocol, self.place, tuple(loads), deep)
+        curve = Curve(self.protocol, self.place, tuple(loads), deep)
+        # The search resolves a limit only to a step. The runs of miners are too noisy to show an overload.
+        is_possible = self.rate <= (curve.most if deep else min(self.place.most, curve.most + STEP * limit))
+        return replace(curve, asked=self._asked(pace, loads[0])) if self.rate and is_possible else curve
+
+    def _asked(self, pace: int, idle: Load) -> Load | None:
+        """Run the user's rate, on whole nodes if that is affordable; return None if it is not sustained."""
+        rate, nodes = self.rate, self.place.nodes
+        count = max(ASKED_COUNT, ceil(rate * max(ASKED_SECONDS, ASKED_SPAN * idle.latency_ms / 1_000)))
+        if self.by_depth or nodes > WHOLE_NODES_MAX or nodes * count > EXECUTIONS_MAX:
+            items = max(1, round(rate * pace / SECOND))
+            return self._borne(rate, items * SECOND // rate, idle)
+        config = SimConfig(
+            protocol=self.protocol,
+            nodes=nodes,
+            seed=self.comparison.first_seed,
+            network=self.place.network,
+            parameters=self.parameters,
+            workload=Workload(count=count, interval=SECOND // rate),
+        )
+        _, record = run_until_final(Simulation(config, record=True), 0, 0)
+        orders = measures.confirmations(record, 0)
+        waits = [(final - start) / MILLISECOND for start, final in orders if final != NEVER]
+        if len(waits) < count or (factor := growth(waits)) > UNBOUNDED:
+            return None
+        return replace(_load_of(rate, waits, count / rate), growing=factor > STEADY, whole_nodes=True)
 
     def _between(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
         """Bisect between a sustainable and an unsustainable share of `limit`, yielding the sustainable loads."""
@@ -368,24 +390,30 @@ class Trial:
         return None
 
     def _load(self, outcome: Outcome) -> Load:
-        waits = outcome.waits
-        found = steady_mean([wait / MILLISECOND + self.place.delay_ms for wait in waits])
-        low, high = (max(0.0, found.low), found.high) if found.has_interval else (None, None)
-        return Load(outcome.sent, found.value, low, high, len(waits) * outcome.pace / SECOND)
+        waits = [wait / MILLISECOND + self.place.delay_ms for wait in outcome.waits]
+        return _load_of(outcome.sent, waits, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
         """Measure single transactions while the first leader crashes, and while it equivocates."""
-        pace = MINED_NS if self.by_depth else SECOND
-        died = self.run(TROUBLED, 1, pace, (Crash(WORK_START + TROUBLED * pace // 5 + pace // 2, 0),))
-        whole = replace(self.comparison, nodes=self.place.nodes, seconds=TROUBLED, rate=1, warm_up=0)
-        lied = run_job(whole, Job(self.protocol, "liar", whole.first_seed))
-        is_whole = died is not None and (self.by_depth or died.count == TROUBLED)
+        place = self.place
+        whole = replace(self.comparison, nodes=place.nodes, network=place.network, seconds=TROUBLED, rate=1, warm_up=0)
+        died, lied = (run_job(whole, Job(self.protocol, case, whole.first_seed)) for case in ("crash", "liar"))
         return Trouble(
             self.protocol,
-            died.longest / MILLISECOND if died is not None and is_whole else None,
-            1_000 * lied.pause_s if lied.recovered else None,
-            *timeout_of(self.protocol, self.parameters),
+            died.latency_quantiles_ms[-1],
+            lied.latency_quantiles_ms[-1],
+            lied.timeout_ms,
+            lied.timeout_parameter,
+            place=place,
+            virtual_s=min((row.virtual_s or 0 for row in (died, lied) if not row.recovered), default=None),
+            beyond=lied.beyond,
         )
+
+
+def _load_of(speed: float, waits_ms: Sequence[float], seconds: float) -> Load:
+    found = steady_mean(waits_ms)
+    low, high = (max(0.0, found.low), found.high) if found.has_interval else (None, None)
+    return Load(speed, found.value, low, high, seconds)
 
 
 def _carry(order: tuple[Trial, bool]) -> Curve | Trouble:
@@ -397,19 +425,22 @@ def _carry(order: tuple[Trial, bool]) -> Curve | Trouble:
 
 
 def _failed(trial: Trial, troubled: bool, why: str) -> Curve | Trouble:
-    return Trouble(trial.protocol, None, None, why=why) if troubled else Curve(trial.protocol, trial.place, why=why)
+    if troubled:
+        return Trouble(trial.protocol, None, None, why=why, place=trial.place)
+    return Curve(trial.protocol, trial.place, why=why)
 
 
 def measure_all(
     comparison: Comparison,
     places: Sequence[Place] = PLACES,
     *,
+    rate: int = 0,
     jobs: int = 1,
     progress: Callable[[Curve | Trouble], None] = lambda result: None,
 ) -> tuple[list[Curve], list[Trouble]]:
-    """Measure all curves and faults, calling `progress` with each result. Raises ConfigError."""
+    """Measure all curves, also at `rate`, and the faults, calling `progress` with each result. Raises ConfigError."""
     comparison.validate()
-    orders = list(orders_of(comparison, places))
+    orders = list(orders_of(comparison, places, rate))
     for name in comparison.protocols:
         Trial(comparison, name, COUNTRY).validate()
     found: list[Curve | Trouble] = []
@@ -436,18 +467,22 @@ def in_order(
     return curves, troubles
 
 
-def effort(comparison: Comparison, places: Sequence[Place]) -> float:
+def effort(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> float:
     """Estimate the CPU seconds of `measure_all`."""
     found = 0.0
     for trial, troubled in orders_of(comparison, places):
         seconds, power = declaration_of(trial.protocol).effort
         part = 1 if trial.place.nodes <= FEW_MAX else 0.3
-        found += 4 * seconds if troubled else seconds * max(0.5, part * (trial.place.nodes / 10) ** power)
-    return found * STEADY_EFFORT
+        size = max(0.5, part * (trial.place.nodes / 10) ** power)
+        found += seconds * size * STEADY_EFFORT * (TROUBLE_EFFORT if troubled else 1)
+        if not troubled:
+            found += EXECUTION_S * min(EXECUTIONS_MAX, trial.place.nodes * rate * ASKED_SECONDS)
+    return found
 
 
-def orders_of(comparison: Comparison, places: Sequence[Place]) -> Iterator[tuple[Trial, bool]]:
-    """Yield each trial, and whether it has a faulty leader."""
+def orders_of(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> Iterator[tuple[Trial, bool]]:
+    """Yield each trial, and whether it has a faulty leader. Faults are run in the only place, or else in `COUNTRY`."""
     for place in places:
-        yield from ((Trial(comparison, name, place), False) for name in comparison.protocols)
-    yield from ((Trial(comparison, name, COUNTRY), True) for name in comparison.protocols)
+        yield from ((Trial(comparison, name, place, rate), False) for name in comparison.protocols)
+    troubled = replace(places[0], nodes=min(places[0].nodes, WHOLE_NODES_MAX)) if len(places) == 1 else COUNTRY
+    yield from ((Trial(comparison, name, troubled), True) for name in comparison.protocols)

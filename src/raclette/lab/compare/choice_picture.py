@@ -115,8 +115,7 @@ def _place(place: Place, curves: Sequence[Curve], series: Mapping[str, int], rig
     quick = [curve for curve in curves if curve.latency_ms <= limit]
     latencies = [load.latency_ms for curve in quick for load in curve.loads]
     axes = _Axes(right, min(latencies) / 1.3, max(latencies) * 1.2, _TOP + _ROW * len(slow) + 6 * bool(slow))
-    words = f"{place.nodes} replicas, {place.delay_ms} ms apart, uplinks of {place.mbit_s:,} Mbit/s"
-    parts = [_title(place.name, words), *_grid(axes)]
+    parts = [_title(place.name, str(place)), *_grid(axes)]
     for row, curve in enumerate(slow):
         y, end = _TOP + _ROW * row + 6, axes.x(curve.most)
         parts.append(f'<path class="s{series[curve.protocol]}" d="M{_LEFT} {y}H{end:.1f}"/>')
@@ -197,7 +196,9 @@ def _troubles(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
     def x(time: float) -> float:
         return left + log10(time / low) / log10(high / low) * (right - left)
 
-    parts = [_title("faulty leader among ten", "Longest wait: crash (dot), equivocation (ring); tick: timeout")]
+    place = troubles[0].place
+    title = f"faulty leader among {place.nodes}, {place.delay_ms} ms, {place.mbit_s:,} Mbit/s"
+    parts = [_title(title, "Longest wait: crash (dot), equivocation (ring); tick: timeout")]
     for value in _ticks(low, high)[:: 2 if high < 200 * low else 1]:
         parts.append(f'<path class="grid" d="M{x(value):.1f} {_TOP}V{bottom}"/>')
         parts.append(_text(x(value), bottom + 16, say(value, "ms"), "soft middle"))
@@ -213,6 +214,6 @@ def _troubles(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
         ):
             if wait:
                 parts.append(f'<circle {look} cx="{x(wait):.1f}" cy="{y:.1f}"/>')
-        waits = " / ".join(say(wait, "ms") if wait else "not final" for wait in (trouble.died_ms, trouble.lied_ms))
+        waits = " / ".join(say(wait, "ms") if wait else "cut off" for wait in (trouble.died_ms, trouble.lied_ms))
         parts.append(_text(right + 10, y + 4, "not measured" if trouble.why else waits, "soft", ' font-size="11"'))
     return "".join(parts)

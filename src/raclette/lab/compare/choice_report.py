@@ -2,13 +2,14 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import orjson
 
 from raclette.lab.compare import timeouts
-from raclette.lab.compare.choice import PROCESSOR, STEP, Curve, Load, Place, Trouble
+from raclette.lab.compare.choice import PROCESSOR, STEP, TROUBLED, Curve, Load, Place, Trouble
 from raclette.lab.compare.choice_picture import draw
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
@@ -18,6 +19,7 @@ from raclette.protocols import find_protocol
 # Latencies that differ by less than this factor count as equal, however narrow their intervals are.
 TIE = 1.05
 HEAD = ("network", "protocol", "idle latency", "latency at the limit", "transactions/s")
+ASKED_HEAD = ("network", "protocol", "latency at your rate", "measured on")
 BEST_HEAD = ("network", "lowest latency", "highest throughput")
 TROUBLE_HEAD = ("protocol", "leader crashes", "leader equivocates", "timeout")
 
@@ -33,7 +35,10 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
         load = f" at {_about(rate)} transactions/s" if rate else ""
         yield f"{capital(place.name)}: lowest latency{load}: {latency}; highest throughput: {throughput}."
     if places:
-        yield _processor(curves, places)
+        yield _processor(curves)
+    yield from _fidelities(curves)
+    if troubles:
+        yield trouble_conditions(troubles)
     yield from _after(troubles, best, "crashes", lambda trouble: trouble.died_ms)
     yield from _after(troubles, best, "equivocates", lambda trouble: trouble.lied_ms)
     names = dict.fromkeys(curve.protocol for curve in curves)
@@ -52,7 +57,8 @@ def _soonest(curves: Sequence[Curve], rate: float) -> tuple[list[str], list[Load
 
     Both lists are empty if no protocol carries that rate.
     """
-    known = [(curve.protocol, load) for curve in curves if curve.loads and (load := curve.load_at(rate)) is not None]
+    loads = ((curve.protocol, curve.asked if rate else curve.loads[0]) for curve in curves if curve.loads)
+    known = [(name, load) for name, load in loads if load is not None]
     known.sort(key=lambda pair: pair[1].latency_ms)
     tied = [(name, load) for name, load in known if _is_tied(known[0][1], load)]
     return [name for name, _ in tied], [load for _, load in tied]
@@ -68,7 +74,7 @@ def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, s
     soon, loads = _soonest(here, rate)
     latency = "no protocol sustains this load"
     if soon:
-        latency = f"{listed(soon)} ({_range([say(each.latency_ms, 'ms') for each in loads])})"
+        latency = f"{listed(soon)} ({_range([_latency(replace(each, low_ms=None)) for each in loads])})"
     limit = max(curve.most for curve in here)
     # Limits are searched in steps, so those within a step of the highest are not ranked.
     strong = [curve for curve in here if curve.most >= (1 - STEP) * limit]
@@ -80,17 +86,31 @@ def _range(ascending: Sequence[str]) -> str:
     return ascending[0] if ascending[0] == ascending[-1] else f"{ascending[0]} to {ascending[-1]}"
 
 
-def _processor(curves: Sequence[Curve], places: Sequence[Place]) -> str:
-    """Describe the limit of one core, and the fastest protocols at that load."""
+def _fidelities(curves: Sequence[Curve]) -> Iterator[str]:
+    """Name the protocols of which only engines ran at the user's rate."""
+    if names := dict.fromkeys(curve.protocol for curve in curves if curve.asked and not curve.asked.whole_nodes):
+        yield f"At that rate only the engines of {listed(list(names))} ran; whole nodes can be slower."
+
+
+def trouble_conditions(troubles: Sequence[Trouble]) -> str:
+    """Describe the runs with a faulty leader."""
+    beyond = [trouble.protocol for trouble in troubles if trouble.beyond]
+    excess = f" One liar is more than {listed(beyond)} can tolerate there." if beyond else ""
+    return (
+        f"Faults were run with {troubles[0].place}, at one transaction a second; a crashed leader was down for "
+        f"{TROUBLED // 3} s.{excess}"
+    )
+
+
+def _processor(curves: Sequence[Curve]) -> str:
+    """Describe the limit of one core."""
     most: dict[str, float] = {}
     for curve in curves:
         if curve.loads:
             most[curve.protocol] = max(most.get(curve.protocol, 0), curve.most)
     weak = [name for name, speed in most.items() if speed < PROCESSOR]
     below = f"; {listed(weak)} {'stays' if len(weak) == 1 else 'stay'} below that in every network" if weak else ""
-    best, times = _most_often(curves, places, PROCESSOR)
-    then = f" At that load, {_lowest(best, times, len(places))}." if best and len(places) > 1 else ""
-    return f"Assumed, not simulated: one core executes {_about(PROCESSOR)} transactions/s{below}.{then}"
+    return f"Assumed, not simulated: one core executes {_about(PROCESSOR)} transactions/s{below}."
 
 
 def _most_often(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
@@ -110,8 +130,10 @@ def _after(
         timeout = {trouble.protocol: timeouts.beside(trouble.timeout_ms) for trouble in troubles}
         told = [f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (waits[0][1], *best)]
         yield f"When the leader {what}, the longest wait is {listed(told)}."
-    if stuck := [trouble.protocol for trouble in troubles if wait_of(trouble) is None and not trouble.why]:
-        yield f"When the leader {what}, some transactions did not become final with {listed(stuck)}."
+    if stuck := [trouble for trouble in troubles if wait_of(trouble) is None and not trouble.why]:
+        names = listed([trouble.protocol for trouble in stuck])
+        end = say(min(trouble.virtual_s or 0 for trouble in stuck), "s")
+        yield f"When the leader {what}, some transactions were not final with {names} after a run of {end}."
 
 
 def _lowest(names: list[str], times: int, places: int) -> str:
@@ -144,6 +166,17 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
         )
         for curve in curves
     ]
+
+
+def asked_table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
+    """Return a row of `ASKED_HEAD` for each place and protocol that was measured."""
+
+    def cells(load: Load | None) -> tuple[str, str]:
+        if load is None:
+            return "not sustained", "-"
+        return _latency(load), "whole nodes" if load.whole_nodes else "engines"
+
+    return [(curve.place.name, curve.protocol, *cells(curve.asked)) for curve in curves if curve.loads]
 
 
 def best_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...]]:
@@ -187,16 +220,19 @@ def write_page(
     document.drawing(picture)
     with document.folded("All results, and the method"):
         document.text(
-            "The protocols' engines order transactions over modelled links, with their defaults and without a "
+            "The protocols' engines order transactions over modelled links, without a "
             "ledger. Each transaction has 250 bytes and travels ahead of the block that names it. CPU time is not "
             "modelled: the figure's line is an assumed rate of one core. A block without a certificate counts as "
-            "final at the default depth. Latency is the mean from submission to finality, without the first "
+            "final at --depth. Latency is the mean from submission to finality, without the first "
             "quarter of a run; runs are extended while it grows. Brackets and error bars are 95 % confidence intervals "
             "from batches of one run."
         )
         document.table(HEAD, table(curves))
-        document.text("Longest wait of a transaction with ten replicas, whose first leader crashes or equivocates.")
-        document.table(TROUBLE_HEAD, trouble_table(troubles))
+        if rate:
+            document.table(ASKED_HEAD, asked_table(curves))
+        if troubles:
+            document.text(f"Longest wait of a transaction. {trouble_conditions(troubles)}")
+            document.table(TROUBLE_HEAD, trouble_table(troubles))
         if command:
             document.code(command)
     directory.mkdir(parents=True, exist_ok=True)

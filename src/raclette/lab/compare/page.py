@@ -12,6 +12,7 @@ from raclette.lab.compare.plan import CASES, Comparison, parameters_of
 from raclette.lab.compare.ranking import QUESTIONS, number, rank
 from raclette.lab.compare.run import PERCENTS, QUANTITIES, Row, Summary, summarise
 from raclette.lab.figures import Axis, Bars, Dots, Figure, Line
+from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, counted, listed
 from raclette.lab.report.statistics import Estimate
@@ -40,6 +41,8 @@ TROUBLE_HEAD = (
     "proofs of misbehaviour",
     "remark",
 )
+# Fewest blocks during the load that give its rates a meaning.
+STEADY_BLOCKS = 5
 # What a reader sees of a case, beside its name.
 _IN_CASE = {
     "calm": "nothing wrong",
@@ -98,15 +101,28 @@ def answer(found: Sequence[Summary]) -> Iterator[str]:
     yield f"Something broke in {broken} of {runs}: see the remarks." if broken else f"Everything held in {runs}."
 
 
+def caveats(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield what limits the figures: loads that were too short, and runs that were cut off."""
+    calm = (row for row in rows if row.case == "calm" and row.blocks is not None)
+    if short := dict.fromkeys(row.protocol for row in calm if (row.blocks or 0) < STEADY_BLOCKS):
+        yield (
+            f"The load was too short for a steady throughput and traffic of {listed(list(short))}: a run made under "
+            f"{STEADY_BLOCKS} blocks meanwhile. Raise --seconds."
+        )
+    if ends := [row.virtual_s for row in rows if not row.recovered and row.virtual_s]:
+        yield f"{counted(len(ends), 'run')} ended with waiting transactions, after at least {say(min(ends), 's')}."
+
+
 def method(comparison: Comparison) -> str:
     """Return the sentences that explain the warm-up, the brackets and the dashes."""
     warm_up = f"Latency, throughput and traffic exclude the first {comparison.warm_up_s} s of load (--warm-up). "
+    window = "Throughput and traffic end with the load; throughput counts executions, final or not. "
     intervals = (
         f"Numbers are means of {comparison.seeds} seeds, with 95 % confidence intervals in brackets."
         if comparison.seeds > 1
         else "One seed gives no confidence intervals; --seeds 3 does."
     )
-    return f"{warm_up if comparison.warm_up_s else ''}{intervals} A dash: not measured."
+    return f"{warm_up if comparison.warm_up_s else ''}{window}{intervals} A dash: not measured."
 
 
 def remark(summary: Summary) -> str:
@@ -200,7 +216,7 @@ def _left_out(found: Sequence[Summary], quantity: str) -> list[str]:
 
 def _costs(calm: Sequence[Summary], name: str, title: str, runs: str) -> Figure:
     layers = [_layer(Bars, f"for each {what}", calm, f"{name}_per_{what}") for what in ("block", "transaction")]
-    caption = f"What the nodes sent after the warm-up in calm runs, divided by blocks and by final transactions. {runs}"
+    caption = f"What the nodes sent under load in calm runs, divided by that time's blocks and transactions. {runs}"
     axis = Axis("data", unit="bytes") if name == "bytes" else Axis(name)
     return Figure(name, title, Axis("protocol"), axis, layers, caption, wide=True)
 
@@ -221,6 +237,7 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
         "parameters": {name: parameters_of(comparison, name) for name in comparison.protocols},
         "units": dict(QUANTITIES),
         "cases": dict(CASES),
+        "notes": list(caveats(rows)),
         "summary": [each.to_json() for each in summarise(rows)],
         "runs": [row.to_json() for row in rows],
     }
@@ -241,7 +258,7 @@ def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, 
     sent = "transfers" if comparison.ledger == DEFAULT_LEDGER else f"transactions of {comparison.ledger}"
     load = f"{comparison.rate} {sent} a second for {comparison.seconds} s"
     document = Document("Protocols side by side", f"{comparison.nodes} nodes, network {comparison.network}, {load}")
-    document.answer(list(answer(found)))
+    document.answer([*answer(found), *caveats(rows)])
     document.text(method(comparison))
     for figure in figures(found, comparison.seeds):
         document.figure(figure)

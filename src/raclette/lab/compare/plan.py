@@ -12,11 +12,12 @@ from raclette.lab.tolerance import too_many
 from raclette.ledgers import unknown_ledger
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
 from raclette.sim.config import MINING_INTERVAL_S, NODES_MAX, SimConfig, Workload
 from raclette.sim.faults import Crash, Fault, Partition
 from raclette.sim.liars import LIARS, LiarSpec
+from raclette.sim.models import NetworkSpec
 
 # Nodes: the fewest of which one liar is within every protocol's claim (a ninth of the weight for ballot).
 NODES_DEFAULT = 10
@@ -26,9 +27,8 @@ SECONDS_DEFAULT = 60
 RATE_DEFAULT = 2
 # Depth at which a block of proof of work is called final here: Bitcoin's habit.
 DEPTH_DEFAULT = 6
-# Extra time for finality by depth, in multiples of the mean time for `depth` blocks. Other protocols stop when all is
-# final, so that idle traffic does not count.
-AFTERMATH = 3
+# A run with finality by depth ends when all is final, or after so many times the mean time for that depth.
+AFTERMATH = 10
 # The default warm-up is the first of so many equal parts of the load.
 WARM_UP_PARTS = 10
 CASES: Mapping[str, str] = {
@@ -45,12 +45,13 @@ class Comparison:
     """Settings of a comparison.
 
     The load lasts `seconds` at `rate`. `depth` makes blocks without certificates final. `parameters` override each
-    protocol's defaults. Latency, throughput and traffic exclude the first `warm_up` seconds (None: a tenth).
+    protocol's defaults. Latency, throughput and traffic exclude the first `warm_up` seconds (None: a tenth), and the
+    latter two end with the load.
     """
 
     protocols: Sequence[str] = tuple(PROTOCOLS)
     nodes: int = NODES_DEFAULT
-    network: str = "wan"
+    network: str | NetworkSpec = "wan"
     seeds: int = 3
     first_seed: int = 1
     seconds: int = SECONDS_DEFAULT
@@ -160,9 +161,17 @@ def case_of(comparison: Comparison, job: Job) -> Case:
     return Case(config, too_many(job.protocol, liars, comparison.nodes, power, parameters))
 
 
-def aftermath(comparison: Comparison) -> int:
-    """Return the virtual ns that a run with finality by depth continues after the load."""
-    return AFTERMATH * comparison.depth * MINING_INTERVAL_S * SECOND
+def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:
+    """Return the ns that a mined block takes in the simulator: its interval, or the window of its vote if longer."""
+    known = find_protocol(protocol)
+    given = {"block_interval_s": MINING_INTERVAL_S, **parameters}
+    resolved = known.parameters.written_out(given) if known.seals else given
+    return max(int(resolved["block_interval_s"]) * SECOND, int(resolved.get("window_ms", 0)) * MILLISECOND)
+
+
+def aftermath(protocol: str, parameters: Mapping[str, Any], depth: int) -> int:
+    """Return the most virtual ns that a transaction may take to be mined, and to get `depth` blocks on top."""
+    return AFTERMATH * (depth + 1) * block_time(protocol, parameters)
 
 
 def parameters_of(comparison: Comparison, protocol: str) -> dict[str, Any]:

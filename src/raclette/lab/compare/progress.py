@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, field
 from statistics import median
 from typing import Any
 
-from raclette.lab.compare.plan import DEPTH_DEFAULT
+from raclette.lab.compare.plan import DEPTH_DEFAULT, aftermath, block_time
 from raclette.lab.measured_runs import each_run
 from raclette.lab.tolerance import too_many
 from raclette.lab.workers import Died
@@ -21,9 +21,9 @@ from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
 from raclette.protocols.outage import tolerance
 from raclette.protocols.parameters import parse_parameters
-from raclette.sim.config import MINING_INTERVAL_S
+from raclette.sim import measures
 from raclette.sim.engines import run_engines
-from raclette.sim.engines.run import WORK_START, EnginesReport, EnginesRun
+from raclette.sim.engines.run import WORK_START, EnginesRun
 from raclette.sim.faults import Crash
 from raclette.sim.measured_code import measured_code
 from raclette.sim.models import Lan
@@ -35,10 +35,10 @@ SIZES = (4, 10, 31)
 PAYMENTS = 12
 # Between two payments, so that most find an idle network: hops, and the least in ns.
 PACE_HOPS, PACE_MIN = 16, SECOND
-# Where blocks come by luck, payments have to wait for many of them.
-PACE_MINED = 8 * MINING_INTERVAL_S * SECOND
-# Timeout after the last payment, in hops and at least in ns.
-PATIENCE_HOPS, PATIENCE_MIN = 100, 2 * MINUTE
+# Where blocks come by luck, payments are so many blocks apart.
+PACE_BLOCKS = 8
+# Timeout after the last payment, in hops and at least in ns. Miners also get their `aftermath`.
+PATIENCE_HOPS, PATIENCE_MIN = 400, 2 * MINUTE
 # Of each member's uplink: wide enough to add nothing to a hop.
 BITS_PER_SECOND = 10**9
 
@@ -59,7 +59,10 @@ class Case:
 
 @dataclass(frozen=True)
 class Latency:
-    """Payment latencies of one run. They are None if the run failed or a payment did not become final; see `why`."""
+    """Payment latencies of one run. They are None if the run failed or a payment did not become final; see `why`.
+
+    `over_ms` is how long the first such payment had waited when the run was cut off.
+    """
 
     protocol: str
     nodes: int
@@ -68,6 +71,7 @@ class Latency:
     median_ms: float | None = None
     longest_ms: float | None = None
     why: str = ""
+    over_ms: float | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields for JSON."""
@@ -108,11 +112,12 @@ def cases_of(
 def measure(case: Case) -> Latency:
     """Run one case. Errors of the protocol become its `why`."""
     try:
-        waits = _waits(case)
+        waits, over = _waits(case)
     except RacletteError as error:
         return Latency(*_key(case), why=str(error))
     if len(waits) < case.payments:
-        return Latency(*_key(case), why=f"{len(waits)} of {case.payments} payments became final")
+        why = f"{len(waits)} of {case.payments} payments became final within the run's time limit"
+        return Latency(*_key(case), why=why, over_ms=over / MILLISECOND)
     return Latency(*_key(case), median(waits) / MILLISECOND, max(waits) / MILLISECOND)
 
 
@@ -139,19 +144,20 @@ def _effort(case: Case) -> int:
     return case.nodes**2 * case.hop_ms
 
 
-def _waits(case: Case) -> list[float]:
-    """Return the latency in ns of each payment that became final."""
+def _waits(case: Case) -> tuple[list[float], int]:
+    """Return the latency in ns of each payment that became final, and how long the next one had waited at the end."""
     # Engines say themselves whether certificates make their blocks final: for some it depends on the parameters.
     engine = EnginesRun.make(protocol=case.protocol, nodes=case.nodes, parameters=case.parameters).world.nodes[0].engine
     depth = 0 if engine.needs_certificate else case.depth
-    pace = max(PACE_MINED if depth else PACE_MIN, PACE_HOPS * case.hop_ms * MILLISECOND)
-    patience = max(PATIENCE_MIN, PATIENCE_HOPS * case.hop_ms * MILLISECOND)
+    hop, mined = case.hop_ms * MILLISECOND, block_time(case.protocol, case.parameters)
+    pace = max(PACE_BLOCKS * mined if depth else PACE_MIN, PACE_HOPS * hop)
+    patience = max(PATIENCE_MIN, PATIENCE_HOPS * hop, aftermath(case.protocol, case.parameters, depth) if depth else 0)
     # Spread over the committee, the first leader among them.
     offline = [place * case.nodes // case.offline for place in range(case.offline)]
     report = run_engines(
         protocol=case.protocol,
         nodes=case.nodes,
-        network=Lan(case.hop_ms * MILLISECOND, BITS_PER_SECOND),
+        network=Lan(hop, BITS_PER_SECOND),
         parameters=case.parameters,
         blocks=case.payments + depth,
         items=1,
@@ -160,14 +166,8 @@ def _waits(case: Case) -> list[float]:
         faults=tuple(Crash(0, node) for node in offline),
         deadline=WORK_START + case.payments * pace + patience,
     )
-    return list(_latencies(report, pace, depth))[: case.payments]
-
-
-def _latencies(report: EnginesReport, pace: int, depth: int) -> Iterator[float]:
-    """Yield latencies, assuming that payments became final in the order of submission."""
-    final = [median(decision.settled) for decision in report.decisions if decision.settled][depth:]
-    number = 0
-    for end, decision in zip(final, report.decisions, strict=False):
-        for _ in range(decision.items):
-            yield end - WORK_START - number * pace
-            number += 1
+    final = [round(median(decision.settled)) - WORK_START for decision in report.decisions if decision.settled][depth:]
+    ends = [(end, decision.items) for end, decision in zip(final, report.decisions, strict=False)]
+    # Engines get a payment all at once; between nodes it first travels one hop.
+    waits = [wait + hop for wait in measures.portion_waits(ends, 1, pace)][: case.payments]
+    return waits, report.virtual_ns - WORK_START - len(waits) * pace

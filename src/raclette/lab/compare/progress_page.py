@@ -12,20 +12,21 @@ from typing import Any
 import orjson
 
 from raclette.lab.compare.docs_page import renew_block
-from raclette.lab.compare.progress import PACE_HOPS, PAYMENTS, Latency
+from raclette.lab.compare.progress import PACE_BLOCKS, PACE_HOPS, PAYMENTS, Latency
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.figures.amounts import say_time
 from raclette.lab.report.document import Document
 
 PAGE = Path("docs/study/compare-protocols.md")
-NEVER = "not final"
+FAILED = "failed"
 METHOD = (
-    f"Each cell is one run with {PAYMENTS} payments, {PACE_HOPS} hops apart (a second at least). Every "
-    "message takes exactly one hop, and offline members never start. "
-    "Parameters are the defaults, so timeouts must adapt to the network. Engines run "
+    f"Each cell is one run with {PAYMENTS} payments, {PACE_HOPS} hops apart, but at least a second, or {PACE_BLOCKS} "
+    "block times for miners. Every message takes exactly one hop, as does the payment, and offline members never "
+    "start. Parameters are the defaults unless --set changes them, so timeouts must adapt to the network. Engines run "
     "over modelled links, without a ledger or CPU time. A payment counts when half of the members that "
     "are online have made it final, or have it six blocks deep where blocks have no certificate. There is no "
-    "warm-up: adaptation time is included."
+    "warm-up: adaptation time is included. A wait that the run's end cut off is given as "
+    '"over" its length.'
 )
 
 
@@ -53,7 +54,7 @@ def _cell(latency: Latency | None) -> str:
     if latency is None:
         return ""
     if latency.median_ms is None or latency.longest_ms is None:
-        return NEVER
+        return FAILED if latency.over_ms is None else f"over {say_time(latency.over_ms)}"
     median, longest = say_time(latency.median_ms), say_time(latency.longest_ms)
     return median if median == longest else f"{median} / {longest}"
 
@@ -88,7 +89,9 @@ def write_page(latencies: Sequence[Latency], directory: Path, *, command: str = 
     """Write `report.html`, its figures and `progress.json`; return the page's path. Raises OSError."""
     document = Document("How long does a payment take on a slow network?", "Constant delays, and offline members")
     if stuck := [latency for latency in latencies if latency.median_ms is None]:
-        document.verdict(False, f"{len(stuck)} of {len(latencies)} runs had payments that did not become final.")
+        document.verdict(
+            False, f"{len(stuck)} of {len(latencies)} runs failed, or ended before every payment was final."
+        )
     else:
         document.verdict(True, f"All payments became final in all {len(latencies)} runs.")
     for figure in figures_of(latencies):

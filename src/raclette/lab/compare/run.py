@@ -2,14 +2,13 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from itertools import islice
 from typing import Any
 
-from raclette.lab.compare.finality import FinalWatch
 from raclette.lab.compare.plan import Comparison, Job, aftermath, case_of, jobs_of
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.measured_runs import each_run
 from raclette.lab.report.statistics import Estimate, mean
-from raclette.lab.scenario.metrics import METRICS
 from raclette.lab.workers import Died, WorkerDied
 from raclette.node.node import Node
 from raclette.primitives.errors import InvariantBroken
@@ -18,8 +17,8 @@ from raclette.sim import measures
 from raclette.sim.censored_waits import Waits
 from raclette.sim.config import SimConfig
 from raclette.sim.measured_code import measured_code
-from raclette.sim.record import TransactionTimes, WarmUp
-from raclette.sim.simulate import Simulation, view_of
+from raclette.sim.record import NEVER, RunRecord, WarmUp
+from raclette.sim.simulate import SimReport, Simulation, view_of
 
 # The percentiles of latency that each run keeps; 100 is the longest wait.
 PERCENTS = (0, 1, *range(5, 100, 5), 99, 100)
@@ -29,9 +28,10 @@ PERCENTS = (0, 1, *range(5, 100, 5), 99, 100)
 class Row:
     """The results of one run. None stands for a quantity that the run did not measure.
 
-    Quantities are those of `sim.measures`, but a transaction ends with its finality at the first honest node, not with
-    its execution. Latency, throughput, messages and bytes exclude the warm-up; `measured` transactions were submitted
-    after it. `latency_quantiles_ms` has a value for each of `PERCENTS`. All other numbers cover the whole run.
+    Quantities are those of `sim.measures`; latency and pause end with finality at the first honest node. Latency is of
+    the `measured` transactions, which were submitted after the warm-up; `latency_quantiles_ms` has a value for each of
+    `PERCENTS`. Throughput, traffic and `blocks` are counted from the warm-up to the end of the load. All other numbers
+    cover the whole run, which took `virtual_s`.
 
     `pause_s` is the longest virtual time in which a transaction waited and none became final; it is a lower bound
     unless the run `recovered`. `held`: no checker objected and nothing final was reverted.
@@ -63,6 +63,8 @@ class Row:
     latency_quantiles_ms: tuple[float | None, ...] = ()
     timeout_ms: float | None = None
     timeout_parameter: str = ""
+    blocks: int | None = None
+    virtual_s: float | None = None
 
     @property
     def recovered(self) -> bool:
@@ -91,59 +93,78 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     """Run one job; the result is deterministic."""
     case = case_of(comparison, job)
     simulation, depth = world_of(comparison, case.config)
-    watch = FinalWatch(view_of, depth)
-    simulation.world.observers.append(watch)
-    report = simulation.run()
-    begun = [submitted for submitted, _ in simulation.clients.spans()]
-    spans = [(start, watch.final_at.get(raw, -1)) for start, raw in zip(begun, simulation.clients.raws, strict=True)]
-    final = sum(end >= 0 for _, end in spans)
-    if simulation.record is None:
-        raise InvariantBroken("the run of a comparison has no record")
-    record = replace(simulation.record, orders=[TransactionTimes(*span) for span in spans])
-    waits = measures.latencies(record)
+    report, record = run_until_final(simulation, depth, case.config.duration)
+    orders = measures.confirmations(record, depth)
+    waits, reverted = measures.latencies(record, orders), len(measures.reverted_blocks(record, depth))
     quantiles = dict(zip(PERCENTS, latency_quantiles(waits, PERCENTS), strict=True))
-    messages, sizes = record.traffic
-    final_after = sum(end >= record.warm_up for _, end in spans)
-    timeout_ms, timeout_parameter = timeout_of(job.protocol, case.config.parameters)
+    per_block = measures.traffic_per_block(record) or (None, None)
+    per_transaction = measures.traffic_per_transaction(record) or (None, None)
+    timeout_ms, timeout_parameter = timeout_of(job.protocol, record.conditions.parameters)
     return Row(
         protocol=job.protocol,
         case=job.case,
         seed=job.seed,
-        finality=_finality(depth, watch),
+        finality=_finality(depth, record),
         lie=", ".join(report.liars.values()),
         beyond=case.beyond,
         submitted=report.submitted,
-        final=final,
+        final=sum(order.executed != NEVER for order in orders),
         height=report.height,
         latency_p50_ms=quantiles[50],
         latency_p99_ms=quantiles[99],
         throughput=measures.throughput(record),
-        pause_s=longest_pause(spans, record.end) / SECOND,
-        messages_per_block=METRICS["messages-per-block"].of({}, record),
-        bytes_per_block=METRICS["bytes-per-block"].of({}, record),
-        messages_per_transaction=_per(messages, final_after),
-        bytes_per_transaction=_per(sizes, final_after),
+        pause_s=measures.longest_pause(orders, record.end) / SECOND,
+        messages_per_block=per_block[0],
+        bytes_per_block=per_block[1],
+        messages_per_transaction=per_transaction[0],
+        bytes_per_transaction=per_transaction[1],
         evidence=report.evidence,
-        reverted=watch.reverted,
-        held=not report.violations and not watch.reverted,
+        reverted=reverted,
+        held=not report.violations and not reverted,
         violated=", ".join(dict.fromkeys(found["checker"] for found in report.violations)),
         digest=report.digest,
         measured=len(waits.ended) + len(waits.censored),
         latency_quantiles_ms=tuple(quantiles.values()),
         timeout_ms=timeout_ms,
         timeout_parameter=timeout_parameter,
+        blocks=len(measures.window_blocks(record)),
+        virtual_s=record.end / SECOND,
     )
 
 
 def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int]:
-    """Return the simulation and its finality depth (0 with certificates). With a depth it runs `aftermath` longer."""
-    warm_up = WarmUp(time=config.workload.start + comparison.warm_up_s * SECOND)
-    simulation = Simulation(config, record=True, warm_up=warm_up)
+    """Return the simulation and its finality depth (0 with certificates). With a depth it may run for `aftermath`."""
+
+    def simulation_of(config: SimConfig) -> Simulation:
+        warm_up = WarmUp(time=config.workload.start + comparison.warm_up_s * SECOND)
+        return Simulation(config, record=True, warm_up=warm_up, rates_until=load_end)
+
+    load_end = config.duration
+    simulation = simulation_of(config)
     nodes = (host.node for host in simulation.world.hosts if host.honest)
     if any(isinstance(node, Node) and node.engine.needs_certificate for node in nodes):
         return simulation, 0
-    longer = replace(config, duration=config.duration + aftermath(comparison))
-    return Simulation(longer, record=True, warm_up=warm_up), comparison.depth
+    longer = load_end + aftermath(config.protocol, config.parameters, comparison.depth)
+    return simulation_of(replace(config, duration=longer)), comparison.depth
+
+
+def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[SimReport, RunRecord]:
+    """Run a recorded simulation. With a `depth`, end it once it has settled and every transaction lies that deep."""
+    world = simulation.world
+    for _ in simulation.steps():
+        if depth and world.kernel.now >= load_end and _is_buried(simulation, depth) and not simulation.missing(world):
+            break
+    report = simulation.finish()
+    if simulation.record is None:
+        raise InvariantBroken("the run has no record")
+    return report, simulation.record
+
+
+def _is_buried(simulation: Simulation, depth: int) -> bool:
+    """Return whether all transactions were executed, and none is in the top `depth` blocks of an honest node."""
+    host = next(host for host in simulation.world.hosts if host.honest and host.alive)
+    top = islice(simulation.archive.branch(view_of(host).head), depth)
+    return not simulation.clients.waiting and not any(block.transactions for block in top)
 
 
 def is_by_depth(comparison: Comparison) -> bool:
@@ -153,14 +174,11 @@ def is_by_depth(comparison: Comparison) -> bool:
     return any(world_of(comparison, case.config)[1] for case in calm)
 
 
-def _finality(depth: int, watch: FinalWatch) -> str:
+def _finality(depth: int, record: RunRecord) -> str:
     if not depth:
         return "certificate"
-    return f"its own word, or depth {depth}" if watch.said else f"depth {depth}"
-
-
-def _per(total: int, count: int) -> float | None:
-    return total / count if count else None
+    is_said = any(record.honest[final.node] for final in record.finals)
+    return f"its own word, or depth {depth}" if is_said else f"depth {depth}"
 
 
 def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | None]:
@@ -168,24 +186,6 @@ def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | Non
     longest = waits.ended[-1] if waits.ended and not waits.censored else None
     times = (longest if percent == 100 else waits.percentile(percent) for percent in percents)
     return [None if time is None else time / MILLISECOND for time in times]
-
-
-def longest_pause(spans: Sequence[tuple[int, int]], end: int) -> int:
-    """Return the longest time (ns) in which a transaction waited and none became final.
-
-    `spans` are (submitted, final), with -1 for never; those wait until `end` or the last finality, if later.
-    """
-    finals = sorted(final for _, final in spans if final >= 0)
-    end = max([end, *finals[-1:]])
-    waiting = sorted((start, final if final >= 0 else end) for start, final in spans if start >= 0)
-    longest, since = 0, 0
-    for moment in sorted({*finals, end}):
-        # The earliest of those that were not final at the last moment, if it was there before this one.
-        waiting = [(start, final) for start, final in waiting if final > since]
-        first = waiting[0][0] if waiting else moment
-        longest = max(longest, moment - max(since, min(first, moment)))
-        since = moment
-    return longest
 
 
 def _carry(order: tuple[Comparison, Job]) -> Row:
@@ -290,4 +290,4 @@ def _complete(values: Sequence[float | None]) -> list[float]:
     return [] if None in values else [value for value in values if value is not None]
 
 
-__all__ = ["QUANTITIES", "Row", "Summary", "longest_pause", "run_comparison", "run_job", "summarise", "world_of"]
+__all__ = ["QUANTITIES", "Row", "Summary", "run_comparison", "run_job", "summarise", "world_of"]

@@ -5,7 +5,7 @@ A row has a simulated and a published value, a tolerance with its reason, and a 
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any, Literal, TypeAlias
 
@@ -186,7 +186,8 @@ class Result:
 class Experiment:
     """A claim that can be run. `run` gets checked settings and may call `progress` as often as it likes.
 
-    An experiment in a protocol's folder is listed after the one with the id `follows`, or else last.
+    An experiment in a protocol's folder is listed after the one with the id `follows`, or else last. `departures`
+    names the parameters in which its runs of a protocol differ from a new network's.
     """
 
     id: str
@@ -196,6 +197,16 @@ class Experiment:
     parameters: tuple[Parameter, ...]
     run: Callable[[Settings, Progress], Result]
     follows: str = ""
+    departures: str = ""
+
+    def result(self, settings: Settings, progress: Progress) -> Result:
+        """Do `run`, and name the departures in the notes and under each figure."""
+        found = self.run(settings, progress)
+        if not self.departures:
+            return found
+        note = f"Unlike a new network, these runs have {self.departures}."
+        figures = tuple(replace(figure, footnotes=(*figure.footnotes, note)) for figure in found.figures)
+        return Result(found.rows, figures, (*found.notes, note))
 
     def settings(self, chosen: Mapping[str, str | Value], *, seed: int = 1, quick: bool = False) -> Settings:
         """Return the defaults overridden by `chosen`. Raises ConfigError."""

@@ -63,7 +63,7 @@ class RunAnalysis(NamedTuple):
 
 def follow(record: RunRecord) -> RunAnalysis:
     """Summarise the record."""
-    stands = standstills(record.orders, record.end)
+    stands = measures.standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
     waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
     faults = [
@@ -79,20 +79,18 @@ def follow(record: RunRecord) -> RunAnalysis:
         troubles=tuple(_pass(fault, stands, waits, record.orders) for fault in faults),
         usual=median_low(calm) if calm else 0,
         pace=_pace(stands, faults),
-        still=max((end - start for start, end in stands), default=0),
+        still=measures.longest_pause(record.orders, record.end),
         final=measures.finalities(record).percentile(50) or 0,
         given_up=deepest,
         by=tuple(sorted({change.node for change in changes if change.removed == deepest})) if deepest else (),
-        lost=sum(not block.canonical for block in decided),
+        lost=len(measures.stale_blocks(record)),
         made=len(decided),
         largest=_largest(record),
         spread=_spread(record)
         if record.fidelity == "engine" and declaration_of(record.protocol).final_by_work
         else (0, 0),
         waits=(latencies.percentile_ms(50), latencies.percentile_ms(99)),
-        messages=record.traffic[0] / blocks
-        if record.traffic and (blocks := len(measures.chain_blocks(record)))
-        else None,
+        messages=traffic[0] if (traffic := measures.traffic_per_block(record)) else None,
         interval=measures.block_interval(record),
         unfinished=sum(sent != NEVER and done == NEVER for sent, done in record.orders),
         warm_up=record.warm_up,
@@ -103,24 +101,9 @@ def follow(record: RunRecord) -> RunAnalysis:
     )
 
 
-def standstills(orders: Sequence[TransactionTimes], end: int) -> list[tuple[int, int]]:
-    """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
-    waits = [(end if order.executed == NEVER else order.executed, order.submitted) for order in orders]
-    waits = sorted((done, sent) for done, sent in waits if sent != NEVER)
-    begins: dict[int, int] = {}
-    first = end
-    for done, sent in reversed(waits):
-        begins[done] = first = min(first, sent)
-    found, before = [], 0
-    for done, begin in sorted(begins.items()):
-        found.append((max(before, begin), done))
-        before = done
-    return found
-
-
 def border_pause(record: RunRecord) -> int | None:
     """Return the longest standstill (ns) at a border; None if no transaction waited at one."""
-    stands, pauses = standstills(record.orders, record.end), list[int]()
+    stands, pauses = measures.standstills(record.orders, record.end), list[int]()
     chain = [block for block in record.blocks if block.canonical]
     for term in record.terms[1:]:
         begin = min((block.born for block in chain if block.height == term.above), default=term.start)

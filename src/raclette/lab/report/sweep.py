@@ -16,7 +16,7 @@ from raclette.lab.report.sweep_axes import Place, dimensions, say_place, value_i
 from raclette.lab.report.sweep_summary import Curve, formula_threshold, payoff, trend
 from raclette.lab.scenario.summary import over_seeds
 from raclette.lab.sweep.axes import Axis as SweepAxis
-from raclette.lab.sweep.results import Row
+from raclette.lab.sweep.results import Row, results_of
 
 # Curves in one figure: more cannot be told apart.
 CURVES_MAX = 8
@@ -97,6 +97,7 @@ def write_sweep_report(
 
 def usual_metrics(rows: Sequence[Row]) -> list[str]:
     """Return those of `METRICS`, or for races of `RACE_METRICS`, that the rows have."""
+    rows = list(map(results_of, rows))
     usual = RACE_METRICS if any(row.get("fidelity") == "instant" for row in rows) else METRICS
     return [name for name in usual if any(row.get(name) is not None for row in rows)]
 
@@ -138,11 +139,12 @@ def _grouped(rows: Iterable[Row], axes: Sequence[SweepAxis]) -> dict[Place, list
 
 
 def _measured(runs: Sequence[Row], metric: str) -> int:
-    return sum(isinstance(row.get(metric), (int, float)) for row in runs)
+    return sum(isinstance(results_of(row).get(metric), (int, float)) for row in runs)
 
 
 def _estimate(runs: Sequence[Row], metric: str) -> Estimate | None:
-    return over_seeds(metric, runs) if metric in TRIALS or _measured(runs, metric) == len(runs) else None
+    is_whole = metric in TRIALS or _measured(runs, metric) == len(runs)
+    return over_seeds(metric, list(map(results_of, runs))) if is_whole else None
 
 
 class _Results:

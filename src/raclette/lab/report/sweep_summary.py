@@ -10,7 +10,7 @@ from raclette.lab.report.names import listed
 from raclette.lab.report.statistics import Estimate
 from raclette.lab.report.sweep_axes import Dimension
 from raclette.lab.sweep.axes import Value
-from raclette.lab.sweep.results import Row
+from raclette.lab.sweep.results import Row, results_of
 from raclette.protocols import has_mining_rule
 
 # Estimates along x, in the order of the axis.
@@ -132,13 +132,13 @@ def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
     selfish = all(row.get("attack.groups.attacker.lie") == "selfish" for row in rows)
     if any(has_mining_rule(str(row.get("protocol", ""))) for row in rows):
         return None
-    if not (rows and selfish and x.numeric and all("share" in row and "attack.gamma" in row for row in rows)):
+    if not (rows and selfish and x.numeric and all({"share", "attack.gamma"} <= row.keys() for row in rows)):
         return None
 
     def follows(column: str) -> bool:
-        return all(isclose(row[column], row[x.axis.key], abs_tol=_ROUNDING) for row in rows)
+        return all(isclose(results_of(row)[column], row[x.axis.key], abs_tol=_ROUNDING) for row in rows)
 
-    shares, gammas = {row["share"] for row in rows}, {row["attack.gamma"] for row in rows}
+    shares, gammas = {results_of(row)["share"] for row in rows}, {row["attack.gamma"] for row in rows}
     if follows("share") and len(gammas) == 1:
         return threshold_share(gammas.pop())
     if follows("attack.gamma") and len(shares) == 1:

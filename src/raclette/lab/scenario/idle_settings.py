@@ -19,8 +19,10 @@ def seed_notes(scenario: Scenario, rows: Sequence[Row]) -> list[str]:
 
 
 def sweep_notes(runs: Iterable[tuple[Scenario, Row]], keys: Sequence[str]) -> list[str]:
-    """Return the notes on a sweep over `keys`. They include empty shares, which a run names in its summary."""
-    return gather([(row, [*_empty_shares(scenario, row), *_of_run(scenario, row)]) for scenario, row in runs], keys)
+    """Return the notes on a sweep over `keys`. They include what a single run names in its summary."""
+    from raclette.lab.sweep.results import results_of
+
+    return gather([(row, _of_swept_run(scenario, results_of(row))) for scenario, row in runs], keys)
 
 
 def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) -> list[str]:
@@ -37,8 +39,11 @@ def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) 
     return found
 
 
-def _empty_shares(scenario: Scenario, row: Row) -> Iterator[str]:
-    return say_empty_shares(resolve_finished(scenario, [row["seed"]]))
+def _of_swept_run(scenario: Scenario, row: Row) -> Iterator[str]:
+    if row.get("beyond"):
+        yield f"The liars exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
+    yield from say_empty_shares(resolve_finished(scenario, [row["seed"]]))
+    yield from _of_run(scenario, row)
 
 
 def _of_run(scenario: Scenario, row: Row) -> Iterator[str]:

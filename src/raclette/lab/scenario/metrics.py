@@ -48,8 +48,8 @@ def _of_whole_nodes(of: Measure) -> Measure:
 
 
 def _of_all_blocks(of: Measure) -> Measure:
-    """Restrict a measure to records that have all blocks: that of voting engines has only the decided ones."""
-    return lambda report, record: of(report, record) if record.by_node else None
+    """Restrict a measure to records that have all blocks."""
+    return lambda report, record: of(report, record) if record.has_all_blocks else None
 
 
 def _after_warm_up(of: Measure) -> Measure:
@@ -63,7 +63,7 @@ def _unfinished(report: Report, record: RunRecord) -> int | None:
 
 
 def _stale(report: Report, record: RunRecord) -> int:
-    return sum(not block.canonical for block in measures.decided_blocks(record))
+    return len(measures.stale_blocks(record))
 
 
 def _made(report: Report, record: RunRecord) -> int:
@@ -82,7 +82,8 @@ def _liars_blocks(report: Report, record: RunRecord) -> float | None:
 def _per_block(key: Literal["messages", "bytes"]) -> Measure:
     def of(report: Report, record: RunRecord) -> float | None:
         if record.traffic:
-            return _ratio(record.traffic[("messages", "bytes").index(key)], len(measures.chain_blocks(record)))
+            found = measures.traffic_per_block(record)
+            return None if found is None else found[("messages", "bytes").index(key)]
         # Only totals are known, and the block relay has none.
         return _ratio(sum(report[key].values()), report["height"]) if report[key] and not record.warm_up else None
 
@@ -128,7 +129,7 @@ _WHOLE_RUN = "nothing"
 _ALL = (
     Metric(
         "height", "blocks on the chain", "blocks",
-        "blocks on the chain of all honest nodes that run at the end",
+        "blocks on the shortest chain of the honest nodes that run at the end; after a lasting fork they share fewer",
         _WHOLE_RUN,
         lambda report, _: report["height"], "both",
     ),
@@ -166,8 +167,8 @@ _ALL = (
     ),
     Metric(
         "finality-p50", "median time to finality", "ms",
-        "from a block's proposal until it is final at a node, over blocks and honest nodes: the shortest time within "
-        "which more than half are, with blocks that are not final yet censored",
+        "from a block's proposal until it is final at a node, over heights and honest nodes: the shortest time within "
+        "which more than half are, with proposed heights that are not final yet censored",
         "warm-up; the wait in the mempool; nodes that are down at the end",
         _finality(50),
     ),
@@ -327,7 +328,7 @@ _ALL = (
         "evidence", "proofs of misbehaviour", "proofs",
         "proofs of misbehaviour at the node that has most",
         _WHOLE_RUN,
-        _of_whole_nodes(lambda report, _: report["evidence"]),
+        _of_whole_nodes(lambda report, _: report.get("evidence")),
     ),
 )  # fmt: skip
 METRICS: Mapping[str, Metric] = {metric.name: metric for metric in _ALL}

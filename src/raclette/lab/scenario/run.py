@@ -104,6 +104,8 @@ def run_seed(
         }
         found = replace(found, agreed=False, violations=[nothing])
     report = found.to_json()
+    if kept is not None and resolved.beyond:
+        kept.conditions.caveats.append(resolved.beyond)
     race = scenario.fidelity == "instant"
     metrics = measure(scenario.metrics, report, kept, race=race) if kept is not None else {}
     course = follow(kept) if kept is not None and not race else RunAnalysis()

@@ -20,6 +20,8 @@ from raclette.version import UNIDENTIFIED, software
 
 Row: TypeAlias = dict[str, Any]
 JOURNAL, TABLE, SHEET, PLAN = "rows.jsonl", "results.parquet", "results.csv", "sweep.json"
+# Prefix of a result that has the name of a swept value.
+RESULT = "result."
 
 
 class Journal:
@@ -172,6 +174,17 @@ def read_rows(path: Path) -> list[Row]:
 
     rows: list[Row] = pq.read_table(path).to_pylist()
     return rows
+
+
+def beside_values(values: Mapping[str, Any], results: Mapping[str, Any]) -> Row:
+    """Join a run's swept values and its results. A result with the name of such a value becomes `result.NAME`."""
+    return {**values, **{RESULT + name if name in values else name: value for name, value in results.items()}}
+
+
+def results_of(row: Mapping[str, Any]) -> Row:
+    """Undo `beside_values` for a reader of results: each has its own name, in place of a swept value."""
+    displaced = {name.removeprefix(RESULT): value for name, value in row.items() if name.startswith(RESULT)}
+    return {**row, **displaced}
 
 
 def flat(report: Mapping[str, Any], prefix: str = "") -> Row:

@@ -21,7 +21,7 @@ from queue import Empty, SimpleQueue
 from typing import Any
 
 from raclette.lab.sweep.plan import Cell, Plan
-from raclette.lab.sweep.results import Journal, Row
+from raclette.lab.sweep.results import Journal, Row, beside_values
 from raclette.lab.workers import Died, Workers
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.measured_code import MeasuredCode
@@ -243,7 +243,7 @@ def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
         found = run(scenario, cell.values, cell.seed)
     except Exception:
         return _failed(cell, traceback.format_exc())
-    return _head(cell) | {"error": ""} | found
+    return beside_values(_head(cell), {"error": ""} | found)
 
 
 def _head(cell: Cell) -> Row:

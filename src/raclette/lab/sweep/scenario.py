@@ -15,6 +15,8 @@ from raclette.sim.simulate import SimReport
 
 # Keys that do not distinguish the runs of a sweep.
 _WORDS = {"title", "about", "variables", "seeds"}
+# Columns that tell the runs apart, or say how they ended.
+_VERDICTS = {"cell", "error", "agreed", "as_expected", "violated"}
 
 
 def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> Row:
@@ -39,7 +41,9 @@ def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, 
 
 
 def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]], Scenario]) -> None:
-    """Raise ConfigError for an axis that does not change the run."""
+    """Raise ConfigError for an axis that does not change the run, or whose name a sweep needs for its verdicts."""
+    for key in (key for axis in axes for key in axis.keys if key in _VERDICTS):
+        raise ConfigError(f"--over {key}: a sweep has a column of that name; give the variable another name")
     first = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
         runs = [scenario_of(first | dict(pairs)).model_dump(exclude=_WORDS) for pairs in axis.settings()[:2]]

@@ -18,11 +18,13 @@ from raclette.lab.testbed.verdicts import Verdicts
 from raclette.ledgers.samples import sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of, find_protocol
-from raclette.sim.censored_waits import Waits
-from raclette.sim.config import SimConfig, demand_of, make_alloc, workload_parameters
+from raclette.sim import measures
+from raclette.sim.config import SimConfig, demand_of, make_alloc, protocol_parameters, workload_parameters
 from raclette.sim.faults import quiet_from
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, stretch_of
+from raclette.sim.simulate import conditions_of
+from raclette.sim.world import node_ids
 from raclette.wallet.client import RpcError, Unreachable
 
 # Interval between checks of whether the network has settled.
@@ -61,7 +63,7 @@ async def run_on_processes(
         observers=config.observers,
         protocol=config.protocol,
         ledger=config.ledger,
-        parameters=dict(config.parameters),
+        parameters=_simulated_parameters(config),
         ledger_parameters=workload_parameters(config, config.accounts),
         alloc=make_alloc(config),
         wires=wires,
@@ -74,6 +76,12 @@ async def run_on_processes(
             network = LocalNetwork(plan)
         async with network:
             return await _Runner(config, network, wires, progress).run()
+
+
+def _simulated_parameters(config: SimConfig) -> dict[str, Any]:
+    """Return the parameters of the simulator's genesis, since a local network has defaults of its own."""
+    resolved = protocol_parameters(config, node_ids(config.nodes, config.seed))
+    return {key: value for key, value in resolved.items() if key != "validators"} | dict(config.parameters)
 
 
 class _Runner:
@@ -95,6 +103,7 @@ class _Runner:
             honest=[True] * config.nodes,
             power=[1] * config.nodes,
             faults=[stretch_of(fault) for fault in applied(config, emulates=wires.emulates).faults],
+            conditions=conditions_of(applied(config, emulates=wires.emulates), network.genesis),
         )
         self._seen = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
         load = config.workload
@@ -126,7 +135,8 @@ class _Runner:
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
         await count_frames(self._network.nodes, self._record)
         self._record.orders = self._clients.orders()
-        return RunResult(await self._report(verdicts), self._seen.finish())
+        self._seen.finish()
+        return RunResult(await self._report(verdicts), self._record)
 
     async def _wait(self, config: SimConfig) -> str:
         """Wait until the scenario has ended and settled, or timed out; return what is still missing."""
@@ -187,7 +197,7 @@ class _Runner:
     async def _report(self, verdicts: Verdicts) -> dict[str, Any]:
         config, record = self._config, self._record
         lowest = min((self._seen.head(i) for i in range(record.nodes)), key=lambda b: record.blocks[b].height)
-        waits = Waits.of(record.orders, self._seen.now)
+        waits = measures.latencies(record)
         head = record.blocks[lowest]
         carried: Mapping[str, int] = {}
         if self._wires.emulates:

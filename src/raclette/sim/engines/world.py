@@ -316,7 +316,11 @@ class EngineLoop:
         node.chain.adopt(effect.block_hash)
         self._adopted = True
         if not node.engine.needs_certificate:
-            self._settle(node, node.chain.head)
+            header: Header | None = node.chain.head
+            # A reorganisation adopts several blocks at once.
+            while header is not None and header.number and not self._has_settled(node, header):
+                self._settle(node, header)
+                header = node.chain.header(header.parent_hash)
 
     def _finalize(self, node: Node, effect: Finalize) -> None:
         node.chain.finalize(effect.block_hash, effect.certificate)
@@ -325,6 +329,9 @@ class EngineLoop:
 
     def _certify(self, node: Node, effect: Certify) -> None:
         node.chain.keep_certificate(effect.block_hash, effect.certificate)
+
+    def _has_settled(self, node: Node, header: Header) -> bool:
+        return header.hash in self.settled and self.settled[header.hash][node.index] >= 0
 
     def _settle(self, node: Node, header: Header) -> None:
         times = self.settled.get(header.hash)

@@ -9,6 +9,7 @@ from rich.text import Text
 
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim import measures
 from raclette.sim.host import Host
 from raclette.sim.record import NEVER, RunRecord
 from raclette.sim.world import World
@@ -132,12 +133,12 @@ def status_line(record: RunRecord, now: int, events: int) -> Text:
     executed = sum(1 for order in record.orders if order.executed != NEVER)
     best = max((record.blocks[change.block].height for change in record.heads[-record.nodes :]), default=0)
     beside = len(record.blocks) - 1 - best
-    waits = record.times_to_finality()
+    final = measures.finalities(record).percentile(50)
     parts = [f"{now / SECOND:,.2f} s", f"{events:,} events", f"height {best:,}"]
     if beside > 0:
         parts.append(f"{beside:,} blocks beside it")
-    if waits:
-        parts.append(f"final after {waits[len(waits) // 2] / MILLISECOND:,.0f} ms")
+    if final is not None:
+        parts.append(f"final after {final / MILLISECOND:,.0f} ms")
     if executed:
         parts.append(f"{executed:,} executed")
     return Text("   ".join(parts), style="bold")

@@ -86,10 +86,11 @@ def _heard(said: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int,
 
 def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int) -> list[Wait]:
     """Run whole nodes and return each transaction's wait."""
-    from raclette.lab.compare.finality import FinalWatch
+    from raclette.sim import measures
     from raclette.sim.config import SimConfig, Workload
     from raclette.sim.models import NetworkSpec
-    from raclette.sim.simulate import Simulation, view_of
+    from raclette.sim.record import NEVER
+    from raclette.sim.simulate import Simulation
 
     hybrid = protocol == "hybrid"
     parameters: dict[str, int | str] = {"block_interval_s": interval_s, "difficulty_rule": "fixed"}
@@ -109,15 +110,14 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
         duration=count * apart + (0 if hybrid else 8 * DEPTH * interval_s * SECOND),
         fsync_us=round(FSYNC_MS * 1000),
     )
-    simulation = Simulation(config)
-    watch = FinalWatch(view_of, 0 if hybrid else DEPTH)
-    simulation.world.observers.append(watch)
+    simulation = Simulation(config, record=True)
     report = simulation.run()
-    if not report.agreed or len(watch.final_at) < count:
-        raise InvariantBroken(f"{len(watch.final_at)} of {count} transactions are final: {report.violations}")
-    begun = [submitted for submitted, _ in simulation.clients.spans()]
+    assert simulation.record is not None
+    orders = measures.confirmations(simulation.record, 0 if hybrid else DEPTH)
+    waits = [(final - start) / MILLISECOND for start, final in orders if final != NEVER]
+    if not report.agreed or len(waits) < count:
+        raise InvariantBroken(f"{len(waits)} of {count} transactions are final: {report.violations}")
     raws = simulation.clients.raws
-    waits = [(watch.final_at[raw] - start) / MILLISECOND for start, raw in zip(begun, raws, strict=True)]
     predicted = _predict(simulation, raws) if hybrid else [0] * count
     return [Wait(*pair) for pair in zip(waits, predicted, strict=True)]
 
@@ -335,5 +335,7 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "blocks of nakamoto's chain", 200, 50, 10_000, quick=100, whole=True),
     ),
     run=run,
+    departures=f"a fixed difficulty, each row's block interval, committee_size = {SEATS} "
+    f"and stable_depth = {STABLE_DEPTH}",
     follows="fruits",
 )
