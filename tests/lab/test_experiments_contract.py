@@ -174,3 +174,23 @@ def test_registry_lists_experiments_of_protocols_after_those_they_follow() -> No
         *("chain-quality", "fruits", "responsiveness", "hybrid-fraction", "pbft-messages", "hops", "uplinks"),
         *("committee", "senate-seats", "grinding", "ballot-quorum"),
     ]
+
+
+@pytest.mark.slow
+def test_experiment_names_its_departures_in_notes_and_figure() -> None:
+    experiment = next(one for one in experiments() if one.id == "pbft-messages")
+    result = experiment.result(experiment.settings({"n": "4"}, quick=True), lambda done, what: None)
+    assert "pipeline = 1" in result.notes[-1]
+    assert [figure.footnotes[-1] for figure in result.figures] == [result.notes[-1]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("version", "verdict"), [("2", "unjudged"), ("1", "pass")])
+def test_ballot_quorum_promises_safety_only_by_the_bound_of_its_version(version: str, verdict: str) -> None:
+    """One liar of four has a fifth of the stake, which is too much for a new network with a quorum of 2/3."""
+    experiment = next(one for one in experiments() if one.id == "ballot-quorum")
+    chosen = {"nodes": "4", "liars": "1", "quorum": "2/3", "blocks": "5", "voting_version": version}
+    result = experiment.result(experiment.settings(chosen), lambda done, what: None)
+    assert result.rows[0].verdict == verdict
+    assert f"have voting version {version}" in result.notes[0]
+    assert "quorum of 4/5 in version 2" in result.figures[0].caption

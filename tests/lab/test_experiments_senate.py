@@ -3,10 +3,12 @@
 import pytest
 
 from raclette.lab.experiments import find, no_progress
-from raclette.lab.experiments.contract import PASS
+from raclette.lab.experiments.contract import FAIL, PASS
 from raclette.lab.experiments.statistics import binomial_tolerance
+from raclette.primitives.hashing import sha256
 from raclette.protocols.senate.lab.experiments.grinding import abstaining, leading
 from raclette.protocols.senate.lab.experiments.seats import chi_square_point
+from raclette.protocols.senate.statements import Statements
 
 
 @pytest.mark.slow
@@ -42,3 +44,11 @@ def test_the_points_of_chi_square_are_those_of_the_tables() -> None:
 def test_abstaining_gains_almost_nothing_with_tiny_stake() -> None:
     assert abstaining(0.01, 21)["seats"][0] < 0.001 < abstaining(0.3, 21)["seats"][0] < 0.06
     assert leading(0.01, 21)["seats"][0] < 0.005 < abstaining(0.3, 21)["seats"][0] < leading(0.3, 21)["seats"][0] < 0.1
+
+
+@pytest.mark.slow
+def test_grinding_fails_if_the_seed_depends_on_the_block(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Statements, "seed_after", lambda statements, header: sha256(header.hash))
+    experiment = find("grinding")
+    result = experiment.run(experiment.settings({"heights": "150"}, quick=True), no_progress)
+    assert next(row for row in result.rows if row.quantity == "share of seats, contents").verdict == FAIL

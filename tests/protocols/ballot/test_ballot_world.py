@@ -70,7 +70,7 @@ def test_ballot_recovers_votes_and_candidates_after_all_voters_crash() -> None:
 @pytest.mark.long
 def test_ballot_two_thirds_quorum_loses_no_block_in_partition() -> None:
     """The world of the experiment `ballot-quorum`, for ten blocks."""
-    share = liar_share(12, 2)
+    share = liar_share(12, 2, 1)
 
     def found(quorum: Fraction) -> Any:
         config = config_of(quorum, nodes=12, liars=2, faults=share, apart=6, blocks=10, seed=1)

@@ -170,7 +170,7 @@ def _carry_out(
     with progress_bar() as bars:
         bar = bars.add_task(experiment.id, total=1.0)
         try:
-            result = experiment.run(
+            result = experiment.result(
                 settings, lambda done, what: bars.update(bar, completed=done, description=f"{experiment.id}: {what}")
             )
         except KeyboardInterrupt:
@@ -218,14 +218,14 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
 
 
 def _answer(result: "Result") -> str:
-    """Return a sentence on whether the results match the papers."""
+    """Return a sentence on whether the results match their references."""
     judged = [row for row in result.rows if row.verdict != "unjudged"]
     failed = [row for row in judged if row.verdict == "fail"]
     if not judged:
-        return f"{len(result.rows)} values were simulated; no paper has any to compare them with."
+        return f"{len(result.rows)} values were simulated; no reference has any to compare them with."
     if not failed:
-        return f"That holds here: all {len(judged)} values that were simulated are where the papers say."
-    return f"Not here: {len(failed)} of {len(judged)} values that were simulated are elsewhere than the papers say."
+        return f"That holds here: all {len(judged)} values that were simulated agree with their references."
+    return f"Not here: {len(failed)} of {len(judged)} values that were simulated contradict their references."
 
 
 def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> None:
@@ -243,5 +243,5 @@ def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> 
 def _cells(row: "Row") -> tuple[str, ...]:
     at = ", ".join(f"{name} {value:g}" for name, value in row.parameters.items())
     published = "-" if row.published is None else f"{row.published:,.6g}"
-    published += f" ({row.origin})" if row.origin in ("own", "unchecked") else ""
+    published += f" ({row.origin})" if row.origin in ("own", "unchecked", "bound") else ""
     return row.quantity, at, f"{row.simulated:,.6g}", published, f"{row.tolerance:.2g}", row.verdict

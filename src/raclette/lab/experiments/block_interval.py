@@ -139,4 +139,5 @@ EXPERIMENT = Experiment(
         ),
     ),
     run=run,
+    departures=f"a fixed difficulty, block_interval_s = {_INTERVAL_S}, and a time_refresh_ms of an hour",
 )

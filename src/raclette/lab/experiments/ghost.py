@@ -232,4 +232,5 @@ EXPERIMENT = Experiment(
         Parameter("runs", "races", 8, 2, 1_000, quick=4, whole=True),
     ),
     run=run,
+    departures="the fork_choice that each row names",
 )

@@ -194,4 +194,6 @@ EXPERIMENT = Experiment(
         Parameter("delay_ms", "delay of every message (ms)", 10, 1, 1_000, whole=True),
     ),
     run=run,
+    departures="timeouts of minutes, or those that a row with dead leaders states in delays, "
+    "and for mysticeti pace_ms = 0 and another number of leaders",
 )

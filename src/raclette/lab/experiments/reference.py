@@ -51,12 +51,12 @@ _BESIDE = ("hops", "uplinks")
 _BESIDE_HEAD = """
 ## HotStuff-2 and Mysticeti beside their papers
 
-Figures are for {n} replicas, in this order; a single figure applies to all. Times are in message delays.
-Delta and Mysticeti's leader timeout are {patience} delays. A slope of -1 means that doubling the replicas halves
-the throughput. Delays, messages and signatures leave out Mysticeti's first round, which is empty here (MYS-38).
+A row's figures are for its numbers of replicas, in this order; a single figure applies to all. Times are in message
+delays. Delta and Mysticeti's leader timeout are {patience} delays. A slope of -1 means that doubling the replicas
+halves the throughput. Delays, messages and signatures leave out Mysticeti's first round, which is empty here (MYS-38).
 
-| quantity | paper | Raclette | tolerance |
-|---|---|---|---|
+| quantity | replicas | paper | Raclette | tolerance |
+|---|---|---|---|---|
 """
 
 
@@ -112,8 +112,7 @@ def beside(results: Sequence[tuple[Experiment, Result]]) -> str:
     for row in rows:
         dead = row.parameters.get("dead")
         groups.setdefault(f"{row.quantity}{f', {dead} dead' if dead else ''}", []).append(row)
-    sizes = sorted({int(row.parameters["n"]) for row in rows if "dead" in row.parameters})
-    head = _BESIDE_HEAD.format(n=", ".join(map(str, sizes)), patience=PATIENCE)
+    head = _BESIDE_HEAD.format(patience=PATIENCE)
     return head + "".join(map(_beside, groups, groups.values())) if rows else ""
 
 
@@ -121,7 +120,8 @@ def _beside(name: str, rows: Sequence[Row]) -> str:
     limit = "at most " if rows[0].origin == "bound" and rows[0].parameters else ""
     columns = ([row.published or 0.0 for row in rows], [row.simulated for row in rows], [row.tolerance for row in rows])
     paper, here, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
-    return f"| {name} | {limit}{paper} | {here} | {tolerance} |\n"
+    sizes = ", ".join(f"{row.parameters['n']:g}" for row in rows if "n" in row.parameters) or "all"
+    return f"| {name} | {sizes} | {limit}{paper} | {here} | {tolerance} |\n"
 
 
 def _digits(value: float) -> str:
@@ -194,7 +194,7 @@ def run_all(say: Callable[[str], None]) -> list[tuple[Experiment, Result]]:
     results = []
     for experiment in experiments():
         say(experiment.id)
-        results.append((experiment, experiment.run(experiment.settings({}, seed=SEED), no_progress)))
+        results.append((experiment, experiment.result(experiment.settings({}, seed=SEED), no_progress)))
     return results
 
 

@@ -120,4 +120,5 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "full blocks per proposer", 20, 1, 1_000, quick=10, whole=True),
     ),
     run=run,
+    departures="timeouts of minutes, and for mysticeti pace_ms = 0",
 )

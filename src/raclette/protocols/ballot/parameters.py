@@ -126,7 +126,8 @@ class Parameters(ProtocolParameters):
         if not self.needed.is_at_least(1, 2):
             yield (
                 f"quorum {self.quorum}: blocks are never final and a partition can fork the chain, for good after some "
-                "hundred blocks; quorum 2/3 is safe, but halts unless more than two thirds of the stake are online"
+                "hundred blocks; quorum 2/3 is safe while at most a ninth of the stake lies, but halts unless more "
+                "than two thirds of the stake are online"
             )
         if self.voting_version == 1:
             yield (

@@ -1,8 +1,9 @@
 """Experiment: forks and double spends of the ballot protocol by quorum.
 
-Below one half, both sides of a partition elect chains, and one is reverted. From one half on, two certificates share
-more than 2q - 1 of the weight, so a fork needs that much Byzantine weight. Whole nodes run with a partition every
-minute and liars that vote and pay twice; each chain is then audited by re-execution from genesis.
+Below one half, both sides of a partition elect chains, and one is reverted. From one half on, a new network (voting
+version 2) tolerates liars of (2q - 1) / 3 of the stake. Version 1 tolerates 2q - 1 of the weight if `faults` is raised
+to that, but a split vote can then stall it. Whole nodes run with a partition every minute and liars that vote and pay
+twice; each chain is then audited by re-execution from genesis.
 """
 
 from collections.abc import Sequence
@@ -46,21 +47,29 @@ def run(settings: Settings, progress: Progress) -> Result:
             below_half += found
     if below_half:
         rows.append(_low_forks(settings, below_half))
-    share = liar_share(nodes, liars)
-    notes = (
-        f"The {liars} liars have {share} of the weight; by theory forks end at q = {(1 + share) / 2}.",
-        f"Runs that did not go on to the end: {stalled}. By theory splits are overcome from {(1 + 3 * share) / 2} on.",
-    )
+    notes = (_conditions(settings), f"Runs that did not go on to the end: {stalled}.")
     return Result(tuple(rows), (_figure(settings, rows),), notes)
+
+
+def _conditions(settings: Settings) -> str:
+    """Name the runs' voting version, and the bound of each version."""
+    is_new = settings.whole("voting_version") == 2
+    runs = "2, as a new network does" if is_new else "1 with `faults` raised to the liars' weight, unlike a new network"
+    return (
+        f"These runs have voting version {runs}. With these liars, forks end at a quorum of {safe_quorum(settings, 2)} "
+        f"in version 2, which is (1 + 3f) / 2. In version 1 with a raised `faults` they end at "
+        f"{safe_quorum(settings, 1)}, which is (1 + f) / 2."
+    )
 
 
 def _one(settings: Settings, quorum: Fraction, number: int) -> Found:
     nodes, liars = settings.whole("nodes"), settings.whole("liars")
+    faults = min(liar_share(nodes, liars, 1), max(Fraction(0), 2 * quorum - 1))
     config = config_of(
         quorum,
         nodes=nodes,
         liars=liars,
-        faults=min(liar_share(nodes, liars), max(Fraction(0), 2 * quorum - 1)),
+        faults=faults if settings.whole("voting_version") == 1 else None,
         apart=nodes // 2,
         blocks=settings.whole("blocks"),
         seed=point_seed(settings.seed, float(quorum), number),
@@ -68,17 +77,17 @@ def _one(settings: Settings, quorum: Fraction, number: int) -> Found:
     return Spenders(config, settings.wholes("confirmations")).found()
 
 
-def liar_share(nodes: int, liars: int) -> Fraction:
-    """Return the weight share of liars with middle stakes."""
-    weights = [band_weight(place, nodes) for place in range(nodes)]
+def liar_share(nodes: int, liars: int, version: int) -> Fraction:
+    """Return the weight share of liars with middle stakes: by bands in voting version 1, and else by stake."""
+    weights = [band_weight(place, nodes) if version == 1 else 1 + place for place in range(nodes)]
     first = (nodes - liars) // 2
     return Fraction(sum(weights[first : first + liars]), sum(weights))
 
 
-def is_safe(settings: Settings, quorum: Fraction) -> bool:
-    """Return whether BAL-24 rules out reorganisations."""
-    share = liar_share(settings.whole("nodes"), settings.whole("liars"))
-    return quorum >= HALF and share <= 2 * quorum - 1
+def safe_quorum(settings: Settings, version: int) -> Fraction:
+    """Return the quorum from which BAL-48, or BAL-24 in voting version 1, rules out reorganisations."""
+    share = liar_share(settings.whole("nodes"), settings.whole("liars"), version)
+    return (1 + (share if version == 1 else 3 * share)) / 2
 
 
 def _point(settings: Settings, quorum: Fraction, found: Sequence[Found]) -> list[Row]:
@@ -139,8 +148,8 @@ def _rate(
     """
     trials = sum(tried)
     share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, tried)) if trials else (0.0, 1.0)
-    if is_safe(settings, quorum):
-        grounds = "two certificates would share an honest voter"
+    if quorum >= safe_quorum(settings, settings.whole("voting_version")):
+        grounds = "the liars are within what this quorum tolerates"
         return bound(
             quantity,
             at,
@@ -167,8 +176,7 @@ def _rate(
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
-    share = liar_share(settings.whole("nodes"), settings.whole("liars"))
-    edge = float((1 + share) / 2)
+    edges = {version: float(safe_quorum(settings, version)) for version in (2, 1)}
     deep = [
         points(f"paid twice after {confirmations}", having(rows, spends(confirmations)), "quorum", series=1 + place)
         for place, confirmations in enumerate(settings.wholes("confirmations"))
@@ -181,26 +189,30 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         [
             points("blocks given up", having(rows, FORKS), "quorum", series=0),
             *deep,
-            Line("safe from here on", (edge, edge), (0, 0.5), dashed=True, series=4),
+            *(
+                Line(f"bound of version {version}", (edge, edge), (0, 0.5), dashed=True, series=6 - version)
+                for version, edge in edges.items()
+            ),
         ],
         caption="Points: part of the adopted blocks that were given up, and of the double spends that succeed against "
         "a merchant who waits for so many confirmations, with 95 % intervals. The network is cut in two halves for "
-        "half of the time. Dashed: (1 + the liars' share of the weight) / 2.",
+        f"half of the time. {_conditions(settings)}",
     )
 
 
 EXPERIMENT = Experiment(
     id="ballot-quorum",
     title="Forks and double spends as the quorum of a vote grows",
-    claim="With Byzantine weight f, a quorum of (1 + f) / 2 prevents reorganisations; one below 1/2 does not.",
+    claim="With Byzantine stake f, a new network needs a quorum of (1 + 3f) / 2 against forks; one below 1/2 has them.",
     papers=(SAFETY,),
     parameters=(
         Parameter("quorum", "part that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)),
         Parameter("nodes", "voters, each with another stake", 12, 4, 100, whole=True),
-        Parameter("liars", "of them, who vote twice and pay twice", 2, 1, 33, whole=True),
+        Parameter("liars", "of them, who vote twice and pay twice", 1, 1, 33, whole=True),
         Parameter("blocks", "length of each chain", 110, 5, 10_000, quick=40, whole=True),
         Parameter("confirmations", "after which a merchant delivers", (1, 3), 1, 50, whole=True),
         Parameter("runs", "chains for each quorum", 1, 1, 100, whole=True),
+        Parameter("voting_version", "2 is that of a new network", 2, 1, 2, whole=True),
     ),
     run=run,
 )

@@ -62,9 +62,13 @@ class Found:
 
 
 def config_of(
-    quorum: Fraction, *, nodes: int, liars: int, faults: Fraction, apart: int, blocks: int, seed: int
+    quorum: Fraction, *, nodes: int, liars: int, apart: int, blocks: int, seed: int, faults: Fraction | None = None
 ) -> SimConfig:
-    """Configure a run that cuts off `apart` random nodes in each period. `faults`: the assumed Byzantine weight."""
+    """Configure a run that cuts off `apart` random nodes in each period.
+
+    With `faults`, the assumed Byzantine weight, it has voting version 1; otherwise a new network's parameters.
+    """
+    earlier = {} if faults is None else {"faults": f"{faults.numerator}/{faults.denominator}", "voting_version": 1}
     random = Random(seed, _STREAM_PARTS)
     horizon = blocks * SECONDS_PER_BLOCK * SECOND
     cuts: list[Fault] = []
@@ -79,11 +83,7 @@ def config_of(
         nodes=nodes,
         seed=seed,
         network="wan",
-        parameters={
-            "quorum": f"{quorum.numerator}/{quorum.denominator}",
-            "faults": f"{faults.numerator}/{faults.denominator}",
-            "voting_version": 1,  # the bound on liars that is measured here is that of one phase
-        },
+        parameters={"quorum": f"{quorum.numerator}/{quorum.denominator}", **earlier},
         accounts=nodes,
         balances=tuple(SAMPLE_BALANCE * (1 + place) for place in range(nodes)),
         workload=Workload(count=0),

@@ -44,6 +44,7 @@ _WINDOW = RECENCY * _DEPTH
 # A hoard is published so early that blocks have room for it.
 _HOARD = _WINDOW - 2 * _DEPTH
 _GAMMA = 1.0
+_ON_NODES = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4}
 _STREAM_BLOCKS, _STREAM_FRUITS = 11_000, 12_000
 # Of the bisection.
 _STEPS = 9
@@ -246,7 +247,7 @@ def _forks(seed: int, liars: int) -> bool:
         protocol="hybrid",
         nodes=7,
         seed=seed,
-        parameters={"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4},
+        parameters=_ON_NODES,
         workload=Workload(count=40, interval=SECOND // 5),
         liars={node: LiarSpec.of("equivocate", lie_percent=100, open_percent=0) for node in range(liars)},
         duration=9 * SECOND,
@@ -286,7 +287,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="hybrid-fraction",
     title="Byzantine hash power that hybrid consensus tolerates",
-    claim="Committees elected by blocks fail at 1/4 of the hash power, those elected by fruits near 1/3.",
+    claim="Half of all large committees fail at 1/4 of the hash power if blocks elect them, near 1/3 if fruits do.",
     papers=(HYBRID, IMPOSSIBLE, BACKBONE),
     parameters=(
         Parameter(
@@ -299,5 +300,7 @@ EXPERIMENT = Experiment(
         Parameter("runs", "runs of whole nodes; 0: none", 6, 0, 1_000, quick=3, whole=True),
     ),
     run=run,
+    departures="the committee sizes of each row, of which a genesis allows 128; whole nodes have "
+    + ", ".join(f"{key} = {value}" for key, value in _ON_NODES.items()),
     follows="responsiveness",
 )

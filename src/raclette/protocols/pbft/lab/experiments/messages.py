@@ -137,5 +137,6 @@ EXPERIMENT = Experiment(
         Parameter("delay_ms", "delay of every message (ms)", 10, 1, 1_000, whole=True),
     ),
     run=run,
+    departures=", ".join(f"{key} = {value:,}" for key, value in _PARAMETERS.items()),
     follows="hybrid-fraction",
 )

@@ -12,6 +12,7 @@ The random functions are ideal; all else is the protocol's code.
 from collections.abc import Callable
 from math import log, sqrt
 
+from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.statistics import SIGMAS, bound, compare, ends
@@ -21,7 +22,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import IdealSignatures, Lot, digest_of
 from raclette.protocols.senate.lottery import Ticket, make_ticket
 from raclette.protocols.senate.seats import Senate
-from raclette.protocols.senate.statements import Statements
+from raclette.protocols.senate.statements import Extra, Statements
 
 DESIGN = Paper("Leader selection in proof of stake (design D)", "seed and lottery")
 HASHED = Paper("TrueChain, election seeded by block hashes", "mutant S3 of the catalogue")
@@ -61,21 +62,26 @@ class Race:
             ordered.insert(place, ticket)
         return ordered
 
-    def seed_by(self, director: bytes) -> bytes:
-        """Return the next seed if `director` writes the block."""
-        alpha = self.statements.seed_alpha(self.height, self.seed)
-        return sha256(Lot(director, alpha, self.world.lot(director, alpha)).output)
+    def seed_by(self, director: bytes, version: bytes | None = None) -> bytes:
+        """Return the protocol's next seed if `director` writes the block, with these contents."""
+        lot = self.world.lot(director, self.statements.seed_alpha(self.height, self.seed))
+        extra = Extra(director, self.seed, lot, lot, bytes(32)).encode()
+        contents = version or bytes(32)
+        header = Header(
+            parent_hash=self.parent, number=self.height, timestamp=0, extra_data=extra, transactions_root=contents
+        )
+        return self.statements.seed_after(header)
 
     def versions(self) -> list[bytes]:
         """Return the hashes of the blocks that a director may try."""
         return [sha256(self.parent + number.to_bytes(4, "big")) for number in range(self.tries)]
 
     def contents(self) -> bool:
-        """Advance one height, varying the block; all versions give the same seed and tickets."""
+        """Advance one height, varying the block, and keeping the version whose seed gives most seats."""
         best = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
         is_ours = best.director[0] < self.names
-        seeds = [self.seed_by(best.director) for _ in (self.versions() if is_ours else [b""])]
-        self.seed = max(seeds, key=self.seats_of)
+        seeds = [self.seed_by(best.director, version) for version in (self.versions() if is_ours else [None])]
+        self.seed = max(dict.fromkeys(seeds), key=self.seats_of)
         return is_ours
 
     def abstain(self) -> bool:
