@@ -14,7 +14,9 @@ from raclette.lab.compare.choice_picture import draw
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, listed
+from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
+from raclette.sim.config import Workload
 
 # Latencies that differ by less than this factor count as equal, however narrow their intervals are.
 TIE = 1.05
@@ -98,7 +100,7 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     excess = f" One liar is more than {listed(beyond)} can tolerate there." if beyond else ""
     return (
         f"Faults were run with {troubles[0].place}, at one transaction a second; a crashed leader was down for "
-        f"{TROUBLED // 3} s.{excess}"
+        f"{TROUBLED // 3} s, and a client tried another node after {Workload().patience // SECOND} s.{excess}"
     )
 
 
