@@ -2,7 +2,10 @@
 
 import asyncio
 import socket
+import threading
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -14,10 +17,12 @@ from waiting import elapse, run_steadily, stand_still
 
 from raclette.exams.transport import Listener
 from raclette.live.deadlines import patient_timeout
+from raclette.live.transport import name_lookups
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.dialer import DIALS_AT_ONCE, Dialer
 from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.link import Link
+from raclette.live.transport.name_lookups import NameLookups, Unresolved
 from raclette.live.transport.tls import context_for
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.primitives.units import SECOND
@@ -47,17 +52,16 @@ def test_transport_tries_each_ip_address_of_a_host_name(monkeypatch: pytest.Monk
     """The first address accepts connections and never answers, as when a firewall drops IPv6 traffic."""
 
     async def story() -> None:
-        loop = asyncio.get_running_loop()
         peer, own = transport_for(1), transport_for(2, limits=replace(FAST, handshake_timeout=SECOND // 10))
         await peer.start(Listener())
         await own.start(Listener())
         places = [(host, peer.port) for host in (OTHER_LOOPBACK, "127.0.0.1")]
 
-        async def find(*_: object, **__: object) -> list[Any]:
+        def find(*_: object, **__: object) -> list[Any]:
             return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", place) for place in places]
 
         with socket.create_server(places[0]):
-            monkeypatch.setattr(loop, "getaddrinfo", find)
+            monkeypatch.setattr(socket, "getaddrinfo", find)
             own.want(PeerAddress(peer.node_id, "peer.example", peer.port))
             await until(lambda: own.live_link(peer.node_id) is not None, "a link comes up")
             await own.stop()
@@ -140,3 +144,73 @@ def test_deadline_does_not_count_a_standstill_of_the_own_loop() -> None:
                 await elapse(0.1, step=0.001)
 
     run_steadily(story())
+
+
+@contextmanager
+def hanging_names(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[threading.Event, list[str]]]:
+    """Let names resolve to loopback, those that begin with `hangs` only after the event. Yield it and the look-ups."""
+    answers, asked, usual = threading.Event(), list[str](), socket.getaddrinfo
+
+    def find(host: str, *arguments: Any, **options: Any) -> list[Any]:
+        if host.endswith(".example"):
+            asked.append(host)
+            if host.startswith("hangs"):
+                answers.wait()
+        return usual("127.0.0.1", *arguments, **options)
+
+    monkeypatch.setattr(socket, "getaddrinfo", find)
+    try:
+        yield answers, asked
+    finally:
+        answers.set()
+
+
+@pytest.mark.slow
+def test_names_that_hang_delay_neither_other_peers_nor_a_stop(monkeypatch: pytest.MonkeyPatch) -> None:
+    absent = [bytes([number]) * 32 for number in range(100, 150)]
+
+    async def story() -> None:
+        peer, own = transport_for(1), transport_for(2, limits=replace(FAST, handshake_timeout=SECOND // 2))
+        await peer.start(Listener())
+        await own.start(Listener())
+        for number, node_id in enumerate(absent):
+            own.want(PeerAddress(node_id, f"hangs-{number}.example", peer.port))
+        own.want(PeerAddress(peer.node_id, "peer.example", peer.port))
+        await until(lambda: own.live_link(peer.node_id) is not None, "a link comes up")
+        await until(lambda: own.counters.refusals["dial-gaierror"] >= 2 * len(absent), "two dials of each name")
+        assert own.obstacles()[absent[0]] == "dial-gaierror: the name servers do not answer for hangs-0.example"
+        await own.stop()
+        await peer.stop()
+
+    with hanging_names(monkeypatch) as (_, asked):
+        asyncio.run(story())  # it would wait for look-ups in the loop's own threads
+    assert asked.count("hangs-0.example") == 1
+
+
+def test_name_that_resolves_after_its_dial_serves_the_next_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def story(answers: threading.Event) -> None:
+        names = NameLookups()
+        with pytest.raises(Unresolved):
+            await names.resolve("hangs.example", 0)
+        answers.set()
+        await until(lambda: all(thread.name != "look-up" for thread in threading.enumerate()), "the look-up's end")
+        answers.clear()
+        assert await names.resolve("hangs.example", 60) == ["127.0.0.1"]
+        with pytest.raises(Unresolved):
+            await names.resolve("hangs.example", 0)
+
+    with hanging_names(monkeypatch) as (answers, _):
+        asyncio.run(story(answers))
+
+
+def test_look_ups_are_bounded_and_addresses_need_none(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def story() -> None:
+        names = NameLookups()
+        for name, reason in (("hangs-1.example", "do not answer"), ("hangs-2.example", "too many")):
+            with pytest.raises(Unresolved, match=reason):
+                await names.resolve(name, 0)
+        assert await names.resolve("::1", 0) == ["::1"]
+
+    monkeypatch.setattr(name_lookups, "LOOKUPS_MAX", 1)
+    with hanging_names(monkeypatch):
+        asyncio.run(story())

@@ -429,7 +429,10 @@ class LimitsSection(Section):
     )
     handshakes_max: int = Field(default=_DEFAULTS.handshakes_max, ge=1, description="Connections without a hello yet.")
     handshake_timeout_s: float = Field(
-        default=_DEFAULTS.handshake_timeout / SECOND, gt=0, le=300, description="TLS and hello together, in seconds."
+        default=_DEFAULTS.handshake_timeout / SECOND,
+        gt=0,
+        le=300,
+        description="TLS and hello together, in seconds. The look-up of a name gets as long.",
     )
     ping_interval_s: float = Field(
         default=_DEFAULTS.ping_interval / SECOND, gt=0, le=3600, description="Seconds between pings."

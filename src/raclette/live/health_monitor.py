@@ -46,7 +46,6 @@ ID_DIGITS = 16
 _PLAIN = {
     "dial-ConnectionRefusedError": "connection refused",
     "dial-timeout": "no answer from the address",
-    "dial-gaierror": "no such host",
     "refused-banned": "it has banned this node for a while",
     "banned": "banned by this node for a while",
     "wrong-peer": "another node answers at the address",
@@ -292,7 +291,7 @@ class HealthMonitor:
 
 
 def _plain(reason: str) -> str:
-    return _PLAIN.get(reason.partition(":")[0], reason.removeprefix("dial-OSError: "))
+    return _PLAIN.get(reason.partition(":")[0], reason.removeprefix("dial-OSError: ").removeprefix("dial-gaierror: "))
 
 
 def _most_frequent(reasons: Iterable[str]) -> tuple[str, ...]:

@@ -7,7 +7,6 @@ and learned addresses are tried in turn, with one wait after all of them.
 import asyncio
 import os
 import random
-import socket
 import ssl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -17,12 +16,11 @@ from raclette.live.deadlines import LIBRARY_SECONDS, patient_timeout
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.link import Link
+from raclette.live.transport.name_lookups import NameLookups, Unresolved
 from raclette.primitives.units import SECOND
 
 # TLS server name. It is ignored, but omitting it would reveal what was dialled.
 SERVER_NAME = "raclette"
-# IP addresses as text, with the interface where one is needed; asks no name server.
-NUMERIC = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
 # Addresses remembered per peer besides the configured ones: the latest few that other peers reported.
 PLACES_MAX = 4
 # Peers dialled at once: each handshake takes milliseconds of both sides' processors, and where hundreds begin together
@@ -49,6 +47,7 @@ class Dialer:
         self._link_to = link_to
         self._banned_for = banned_for
         self._spread = random.Random()
+        self._names = NameLookups()
         self._turns = asyncio.Semaphore(DIALS_AT_ONCE)
         self._tasks: dict[bytes, asyncio.Task[None]] = {}
         # Addresses of each peer: the configured ones, and the latest that other peers reported.
@@ -124,8 +123,17 @@ class Dialer:
 
     async def _dial(self, address: PeerAddress, failures: int) -> bool:
         """Dial once after so many `failures`. Return whether a link is up, whichever side opened it."""
+        try:  # before the turn and the handshake's clock, so that a slow name costs neither
+            hosts = await self._names.resolve(address.host, self._limits.handshake_timeout / SECOND)
+        except Unresolved as error:
+            if self._link_to(address.node_id) is not None:
+                return True
+            self._make_link(address).abort(f"dial-gaierror: {error}")
+            return False
+        first = failures % len(hosts)  # another IP address each time: one may hang
         async with self._turn():
-            return self._link_to(address.node_id) is not None or await self._connect(address, failures)
+            is_linked = self._link_to(address.node_id) is not None
+            return is_linked or await self._connect(address, hosts[first:] + hosts[:first])
 
     @asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
@@ -146,13 +154,9 @@ class Dialer:
             timer.cancel()
             give_up()
 
-    async def _open(self, link: Link, address: PeerAddress, failures: int) -> None:
-        """Connect to a host's IP addresses, starting with another one each time: one may hang. Raises OSError."""
-        loop = asyncio.get_running_loop()
-        found = await loop.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
-        hosts = list(dict.fromkeys(socket.getnameinfo(place, NUMERIC)[0] for *_, place in found))
-        first = failures % len(hosts)
-        *others, last = hosts[first:] + hosts[:first]
+    async def _open(self, link: Link, address: PeerAddress, hosts: list[str]) -> None:
+        """Connect to the first of a host's IP addresses that accepts. Raises OSError."""
+        *others, last = hosts
         for host in others:
             with suppress(OSError):
                 await self._open_at(link, host, address.port)
@@ -169,12 +173,12 @@ class Dialer:
             ssl_handshake_timeout=LIBRARY_SECONDS,
         )
 
-    async def _connect(self, address: PeerAddress, failures: int) -> bool:
+    async def _connect(self, address: PeerAddress, hosts: list[str]) -> bool:
         seconds = self._limits.handshake_timeout / SECOND
         link = self._make_link(address)
         try:
             async with patient_timeout(seconds):
-                await self._open(link, address, failures)
+                await self._open(link, address, hosts)
                 return await asyncio.shield(link.greeted)
         except TimeoutError:
             link.abort("dial-timeout")

@@ -1,0 +1,69 @@
+"""Look-ups of peers' host names, each in a daemon thread of its own.
+
+The event loop's `getaddrinfo` runs only two look-ups at once under uvloop, cannot cancel one, and waits for all of them
+when the loop closes. Names that hang would then delay every other name, and the node's stop.
+"""
+
+import asyncio
+import socket
+from concurrent.futures import Future
+from contextlib import suppress
+from ipaddress import ip_address
+from threading import Thread
+
+# Names that are being looked up, or whose answer waits for its dial. Peers may report any number of names.
+LOOKUPS_MAX = 256
+# Seconds between a dial's looks for its answer: they double from the first to the last.
+POLL_FIRST, POLL_LAST = 0.002, 0.25
+# IP addresses as text, with the interface where one is needed; asks no name server.
+NUMERIC = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
+
+
+class Unresolved(Exception):
+    """A name without an address. The text says why, for the node's status."""
+
+
+class NameLookups:
+    """At most one look-up for each name. An answer that comes too late for its dial serves the next one."""
+
+    def __init__(self) -> None:
+        self._lookups: dict[str, Future[list[str]]] = {}
+
+    async def resolve(self, host: str, seconds: float) -> list[str]:
+        """Return the host's IP addresses. Raises Unresolved, at the latest after `seconds`."""
+        with suppress(ValueError):
+            ip_address(host)
+            return [host]
+        lookup, now = self._lookups.get(host) or self._begin(host), asyncio.get_running_loop().time
+        deadline, pause = now() + seconds, POLL_FIRST
+        while not lookup.done():  # a thread that outlives the loop must not call into it
+            if now() >= deadline:
+                raise Unresolved(f"the name servers do not answer for {host}")
+            await asyncio.sleep(pause)
+            pause = min(2 * pause, POLL_LAST)
+        if self._lookups.get(host) is lookup:
+            del self._lookups[host]
+        return lookup.result()
+
+    def _begin(self, host: str) -> "Future[list[str]]":
+        if len(self._lookups) >= LOOKUPS_MAX:
+            self._lookups = {name: lookup for name, lookup in self._lookups.items() if not lookup.done()}
+        if len(self._lookups) >= LOOKUPS_MAX:
+            raise Unresolved(f"too many look-ups hang to begin one for {host}")
+        lookup: Future[list[str]] = Future()
+        try:
+            Thread(target=_look_up, args=(host, lookup), name="look-up", daemon=True).start()
+        except RuntimeError:
+            raise Unresolved(f"no thread can be started to look up {host}") from None
+        self._lookups[host] = lookup
+        return lookup
+
+
+def _look_up(host: str, lookup: "Future[list[str]]") -> None:
+    try:
+        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        lookup.set_result(list(dict.fromkeys(socket.getnameinfo(place, NUMERIC)[0] for *_, place in found)))
+    except (OSError, ValueError) as error:
+        is_silent = isinstance(error, socket.gaierror) and error.errno == socket.EAI_AGAIN
+        why = "the name servers do not answer for" if is_silent else "no such host:"
+        lookup.set_exception(Unresolved(f"{why} {host}"))
