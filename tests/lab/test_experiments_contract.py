@@ -52,6 +52,12 @@ def test_a_closed_form_that_does_not_round_to_the_printed_figure_fails() -> None
         assert row.verdict == verdict
 
 
+def test_a_bound_names_its_side() -> None:
+    about = {"tolerance": 0.0, "grounds": "", "trials": 1, "seed": 1}
+    sides = ({"at_least": 1.0}, {"at_most": 1.0}, {"at_least": 1.0, "at_most": 1.0})
+    assert [bound("x", {}, 1.0, (1.0, 1.0), **about, **side).relation for side in sides] == ["at least", "at most", ""]
+
+
 def test_a_bound_holds_on_one_side_only() -> None:
     for value, verdict in ((0.9, PASS), (0.49, PASS), (0.4, FAIL)):
         assert (

@@ -130,6 +130,7 @@ class Row:
     could not open.
     `closed_form` is our own evaluation of theory where there is one. `tolerance` is the largest accepted distance
     between `simulated` and `reference`, and `grounds` why. `trials` counts what was drawn (blocks, races, runs).
+    `relation` is "at least" or "at most" if `published` bounds the value from one side.
     """
 
     quantity: str
@@ -146,6 +147,7 @@ class Row:
     trials: int
     seed: int
     source: str = ""
+    relation: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields for JSON, in a fixed order."""
@@ -164,6 +166,7 @@ class Row:
             "trials": self.trials,
             "seed": self.seed,
             "source": self.source,
+            "relation": self.relation,
         }
 
 

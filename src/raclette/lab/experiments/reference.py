@@ -117,7 +117,7 @@ def beside(results: Sequence[tuple[Experiment, Result]]) -> str:
 
 
 def _beside(name: str, rows: Sequence[Row]) -> str:
-    limit = "at most " if rows[0].origin == "bound" and rows[0].parameters else ""
+    limit = rows[0].relation and f"{rows[0].relation} "
     columns = ([row.published or 0.0 for row in rows], [row.simulated for row in rows], [row.tolerance for row in rows])
     paper, here, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
     sizes = ", ".join(f"{row.parameters['n']:g}" for row in rows if "n" in row.parameters) or "all"
@@ -184,7 +184,7 @@ _COLUMNS = ("quantity", "at", "simulated", "95 % interval", "published", "tolera
 
 def _cells(row: Row) -> tuple[str, ...]:
     at = ", ".join(f"{name} {value:g}" for name, value in row.parameters.items())
-    published = "" if row.published is None else f"{row.published:.6g} ({row.origin})"
+    published = "" if row.published is None else f"{row.relation} {row.published:.6g} ({row.origin})".lstrip()
     interval = f"{row.low:.6g} to {row.high:.6g}"
     return row.quantity, at, f"{row.simulated:.6g}", interval, published, f"{row.tolerance:.2g}", row.verdict
 

@@ -202,6 +202,7 @@ def bound(
         low=interval[0],
         high=interval[1],
         published=at_least if at_least is not None else at_most,
+        relation="" if at_least == at_most else "at most" if at_least is None else "at least",
         origin=origin,
         closed_form=None,
         tolerance=tolerance,

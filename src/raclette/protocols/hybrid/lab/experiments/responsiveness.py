@@ -157,7 +157,9 @@ def run(settings: Settings, progress: Progress) -> Result:
         progress(number / steps, f"hybrid, {delay} ms, {interval} s")
         waits = measure("hybrid", delay, interval, count, point_seed(settings.seed, delay, interval))
         rows += _hybrid_rows(settings, delay, interval, waits)
-        left += [(interval, (wait.ms - wait.delays * delay) / delay) for wait in waits if _is_predicted(wait, delay)]
+        # The slowest tenth may have met a hand-over. Selecting by the prediction would leave no slope to find.
+        residuals = sorted((wait.ms - wait.delays * delay) / delay for wait in waits)
+        left += [(interval, residual) for residual in residuals[: ceil(_EXACT_MIN * len(waits))]]
     if len(slow) > 1:
         rows.append(_slope_row(settings, left))
     means = []
