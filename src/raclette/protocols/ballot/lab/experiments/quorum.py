@@ -56,8 +56,8 @@ def _conditions(settings: Settings) -> str:
     is_new = settings.whole("voting_version") == 2
     runs = "2, as a new network does" if is_new else "1 with `faults` raised to the liars' weight, unlike a new network"
     return (
-        f"These runs have voting version {runs}. With these liars, forks end at a quorum of {safe_quorum(settings, 2)} "
-        f"in version 2, which is (1 + 3f) / 2. In version 1 with a raised `faults` they end at "
+        f"These runs have voting version {runs}. With these liars, theory rules out forks from a quorum of "
+        f"{safe_quorum(settings, 2)} in version 2, which is (1 + 3f) / 2; in version 1 with a raised `faults` from "
         f"{safe_quorum(settings, 1)}, which is (1 + f) / 2."
     )
 
@@ -203,7 +203,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="ballot-quorum",
     title="Forks and double spends as the quorum of a vote grows",
-    claim="With Byzantine stake f, a new network needs a quorum of (1 + 3f) / 2 against forks; one below 1/2 has them.",
+    claim="With Byzantine stake f, a quorum of (1 + 3f) / 2 prevents forks in a new network; one below 1/2 does not.",
     papers=(SAFETY,),
     parameters=(
         Parameter("quorum", "part that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)),
