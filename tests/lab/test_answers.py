@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 
-from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis, follow, standstills
+from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
 from raclette.lab.scenario import open_scenario, read_scenario, run_seed
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.measures import standstills
 from raclette.sim.record import FaultPeriod, RunRecord, TransactionTimes
 
 CALM: dict[str, Any] = {

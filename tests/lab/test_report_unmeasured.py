@@ -1,19 +1,27 @@
 """Tests of reports on runs that stall, raise, or end within their warm-up."""
 
+import json
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer, attack_result
 from raclette.lab.report.side_by_side import figures
 from raclette.lab.scenario import open_scenario, read_scenario
-from raclette.lab.scenario.metrics import METRICS
+from raclette.lab.scenario.metrics import METRICS, measure
 from raclette.lab.scenario.notes import notes
 from raclette.lab.scenario.summary import over_seeds
 from raclette.lab.testbed.observe import RunObserver
+from raclette.lab.testbed.run import _simulated_parameters
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols import PROTOCOLS
 from raclette.sim import measures
+from raclette.sim.config import SimConfig, with_defaults
 from raclette.sim.record import NEVER, BlockRecord, FaultPeriod, Finality, RunRecord, TransactionTimes
+from raclette.sim.simulate import Simulation
 
 REPORT: dict[str, Any] = {
     "protocol": "pbft", "ledger": "bank", "nodes": 4, "fidelity": "full", "agreed": True, "height": 3,
@@ -108,3 +116,20 @@ def test_testbed_has_no_finality_where_it_cannot_see_the_proposal() -> None:
 def test_side_by_side_leaves_the_same_warm_up_out_of_both_curves() -> None:
     [figure] = [each for each in figures(run(warm_up=2 * SECOND), run()) if each.name == "latency"]
     assert "(simulator: 2; processes: 2)" in figure.caption
+
+
+@pytest.mark.parametrize(("protocol", "is_seen"), [("ballot", False), ("pbft", False), ("nakamoto", True)])
+def test_testbed_leaves_the_stale_rate_blank_where_it_sees_no_proposals(protocol: str, is_seen: bool) -> None:
+    blocks = [BlockRecord(f"0x{height}", height - 1, height, 0, height, 1, 0, 1, canonical=True) for height in range(3)]
+    record = RunRecord(protocol, 1, 1, "processes", end=3, honest=[True], blocks=blocks)
+    assert ("stale-rate" in measure(["stale-rate"], {}, record)) == is_seen
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_testbed_has_the_parameters_of_its_simulated_run(protocol: str, tmp_path) -> None:
+    config = SimConfig(protocol, nodes=4)
+    network = LocalNetwork(NetworkPlan(tmp_path, nodes=4, protocol=protocol, parameters=_simulated_parameters(config)))
+    record = Simulation(config, record=True).record
+    assert with_defaults(protocol, network.genesis.protocol_parameters) == record.conditions.parameters
+    assert RunRecord.from_json(json.loads(json.dumps(record.to_json()))).conditions.network == "lan"

@@ -55,9 +55,13 @@ def play(story):
 class _Dialer(Dialer):
     def __init__(self, peer):
         super().__init__(peer.node_id, LIMITS, None, None, peer.linked.get, lambda node_id: 0.0)
-        self._peer = peer
+        self._peer, self._names = peer, self
 
-    async def _connect(self, address, failures):
+    async def resolve(self, host, seconds):
+        """Stand in for the name servers: this world's hosts are only labels."""
+        return [host]
+
+    async def _connect(self, address, hosts):
         if self._peer.world.connect(self._peer, address):
             return True
         await asyncio.sleep(LIMITS.handshake_timeout / SECOND)

@@ -26,7 +26,6 @@ _OUTPUTS = {
     "cli/laboratory/scenarios.py",
     "cli/laboratory/sim.py",
     "cli/nodes/check_workers.py",
-    "deploy/remote_hosts.py",
     "store/view.py",
 }
 

@@ -254,6 +254,13 @@ def protocol_parameters(config: SimConfig, ids: list[bytes]) -> dict[str, Any]:
     return find_protocol(config.protocol).parameters.written_out(defaults | parameters)
 
 
+def with_defaults(protocol: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a genesis' `config.protocol` with the default of each omitted key, and without the validators."""
+    fields = find_protocol(protocol).parameters.model_fields
+    defaults = {key: one.get_default(call_default_factory=True) for key, one in fields.items() if not one.is_required()}
+    return {key: value for key, value in (defaults | dict(parameters)).items() if key != "validators"}
+
+
 def make_signers(config: SimConfig) -> list[Signer]:
     """Return each node's signer: ideal, or Ed25519 with a key derived from the seed."""
     if config.real_keys:

@@ -256,6 +256,12 @@ class RunRecord:
                 yield time, node, self.blocks[place]
                 place = self.blocks[place].parent
 
+    def times_to_finality(self) -> list[int]:
+        """Return the waits of `measures.finalities` that have ended."""
+        from raclette.sim.measures import finalities
+
+        return list(finalities(self).ended)
+
     def heights(self, points: int = 200) -> list[tuple[int, int, int, int]]:
         """Sample (time, lowest honest head, highest honest head, highest final) at equal intervals.
 

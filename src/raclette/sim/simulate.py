@@ -43,7 +43,7 @@ from raclette.sim.checkers import (
     watch,
 )
 from raclette.sim.checkers.lemmas import LemmasOnNodes
-from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis, planned_terms
+from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis, planned_terms, with_defaults
 from raclette.sim.config import make_signers as make_signers
 from raclette.sim.core import unfinished_work
 from raclette.sim.double_spends import count_double_spends
@@ -525,7 +525,7 @@ def conditions_of(config: SimConfig, genesis: Genesis) -> Conditions:
     load = config.workload
     planned = max(config.duration, quiet_from(config.faults), load.end(config.seed))
     return Conditions(
-        parameters={key: value for key, value in genesis.protocol_parameters.items() if key != "validators"},
+        parameters=with_defaults(config.protocol, genesis.protocol_parameters),
         network=str(config.network),
         transactions=load.count,
         interval=load.interval,

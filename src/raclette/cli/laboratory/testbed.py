@@ -101,6 +101,7 @@ def run_testbed(
     """
     from raclette.lab.scenario import resolve, to_config
     from raclette.lab.scenario.idle_settings import seed_notes
+    from raclette.lab.scenario.notes import mining_notes
     from raclette.sim.measured_code import measured_code
 
     order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
@@ -129,7 +130,7 @@ def run_testbed(
         real = _on_processes(lambda progress: bed.run(config, folder, profile, progress), screen)
     simulated, whole = _simulated(config, screen) if simulate else (None, True)
     found, unwritten = _result(real.report, simulated), ""
-    found["notes"] = seed_notes(order.scenario, [real.report])
+    found["notes"] = seed_notes(order.scenario, [real.report]) + mining_notes(order.scenario)
     if profile is not None:
         found["profiles"] = str(profile)
     if out is not None:

@@ -1,5 +1,6 @@
 """Comparison of protocols on the same workload and network, with and without faults."""
 
+from raclette.lab.compare.finality import FinalWatch
 from raclette.lab.compare.plan import CASES, Case, Comparison, Job, jobs_of
 from raclette.lab.compare.run import Row, is_by_depth, run_comparison, summarise
 
@@ -7,6 +8,7 @@ __all__ = [
     "CASES",
     "Case",
     "Comparison",
+    "FinalWatch",
     "Job",
     "Row",
     "is_by_depth",

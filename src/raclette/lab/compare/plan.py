@@ -14,7 +14,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
-from raclette.sim.config import MINING_INTERVAL_S, NODES_MAX, SimConfig, Workload
+from raclette.sim.config import MINING_INTERVAL_S, NODES_MAX, SimConfig, Workload, with_defaults
 from raclette.sim.faults import Crash, Fault, Partition
 from raclette.sim.liars import LIARS, LiarSpec
 from raclette.sim.models import NetworkSpec
@@ -163,9 +163,7 @@ def case_of(comparison: Comparison, job: Job) -> Case:
 
 def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:
     """Return the ns that a mined block takes in the simulator: its interval, or the window of its vote if longer."""
-    known = find_protocol(protocol)
-    given = {"block_interval_s": MINING_INTERVAL_S, **parameters}
-    resolved = known.parameters.written_out(given) if known.seals else given
+    resolved = with_defaults(protocol, {"block_interval_s": MINING_INTERVAL_S, **parameters})
     return max(int(resolved["block_interval_s"]) * SECOND, int(resolved.get("window_ms", 0)) * MILLISECOND)
 
 

@@ -60,7 +60,13 @@ def default_notes(scenario: Scenario) -> list[str]:
 def process_notes(scenario: Scenario) -> list[str]:
     """Return what replaces `default_notes` for runs on real processes."""
     warm_up = "Metrics of processes cover the whole run; stop.warm_up has no effect on them."
-    return [*power_notes(scenario), *stake_notes(scenario), warm_up]
+    return [*power_notes(scenario), *stake_notes(scenario), warm_up, *mining_notes(scenario)]
+
+
+def mining_notes(scenario: Scenario) -> list[str]:
+    """Return how real miners differ from simulated ones, which have the hash power that the difficulty presumes."""
+    pace = "Processes mine at their machine's speed, so their blocks may come at another pace than simulated ones."
+    return [pace] if declaration_of(scenario.protocol.name).seals else []
 
 
 def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: int) -> list[str]:

@@ -19,7 +19,14 @@ from raclette.ledgers.samples import sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of, find_protocol
 from raclette.sim import measures
-from raclette.sim.config import SimConfig, demand_of, make_alloc, protocol_parameters, workload_parameters
+from raclette.sim.config import (
+    SimConfig,
+    demand_of,
+    make_alloc,
+    protocol_parameters,
+    with_defaults,
+    workload_parameters,
+)
 from raclette.sim.faults import quiet_from
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, stretch_of
@@ -80,8 +87,11 @@ async def run_on_processes(
 
 def _simulated_parameters(config: SimConfig) -> dict[str, Any]:
     """Return the parameters of the simulator's genesis, since a local network has defaults of its own."""
-    resolved = protocol_parameters(config, node_ids(config.nodes, config.seed))
-    return {key: value for key, value in resolved.items() if key != "validators"} | dict(config.parameters)
+    written = protocol_parameters(config, node_ids(config.nodes, config.seed))
+    # Of the keys that a genesis may omit, a local network sets only this one.
+    names = written.keys() | {"half_life_s"}
+    resolved = with_defaults(config.protocol, written)
+    return {key: value for key, value in resolved.items() if key in names} | dict(config.parameters)
 
 
 class _Runner:

@@ -5,7 +5,6 @@ from dataclasses import replace
 
 from raclette.lab.testbed.faults import Skipped, split_faults
 from raclette.lab.testbed.verdicts import CHECKERS
-from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig
 from raclette.sim.models import NetworkSpec
 
@@ -51,9 +50,6 @@ def _of_nodes(config: SimConfig) -> Iterator[Skipped]:
         yield Skipped(f"setting {setting}", "a testbed runs the deployed settings")
     if len(set(config.hash_shares[: config.nodes - config.observers])) > 1:
         yield Skipped("hash-power", "every miner has one thread of this machine")
-    if find_protocol(config.protocol).seals:
-        why = "miners have this machine's speed, so blocks keep their pace only once the difficulty has adapted"
-        yield Skipped("the hash power that initial_difficulty presumes", why)
     for key, field in (("fsync", "fsync_us"), ("cpu", "cpu_us"), ("slowness", "slowness")):
         if getattr(config, field) != getattr(_PLAIN, field):
             yield Skipped(f"machine.{key}", "a process has the speed of its real machine")

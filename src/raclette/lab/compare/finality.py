@@ -1,0 +1,66 @@
+"""An observer of finality, for users' programs that import it. Raclette itself reads a record: `sim.measures`.
+
+A block is final at a node when the node says so or, without certificates, when it is `depth` blocks deep. A transaction
+is final with its block at the first honest node. Finality by depth can be *reverted*.
+"""
+
+from collections.abc import Callable
+
+from raclette.chain.header import Header
+from raclette.node.host import NewFinal, NewHead, Notice
+from raclette.node.view import NodeView
+from raclette.sim.host import Host
+from raclette.sim.world import World
+
+
+class FinalWatch:
+    """Observer of finality at honest nodes.
+
+    `final_at` maps raw transactions to virtual ns. `said` counts finality notices.
+    """
+
+    def __init__(self, view_of: Callable[[Host], NodeView], depth: int) -> None:
+        """Create the observer; with `depth` 0 only the nodes' notices make blocks final."""
+        self.final_at: dict[bytes, int] = {}
+        self._reverted: set[bytes] = set()
+        self.said = 0
+        self._view_of = view_of
+        self._depth = depth
+        # For each node: hashes of the blocks that are final there, from block 1 on.
+        self._final: dict[int, list[bytes]] = {}
+
+    @property
+    def reverted(self) -> int:
+        """The number of final blocks that were reverted, each counted once."""
+        return len(self._reverted)
+
+    def observe(self, world: World, host: Host, notice: Notice) -> None:
+        """Process a node's notice."""
+        if not host.honest:
+            return
+        if isinstance(notice, NewFinal):
+            self.said += 1
+            self._extend(world, host, notice.header.number)
+        elif isinstance(notice, NewHead):
+            self._cut(host, notice.removed)
+            if self._depth and notice.added:
+                self._extend(world, host, notice.added[-1].number - self._depth)
+
+    def _cut(self, host: Host, removed: tuple[Header, ...]) -> None:
+        final = self._final.get(host.index, [])
+        for header in removed:
+            if header.number <= len(final):
+                self._reverted.update(final[header.number - 1 :])
+                del final[header.number - 1 :]
+
+    def _extend(self, world: World, host: Host, number: int) -> None:
+        final = self._final.setdefault(host.index, [])
+        view = self._view_of(host)
+        while len(final) < number:
+            header = view.canonical(len(final) + 1)
+            block = view.block(header.hash) if header is not None else None
+            if header is None or block is None:
+                return
+            final.append(header.hash)
+            for raw in block.transactions:
+                self.final_at.setdefault(raw, world.kernel.now)
