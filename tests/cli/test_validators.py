@@ -389,7 +389,11 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
             2, "join", net.address(0), "--trust", trust, "--folder", str(tmp_path / "no")
         )
         net.start(3)
-        assert "has not followed your reset" in refusal(net, 0, 5, "--rpc", net.url(3))
+        abandoned = net.run(0, "--rpc", net.url(3))
+        *warnings, error = abandoned.err.splitlines()  # whether it warns depends on the heights that it has heard
+        assert (abandoned.code, abandoned.out) == (5, "")
+        assert all(line.startswith("warning: This node") and "behind" in line for line in warnings)
+        assert "has not followed your reset" in error
         net.stop(3)
         newcomer = net.join("--reset", made["file"])
         assert f"began with reset {made['id']}. It can name any validators" in net.joined.out
