@@ -83,9 +83,9 @@ def test_connection_with_the_own_key_counts_only_from_another_process():
         async with AsyncExitStack() as stack:
             node, clone = await started(stack, 1, 1)
             own = PeerAddress(node.node_id, "127.0.0.1", node.port)
-            await node._dialer._connect(own, 0)
+            await node._dialer._connect(own, [own.host])
             assert (node.counters.refusals["self"], node.clones.met) == (1, 0)
-            await clone._dialer._connect(own, 0)
+            await clone._dialer._connect(own, [own.host])
             assert node.clones.met == 1
 
     run_steadily(story())
