@@ -1,6 +1,6 @@
 // Encrypted messages as conversations.
 import { shortAddress } from "../lib/bytes.js";
-import { banner, empty, form, proceed, row, sheet, toast } from "../lib/components.js";
+import { banner, empty, form, proceed, row, sheet } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { coins } from "../lib/local-amounts.js";
@@ -15,15 +15,7 @@ import { lookalikeWarning, recipientField } from "./recipients.js";
 import { hasMoved, items, knownName, labelOf, learnName, session } from "./session.js";
 import { messages, readKey, unread } from "./unread.js";
 
-let announced;
-
-/** Show a notice for a message that has arrived since the last call, unless its conversation is open. */
-export function announceMessages() {
-  if (session.balance === null || session.history.isReading) return;
-  const fresh = announced && unread().find(item => !announced.has(item.hash));
-  if (fresh) toast(t("New message from {name}", { name: labelOf(fresh.peer) }));
-  announced = new Set(messages().map(item => item.hash));
-}
+export { announceMessages } from "./unread.js";
 
 export function openNewChat() {
   const start = async ({ to }, progress) => {

@@ -4,28 +4,55 @@ import { fill, h } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
 import { NOT_LOADED } from "./home.js";
 import { notify, session } from "./session.js";
-
-/** @typedef {{startTab: (element: HTMLElement, argument: string) => () => void}} TabModule */
+import { messages } from "./unread.js";
 
 /**
  * Return a view that is empty until its module has arrived.
+ * @template Module
  * @param {string} title
- * @param {Promise<TabModule>} loading
+ * @param {Promise<Module>} loading
+ * @param {(module: Module, element: HTMLElement) => () => void} start Fills the element, and returns its update.
  */
-function lazyView(title, loading, argument = "") {
+function lazyView(title, loading, start) {
   const view = { title, element: h(".stack"), update: () => {} };
-  /** @param {TabModule} module */
-  const start = ({ startTab }) => {
-    view.update = startTab(view.element, argument);
+  /** @param {Module} module */
+  const show = module => {
+    view.update = start(module, view.element);
     session.onChange();
   };
-  loading.then(start, () => fill(view.element, banner("bad", NOT_LOADED)));
+  loading.then(show, () => fill(view.element, banner("bad", NOT_LOADED)));
   return view;
 }
 
+/** @type {(element: HTMLElement, view: {element: HTMLElement, update: () => void}) => () => void} */
+function replace(element, view) {
+  element.replaceWith(view.element);
+  return view.update;
+}
+
+const loadChats = () => import("./chats.js");
+
 /** @param {string} account */
-export const treasuryView = account => lazyView(t("Treasury"), import("./treasury/tab.js"), account);
-export const notaryView = () => lazyView(t("Notary"), import("./notary.js"));
+export const treasuryView = account =>
+  lazyView(t("Treasury"), import("./treasury/tab.js"), (tab, element) => tab.startTab(element, account));
+export const notaryView = () => lazyView(t("Notary"), import("./notary.js"), (tab, element) => tab.startTab(element));
+export const chatsView = () =>
+  lazyView(t("Messages"), loadChats(), (chats, element) => replace(element, chats.chatsView()));
+
+/** @param {string} peer */
+export function chatView(peer) {
+  const view = lazyView(t("Conversation"), loadChats(), (chats, element) => replace(element, chats.chatView(peer)));
+  return Object.assign(view, { isFull: true });
+}
+
+export const openNewChat = () =>
+  loadChats().then(
+    chats => chats.openNewChat(),
+    () => null, // the tab names the failure
+  );
+
+/** Fetch the conversations' code once there is a message, since reading needs no connection later. */
+export const loadChatsForOffline = () => navigator.onLine && messages().length > 0 && loadChats().catch(() => null);
 
 /** @param {[File, ...File[]]} files Dropped on any tab, for the notary. */
 export const openFiles = files =>

@@ -8,10 +8,9 @@ import { chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { isExposed, keep, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
-import { announceMessages, chatView, chatsView, openNewChat } from "./chats.js";
 import { enter } from "./entrance.js";
 import { homeView, loadForOffline } from "./home.js";
-import { notaryView, openFiles, treasuryView } from "./lazy-tabs.js";
+import { chatView, chatsView, loadChatsForOffline, notaryView, openFiles, openNewChat, treasuryView } from "./lazy-tabs.js";
 import { openedLink } from "./links.js";
 import { earlierChainBanner, lostBanner } from "./lost-list.js";
 import { openPay } from "./pay-form.js";
@@ -22,7 +21,7 @@ import { readRequest } from "./requests.js";
 import { NOT_PERMITTED } from "./sending.js";
 import { can, dismiss, notices, refresh, session, startSession } from "./session.js";
 import { standingBanners } from "./treasury/standing.js";
-import { unread } from "./unread.js";
+import { announceMessages, unread } from "./unread.js";
 import { openBallots, votesView } from "./votes.js";
 
 const TABS = [
@@ -71,6 +70,7 @@ function draw() {
       count?.() > 0 && h("span.count", count(), h("span.unseen", " ", t("new"))))));
   fill(banners, currentBanners());
   announceMessages();
+  loadChatsForOffline();
 }
 
 function currentBanners() {
