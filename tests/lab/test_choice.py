@@ -14,7 +14,7 @@ from raclette.lab.compare import Comparison
 from raclette.lab.compare import choice as choice_module
 from raclette.lab.compare.choice import PLACES, Curve, Load, Outcome, Place, Trial, Trouble
 from raclette.lab.compare.choice_picture import spread
-from raclette.lab.compare.choice_report import advice, table, write_page
+from raclette.lab.compare.choice_report import advice, asked_table, table, write_page
 from raclette.lab.compare.plan import Job
 from raclette.lab.compare.run import run_job
 from raclette.lab.compare.steady import steady_mean
@@ -87,7 +87,15 @@ def test_advice_for_a_rate_comes_only_from_runs_at_that_rate() -> None:
     said = "\n".join(advice(curves, [], 500))
     assert "lowest latency at 500 transactions/s: mysticeti (21 ms)" in said
     assert "only the engines of mysticeti ran" in said
-    assert any("at 500 transactions/s: no protocol sustains" in line for line in advice(CURVES, TROUBLES, 500))
+    assert any("at 500 transactions/s: none was seen to sustain" in line for line in advice(CURVES, TROUBLES, 500))
+
+
+def test_rate_above_the_measured_loads_is_not_called_unsustainable() -> None:
+    """Miners are loaded to less than their limit, and a higher rate is not run."""
+    mined = replace(CURVES[2], by_depth=True)
+    assert asked_table([mined], 260)[0][2] == "above the 250/s measured"
+    assert asked_table([mined], 240)[0][2] == "not sustained"
+    assert "The loads of nakamoto end at 85 % of what full blocks carried in one run." in advice([mined], [])
 
 
 @pytest.mark.slow

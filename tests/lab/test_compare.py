@@ -12,7 +12,7 @@ from raclette.cli.app import app
 from raclette.lab.compare import CASES, Comparison, FinalWatch, Row, run_comparison, summarise
 from raclette.lab.compare.page import costs, figures, trouble, write_page
 from raclette.lab.compare.plan import Job, aftermath, case_of, lie_in, parameters_of
-from raclette.lab.compare.run import world_of
+from raclette.lab.compare.run import run_job, world_of
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.figures import Dots
 from raclette.primitives.errors import ConfigError
@@ -192,3 +192,13 @@ def test_reported_timeout_is_that_of_a_new_network() -> None:
     assert timeout_of("hotstuff", {}) == (1_200, "4 x delta_ms")
     assert timeout_of("senate", {}) == (2_450, "round_timeout_ms")
     assert timeout_of("hotstuff", {"delta_ms": 500}) == (2_000, "4 x delta_ms")
+
+
+@pytest.mark.slow
+def test_page_lists_the_parameters_that_ran(tmp_path: Path) -> None:
+    """The simulator mines twice as fast as hybrid's default, and no committee of four nodes tolerates a liar."""
+    comparison = Comparison(protocols=("hybrid",), nodes=4, seeds=1, seconds=3, rate=1)
+    rows = [run_job(comparison, Job("hybrid", "calm", 1))]
+    text = " ".join(re.sub(r"<[^>]+>", " ", write_page(comparison, rows, tmp_path).read_text()).split())
+    assert "hybrid block_interval_s 5 " in text
+    assert "within its claim" not in text

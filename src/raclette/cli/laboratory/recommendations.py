@@ -68,7 +68,8 @@ def choose(
     else:
         print_table("which protocol for me?", HEAD, table(curves), numbers=HEAD[2:])
         if rate:
-            print_table(f"at {rate:,} transactions a second", ASKED_HEAD, asked_table(curves), numbers=ASKED_HEAD[2:3])
+            asked = asked_table(curves, rate)
+            print_table(f"at {rate:,} transactions a second", ASKED_HEAD, asked, numbers=ASKED_HEAD[2:3])
         if troubles:
             print_table("the longest wait", TROUBLE_HEAD, trouble_table(troubles), numbers=TROUBLE_HEAD[1:])
         for line in advice(curves, troubles, rate):

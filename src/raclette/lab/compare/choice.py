@@ -167,7 +167,7 @@ class Load:
 class Curve:
     """A protocol's loads in a place; if there are none, `why` has the reason. `by_depth`: finality by depth.
 
-    `asked` is the run at the user's rate; None without such a rate, or if the protocol does not sustain it.
+    `asked` is the run at the user's rate; None without one, if it is not sustained, or if it is above the limit.
     """
 
     protocol: str
@@ -194,7 +194,7 @@ class Curve:
 
 @dataclass(frozen=True)
 class Trouble:
-    """Longest waits of whole nodes in `place`, whose first leader crashed (`died_ms`) or equivocated (`lied_ms`).
+    """Longest waits of whole nodes in `place`, of which node 0 crashed (`died_ms`) or equivocated (`lied_ms`).
 
     A wait is None if a transaction was not final when its run ended, after at least `virtual_s`,
     or if the run failed with the error `why`. `timeout_parameter` sets the leader timeout `timeout_ms`.
@@ -394,7 +394,7 @@ class Trial:
         return _load_of(outcome.sent, waits, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
-        """Measure single transactions while the first leader crashes, and while it equivocates."""
+        """Measure single transactions while node 0 crashes, and while it equivocates."""
         place = self.place
         whole = replace(self.comparison, nodes=place.nodes, network=place.network, seconds=TROUBLED, rate=1, warm_up=0)
         died, lied = (run_job(whole, Job(self.protocol, case, whole.first_seed)) for case in ("crash", "liar"))

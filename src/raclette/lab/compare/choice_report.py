@@ -9,7 +9,7 @@ from typing import Any
 import orjson
 
 from raclette.lab.compare import timeouts
-from raclette.lab.compare.choice import PROCESSOR, STEP, TROUBLED, Curve, Load, Place, Trouble
+from raclette.lab.compare.choice import MINED_PARTS, PROCESSOR, STEP, TROUBLED, Curve, Load, Place, Trouble
 from raclette.lab.compare.choice_picture import draw
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
@@ -74,7 +74,7 @@ def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, s
     """Name the protocols with the lowest latency at `rate` and those with the highest throughput, with the values."""
     here = [curve for curve in curves if curve.place == place and curve.loads]
     soon, loads = _soonest(here, rate)
-    latency = "no protocol sustains this load"
+    latency = "none was seen to sustain this load"
     if soon:
         latency = f"{listed(soon)} ({_range([_latency(replace(each, low_ms=None)) for each in loads])})"
     limit = max(curve.most for curve in here)
@@ -89,7 +89,10 @@ def _range(ascending: Sequence[str]) -> str:
 
 
 def _fidelities(curves: Sequence[Curve]) -> Iterator[str]:
-    """Name the protocols of which only engines ran at the user's rate."""
+    """Name the protocols that were not loaded to their limit, and those of which only engines ran at the rate."""
+    if mined := dict.fromkeys(curve.protocol for curve in curves if curve.by_depth):
+        part = f"{100 * MINED_PARTS[-1]:.0f} %"
+        yield f"The loads of {listed(list(mined))} end at {part} of what full blocks carried in one run."
     if names := dict.fromkeys(curve.protocol for curve in curves if curve.asked and not curve.asked.whole_nodes):
         yield f"At that rate only the engines of {listed(list(names))} ran; whole nodes can be slower."
 
@@ -99,8 +102,9 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     beyond = [trouble.protocol for trouble in troubles if trouble.beyond]
     excess = f" One liar is more than {listed(beyond)} can tolerate there." if beyond else ""
     return (
-        f"Faults were run with {troubles[0].place}, at one transaction a second; a crashed leader was down for "
-        f"{TROUBLED // 3} s, and a client tried another node after {Workload().patience // SECOND} s.{excess}"
+        f"Faults were run on whole nodes with {troubles[0].place}, at one transaction a second. The faulty leader "
+        f"was node 0, which under mining is just one miner. Its crash lasted {TROUBLED // 3} s, and a client tried "
+        f"another node after {Workload().patience // SECOND} s.{excess}"
     )
 
 
@@ -170,15 +174,15 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
     ]
 
 
-def asked_table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
-    """Return a row of `ASKED_HEAD` for each place and protocol that was measured."""
+def asked_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...]]:
+    """Return a row of `ASKED_HEAD` for each place and protocol. A `rate` above a curve's loads may not have run."""
 
-    def cells(load: Load | None) -> tuple[str, str]:
-        if load is None:
-            return "not sustained", "-"
+    def cells(curve: Curve) -> tuple[str, str]:
+        if (load := curve.asked) is None:
+            return f"above the {int(curve.most):,}/s measured" if rate > curve.most else "not sustained", "-"
         return _latency(load), "whole nodes" if load.whole_nodes else "engines"
 
-    return [(curve.place.name, curve.protocol, *cells(curve.asked)) for curve in curves if curve.loads]
+    return [(curve.place.name, curve.protocol, *cells(curve)) for curve in curves if curve.loads]
 
 
 def best_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...]]:
@@ -222,16 +226,16 @@ def write_page(
     document.drawing(picture)
     with document.folded("All results, and the method"):
         document.text(
-            "The protocols' engines order transactions over modelled links, without a "
+            "For the curves, the protocols' engines order transactions over modelled links, without a "
             "ledger. Each transaction has 250 bytes and travels ahead of the block that names it. CPU time is not "
             "modelled: the figure's line is an assumed rate of one core. A block without a certificate counts as "
             "final at --depth. Latency is the mean from submission to finality, without the first "
-            "quarter of a run; runs are extended while it grows. Brackets and error bars are 95 % confidence intervals "
-            "from batches of one run."
+            "quarter of a run; runs of engines with certificates are extended while it grows. Brackets and error bars "
+            "are 95 % confidence intervals from batches of one run."
         )
         document.table(HEAD, table(curves))
         if rate:
-            document.table(ASKED_HEAD, asked_table(curves))
+            document.table(ASKED_HEAD, asked_table(curves, rate))
         if troubles:
             document.text(f"Longest wait of a transaction. {trouble_conditions(troubles)}")
             document.table(TROUBLE_HEAD, trouble_table(troubles))

@@ -46,7 +46,7 @@ STEADY_BLOCKS = 5
 # What a reader sees of a case, beside its name.
 _IN_CASE = {
     "calm": "nothing wrong",
-    "crash": "the first leader down",
+    "crash": "node 0 down",
     "liar": "one node that lies",
     "partition": "the network in two halves",
 }
@@ -243,13 +243,9 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
     }
 
 
-def _set(comparison: Comparison) -> list[tuple[str, str, str]]:
-    """Return the parameters that override defaults."""
-    return [
-        (name, key, str(value))
-        for name in comparison.protocols
-        for key, value in parameters_of(comparison, name).items()
-    ]
+def _parameters(rows: Sequence[Row]) -> list[tuple[str, str, str]]:
+    """Return each protocol's parameters as they ran."""
+    return list(dict.fromkeys((row.protocol, key, value) for row in rows for key, value in row.parameters))
 
 
 def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, command: str = "") -> Path:
@@ -274,12 +270,8 @@ def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, 
     with document.folded("Settings, and how to run it again"):
         if command:
             document.code(command)
-        document.text(
-            "Whole nodes in the simulator, parameters at their defaults unless they stand here: no protocol is tuned "
-            "to this network. How many seats hybrid elects follows from the number of nodes, so that one liar is "
-            "within its claim."
-        )
-        document.table(("protocol", "parameter", "value"), _set(comparison))
+        document.text("Whole nodes ran in the simulator with these parameters.")
+        document.table(("protocol", "parameter", "value"), _parameters(rows))
         document.table(("protocol", "case", "seed", "digest"), [(r.protocol, r.case, r.seed, r.digest) for r in rows])
     write_numbers(comparison, rows, directory)
     return document.write(directory)

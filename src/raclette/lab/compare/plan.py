@@ -33,7 +33,7 @@ AFTERMATH = 10
 WARM_UP_PARTS = 10
 CASES: Mapping[str, str] = {
     "calm": "nothing goes wrong",
-    "crash": "node 0, the first leader, is down for a third of the load",
+    "crash": "node 0 is down for a third of the load",
     "liar": "node 0 equivocates (without an adversary for the protocol, it runs twice with one key)",
     "partition": "two halves do not hear each other for a third of the load",
 }

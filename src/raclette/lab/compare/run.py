@@ -34,7 +34,8 @@ class Row:
     cover the whole run, which took `virtual_s`.
 
     `pause_s` is the longest virtual time in which a transaction waited and none became final; it is a lower bound
-    unless the run `recovered`. `held`: no checker objected and nothing final was reverted.
+    unless the run `recovered`. `held`: no checker objected and nothing final was reverted. `parameters` are all of the
+    protocol's, as the run had them.
     """
 
     protocol: str
@@ -65,6 +66,7 @@ class Row:
     timeout_parameter: str = ""
     blocks: int | None = None
     virtual_s: float | None = None
+    parameters: tuple[tuple[str, str], ...] = ()
 
     @property
     def recovered(self) -> bool:
@@ -73,7 +75,7 @@ class Row:
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields and `recovered` for JSON."""
-        return asdict(self) | {"recovered": self.recovered}
+        return asdict(self) | {"parameters": dict(self.parameters), "recovered": self.recovered}
 
 
 # What is averaged, with units, in the order of the tables.
@@ -129,6 +131,7 @@ def run_job(comparison: Comparison, job: Job) -> Row:
         timeout_parameter=timeout_parameter,
         blocks=len(measures.window_blocks(record)),
         virtual_s=record.end / SECOND,
+        parameters=tuple((key, str(value)) for key, value in record.conditions.parameters.items()),
     )
 
 
