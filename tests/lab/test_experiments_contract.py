@@ -182,6 +182,12 @@ def test_registry_lists_experiments_of_protocols_after_those_they_follow() -> No
     ]
 
 
+def test_experiments_on_mining_name_their_fixed_difficulty() -> None:
+    named = {one.id for one in experiments() if "a fixed difficulty" in one.departures}
+    assert named >= {"propagation", "stale-rate", "ghost", "double-spend", "selfish"}
+    assert named >= {"uniform-tie-breaking", "publish-or-perish", "uncle-rewards"}
+
+
 @pytest.mark.slow
 def test_experiment_names_its_departures_in_notes_and_figure() -> None:
     experiment = next(one for one in experiments() if one.id == "pbft-messages")

@@ -14,6 +14,7 @@ from math import ceil, comb, log
 from raclette.lab.experiments.contract import Experiment, Number, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.published import published
+from raclette.lab.experiments.races import RACE_DEPARTURES
 from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
@@ -201,4 +202,5 @@ EXPERIMENT = Experiment(
         Parameter("world_blocks", "blocks found among whole engines", 8_000, 0, 10_000_000, quick=3_000, whole=True),
     ),
     run=run,
+    departures=RACE_DEPARTURES,
 )

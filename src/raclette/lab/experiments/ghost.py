@@ -232,5 +232,6 @@ EXPERIMENT = Experiment(
         Parameter("runs", "races", 8, 2, 1_000, quick=4, whole=True),
     ),
     run=run,
-    departures="the fork_choice that each row names",
+    departures="the fork_choice that each row names; engines have a fixed difficulty that gives each row's load, "
+    "a future_limit_s of two hours and a time_refresh_ms of an hour",
 )

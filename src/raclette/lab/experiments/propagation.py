@@ -112,4 +112,5 @@ EXPERIMENT = Experiment(
         Parameter("networks", "random networks", 4, 1, 100, quick=2, whole=True),
     ),
     run=run,
+    departures="a fixed difficulty, for a block every interval_s",
 )

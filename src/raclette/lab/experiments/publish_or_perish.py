@@ -12,7 +12,7 @@ from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Prog
 from raclette.lab.experiments.optimal_selfish import RANDOM_TIES
 from raclette.lab.experiments.plots import having
 from raclette.lab.experiments.published import published
-from raclette.lab.experiments.races import computed_row, executed_row, revenue_figure
+from raclette.lab.experiments.races import RACE_DEPARTURES, computed_row, executed_row, revenue_figure
 from raclette.lab.experiments.statistics import bound, point_seed
 
 ZHANG_PRENEEL = Paper("Zhang and Preneel 2017, Publish or perish", "evaluation")
@@ -70,4 +70,5 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "blocks found among engines", 50_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),
     run=run,
+    departures=RACE_DEPARTURES,
 )

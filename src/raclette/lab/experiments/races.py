@@ -23,6 +23,9 @@ if TYPE_CHECKING:
     from raclette.lab.attack import Attack
     from raclette.sim.attacks import Strategy
 
+# How the engines of `InstantWorld` differ from those of a new network.
+RACE_DEPARTURES = "a fixed difficulty and block_interval_s = 600 wherever engines run"
+
 
 def compiled_revenue(
     strategy: "Strategy", alpha: float, gamma: float, blocks: int, seed: int

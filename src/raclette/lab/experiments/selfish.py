@@ -9,6 +9,7 @@ from typing import TypeAlias
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.races import RACE_DEPARTURES
 from raclette.lab.experiments.statistics import (
     BATCHES,
     StandardError,
@@ -197,4 +198,5 @@ EXPERIMENT = Experiment(
         Parameter("world_blocks", "blocks found among whole engines", 5_000, 0, 10_000_000, quick=800, whole=True),
     ),
     run=run,
+    departures=RACE_DEPARTURES,
 )

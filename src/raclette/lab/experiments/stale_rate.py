@@ -187,4 +187,5 @@ EXPERIMENT = Experiment(
         Parameter("model_blocks", "blocks of the model of 2012", 100_000, 1_000, 10_000_000, 20_000, whole=True),
     ),
     run=run,
+    departures="a fixed difficulty, for a block every interval_s",
 )

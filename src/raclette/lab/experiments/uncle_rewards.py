@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.published import published
-from raclette.lab.experiments.races import computed_row, engines_revenue, measured_row
+from raclette.lab.experiments.races import RACE_DEPARTURES, computed_row, engines_revenue, measured_row
 from raclette.lab.experiments.statistics import point_seed
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
@@ -85,4 +85,5 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "blocks found among engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),
     run=run,
+    departures=RACE_DEPARTURES,
 )

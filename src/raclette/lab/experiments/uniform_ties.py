@@ -9,7 +9,7 @@ from itertools import product
 from raclette.lab.experiments.contract import Experiment, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.optimal_selfish import ABOVE, RANDOM_TIES, threshold_row
 from raclette.lab.experiments.plots import having
-from raclette.lab.experiments.races import engines_revenue, executed_row, measured_row, revenue_figure
+from raclette.lab.experiments.races import RACE_DEPARTURES, engines_revenue, executed_row, measured_row, revenue_figure
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue
 from raclette.lab.experiments.statistics import point_seed
 
@@ -54,4 +54,5 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "blocks found among engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),
     run=run,
+    departures=RACE_DEPARTURES,
 )
