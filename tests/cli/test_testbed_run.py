@@ -67,6 +67,7 @@ def test_a_scenario_runs_on_processes_and_in_the_simulator_and_both_agree(tmp_pa
     assert found["agreed"]
     assert found["simulator_agreed"]
     assert (found["transactions"], found["crashes"], found["wires"]) == (20, 1, "loopback")
+    assert found["network"] == "loopback"
     assert found["messages"]["commit"] >= 2
     assert found["side_by_side"]["transactions"] == {"simulator": 20, "processes": 20, "ratio": 1}
     for index in range(2):

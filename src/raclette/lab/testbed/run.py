@@ -115,6 +115,8 @@ class _Runner:
             faults=[stretch_of(fault) for fault in applied(config, emulates=wires.emulates).faults],
             conditions=conditions_of(applied(config, emulates=wires.emulates), network.genesis),
         )
+        if not wires.emulates:
+            self._record.conditions.network = wires.name
         self._seen = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
         load = config.workload
         raws = sample_transactions(network.genesis, demand_of(config))
@@ -219,7 +221,7 @@ class _Runner:
             "ledger": config.ledger,
             "nodes": config.nodes,
             "seed": config.seed,
-            "network": str(config.network),
+            "network": record.conditions.network,
             "fidelity": "processes",
             "wires": self._wires.name,
             "agreed": not verdicts.violations,
