@@ -128,7 +128,7 @@ def _propagation(percent: int) -> Measure:
 _WHOLE_RUN = "nothing"
 _ALL = (
     Metric(
-        "height", "blocks on the chain", "blocks",
+        "height", "blocks on the shortest chain", "blocks",
         "blocks on the shortest chain of the honest nodes that run at the end; after a lasting fork they share fewer",
         _WHOLE_RUN,
         lambda report, _: report["height"], "both",
