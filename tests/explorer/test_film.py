@@ -47,13 +47,19 @@ def crash():
 def test_film_narrates_a_leader_crash_in_order(crash):
     film, _ = crash
     assert turns(film) == [
-        "Node 2 finalises block 1: it can no longer be reverted.",
+        "Node 2 finalises block 1: it promises never to revert it.",
         "Node 0 loses power.",
         "Node 2 times out and requests another leader.",
         "Node 1 is the new leader: enough others have asked for one.",
         "Node 0 restarts from its disk.",
     ]
     assert any("3 of 4, a quorum" in step.text for step in film.steps)
+
+
+@pytest.mark.slow
+def test_film_without_blocks_has_no_messages_per_block():
+    film, _ = film_of("pbft-too-many")
+    assert re.fullmatch(r"[\d,]+", film.facts["Messages"])
 
 
 @pytest.mark.slow

@@ -367,7 +367,7 @@ class Narrator:
                     yield Step(stand.time, text, Weight.DETAIL, stand.actor, stand.block)
                 continue
             again = stand.time - last > _STANDSTILL * usual and any(last < turn < stand.time for turn in turns)
-            text = f"{self.who(stand.actor)} finalises {block}: it can no longer be reverted."
+            text = f"{self.who(stand.actor)} finalises {block}: it promises never to revert it."
             if seen and again:
                 text = f"Finality resumes: {text[0].lower()}{text[1:]}"
             weight = Weight.TURN if again or not seen else Weight.STEP

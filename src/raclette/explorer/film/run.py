@@ -102,12 +102,13 @@ def sum_up_broken(broken: Sequence[Broken]) -> Iterator[str]:
 def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
     """Return the table of facts at the end of the page."""
     sent = sum(report["messages"].values())
+    each = f", which is {sent // report['height']:,} for each block" if report["height"] else ""
     facts = {
         "Protocol": report["protocol"],
         "Nodes": f"{record.nodes:,}",
         "Simulated time": lasting(record.end),
         "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are not on the chain",
-        "Messages": f"{sent:,}, which is {sent // max(1, report['height']):,} for each block" if sent else "",
+        "Messages": f"{sent:,}{each}" if sent else "",
         "Seed": str(report["seed"]),
         "Digest": report["digest"],
     }
