@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
@@ -471,11 +472,16 @@ def test_join_tries_the_next_peer_after_each_bad_one(shell: Shell, source: Sourc
     assert_joined(shell, source)
 
 
+def drip(part: SnapshotPart) -> SnapshotPart:
+    time.sleep(0.5)  # less than the slowest link's rate
+    return part._replace(size=1 << 28, data=bytes(1 << 12))
+
+
 @pytest.mark.parametrize(
     ("limit", "change", "said"),
     [
         ("PREPARE_SECONDS", lambda part: SnapshotPart(), "no snapshot ready"),
-        ("STEP_SECONDS", lambda part: part._replace(size=1 << 28, data=bytes(4096)), "it sent less than 2 MiB"),
+        ("SILENCE_SECONDS", drip, "the download fell"),
     ],
 )
 def test_join_gives_up_a_stalling_or_dripping_peer(

@@ -198,7 +198,7 @@ def test_download_accepts_the_shortest_accounts_and_slots(
 
 @pytest.mark.slow
 def test_download_gives_up_on_a_node_that_sends_single_bytes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(genesis_source, "STEP_SECONDS", 0.2)
+    monkeypatch.setattr(genesis_source, "SILENCE_SECONDS", 0.2)
     monkeypatch.setattr(bootstrap, "GENESIS_PART_BYTES_MAX", 1)
     with pytest.raises(PeerFault, match="too-slow"):
         download(write_genesis(tmp_path))

@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import IO, Any
 
+from raclette.live.progress_timeout import progress_timeout
 from raclette.live.transport.bootstrap import RESETS_BYTES_MAX, GenesisPart, decode_part
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.controls import Goodbye, decode_control, encode_get_genesis, encode_goodbye
@@ -21,11 +22,12 @@ from raclette.live.transport.frames import CONTROL_TAG, GENESIS_TAG, FrameReader
 from raclette.live.transport.limits import GENESIS_PART_BYTES_MAX
 from raclette.live.transport.tls import context_for, node_id_of
 from raclette.primitives.errors import PeerFault
+from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND
 from raclette.primitives.units import KIBIBYTE
 
 # A genesis of five million accounts with names and public keys.
 GENESIS_BYTES_MAX = 1 << 30
-# Timeout of a TCP connection or an answer.
+# Timeout of a TCP connection, and the longest silence within an answer.
 ANSWER_SECONDS = 10.0
 # Wait for one of a name's addresses before the next is tried beside it (RFC 8305).
 NEXT_ADDRESS_SECONDS = 0.25
@@ -33,8 +35,11 @@ NEXT_ADDRESS_SECONDS = 0.25
 ATTEMPTS_MAX = 6
 PAUSE_SECONDS = 1.0
 PART_BYTES_MIN = 4 * KIBIBYTE
-# The lowest rate, about 4 KiB/s: each further `STEP_BYTES` must arrive within `STEP_SECONDS`.
-STEP_BYTES, STEP_SECONDS = 256 * KIBIBYTE, 60.0
+# The longest time without a whole part.
+SILENCE_SECONDS = 60.0
+# Bytes of the link that a byte of the file counts for. A node ends each connection at its handshake's time limit, which
+# wastes the part under way and costs another handshake.
+LINK_BYTES_PER_BYTE = 3
 # Parsing takes memory for each value, however short. A file needs this many bytes for each object or list and for each
 # comma, beyond an allowance; the shortest account has 46 bytes, and a storage slot 12.
 _BYTES_PER_BRACKET, _BYTES_PER_COMMA, _ALLOWANCE = 32, 8, 1 << 20
@@ -77,27 +82,24 @@ class GenesisSource:
 
     async def save(self, file: IO[bytes], progress: Callable[[int], None] = lambda done: None) -> None:
         """Write the whole file. `progress` gets the bytes written so far. Raises PeerFault, OSError."""
-        done = counted = needed = 0
+        done = needed = 0
 
         def take(data: bytes) -> None:
-            nonlocal done, counted, needed
+            nonlocal done, needed
             needed += _BYTES_PER_BRACKET * (data.count(b"{") + data.count(b"[")) + _BYTES_PER_COMMA * data.count(b",")
             if needed > self.first.size + _ALLOWANCE:
                 raise PeerFault("too-dense", f"{self.first.size:,} bytes")
             file.write(data)
             done += len(data)
-            if done >= counted + STEP_BYTES:
-                counted = done
-                limit.reschedule(asyncio.get_running_loop().time() + STEP_SECONDS)
+            moved(LINK_BYTES_PER_BYTE * len(data))
             progress(done)
 
         try:
-            async with asyncio.timeout(STEP_SECONDS) as limit:
+            async with progress_timeout(SILENCE_SECONDS) as moved:
                 take(self.first.data)
                 await self._fetch_rest(take)
         except TimeoutError:
-            rate = f"less than {STEP_BYTES // KIBIBYTE} KiB in {STEP_SECONDS:.0f} s"
-            raise PeerFault("too-slow", f"{rate}, with {done:,} of {self.first.size:,} bytes received") from None
+            raise PeerFault("too-slow", describe_lag(done, self.first.size)) from None
 
     async def _fetch_rest(self, take: Callable[[bytes], None]) -> None:
         """Pass each part after the first to `take`, reconnecting as needed."""
@@ -127,6 +129,12 @@ class GenesisSource:
             raise PeerFault("changed", "the genesis file changed meanwhile")
         if part.offset != offset or not 0 < len(part.data) <= part.size - offset:
             raise PeerFault("bad-genesis-part", f"not what was asked for, from byte {offset:,} on")
+
+
+def describe_lag(done: int, size: int) -> str:
+    """Return why a download was given up after `done` of `size` bytes."""
+    rate = SLOWEST_BYTES_PER_SECOND // LINK_BYTES_PER_BYTE
+    return f"the download fell {SILENCE_SECONDS:g} s behind {rate:,} bytes a second, at {done:,} of {size:,} bytes"
 
 
 async def contact(host: str, port: int, seed: bytes) -> GenesisSource:
@@ -170,8 +178,9 @@ class _Connection:
         """Send a control frame; return the answer's payload, if it has the `expected` tag. Raises as `ask`."""
         self.say(request)
         try:
-            async with asyncio.timeout(ANSWER_SECONDS):
+            async with progress_timeout(ANSWER_SECONDS) as moved:
                 while data := await self._reader.read(_READ_BYTES):
+                    moved(len(data))
                     for tag, payload in self._frames.feed(data):
                         return _read_answer(tag, payload, expected)
         except (TimeoutError, OSError) as error:
@@ -226,6 +235,8 @@ async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connectio
 
 def _why(error: Exception) -> str:
     """Return the system's error text, without asyncio's wording."""
+    if getattr(error, "winerror", None):  # Windows maps most of its network errors to EINVAL
+        return getattr(error, "strerror", None) or str(error)
     if isinstance(error, OSError) and error.errno and not isinstance(error, socket.gaierror):
         return os.strerror(error.errno)
     return getattr(error, "strerror", None) or str(error)

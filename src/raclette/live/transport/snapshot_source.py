@@ -4,11 +4,20 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
+from raclette.live.progress_timeout import progress_timeout
 from raclette.live.transport.bootstrap import SnapshotPart, decode_snapshot_part
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.controls import encode_get_snapshot
 from raclette.live.transport.frames import SNAPSHOT_TAG
-from raclette.live.transport.genesis_source import ATTEMPTS_MAX, PART_BYTES_MIN, Interrupted, connect
+from raclette.live.transport.genesis_source import (
+    ATTEMPTS_MAX,
+    LINK_BYTES_PER_BYTE,
+    PART_BYTES_MIN,
+    SILENCE_SECONDS,
+    Interrupted,
+    connect,
+    describe_lag,
+)
 from raclette.live.transport.limits import GENESIS_PART_BYTES_MAX
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import MEBIBYTE
@@ -18,8 +27,6 @@ from raclette.store.files import private
 DOWNLOADS = "snapshot-*.part"
 # Time for a node to write its snapshot, and between two requests meanwhile.
 PREPARE_SECONDS, PAUSE_SECONDS = 60.0, 0.5
-# The lowest rate, about 70 KiB/s: each further `STEP_BYTES` must arrive within `STEP_SECONDS`.
-STEP_BYTES, STEP_SECONDS = 2 * MEBIBYTE, 30.0
 
 
 class Download:
@@ -32,7 +39,7 @@ class Download:
         self, peer: PeerAddress, seed: bytes, folder: Path, bytes_max: int, progress: Callable[[int, int], None]
     ) -> None:
         self._peer, self._seed, self._folder, self._bytes_max, self._progress = peer, seed, folder, bytes_max, progress
-        self._id, self._done, self._size, self._counted = b"", 0, 0, 0
+        self._id, self._done, self._size = b"", 0, 0
         self.is_resumed = False
         for file in folder.glob(DOWNLOADS):
             name = file.stem.removeprefix("snapshot-")
@@ -46,43 +53,44 @@ class Download:
     async def run(self) -> Path:
         """Return the complete file. Raises PeerFault, OSError."""
         try:
-            async with asyncio.timeout(PREPARE_SECONDS) as self._limit:
-                await self._fetch()
+            async with asyncio.timeout(PREPARE_SECONDS):
+                await self._fetch(lambda: bool(self._size), PART_BYTES_MIN, lambda size: None)
+            async with progress_timeout(SILENCE_SECONDS) as moved:
+                await self._fetch(lambda: self._done == self._size, GENESIS_PART_BYTES_MAX, moved)
         except TimeoutError:
             if not self._size:
                 raise PeerFault("too-slow", f"it had no snapshot ready within {PREPARE_SECONDS:.0f} s") from None
-            rate = f"less than {STEP_BYTES // MEBIBYTE} MiB in {STEP_SECONDS:.0f} s"
-            raise PeerFault("too-slow", f"it sent {rate}, and {self._done:,} of {self._size:,} bytes") from None
+            raise PeerFault("too-slow", describe_lag(self._done, self._size)) from None
         return self._file
 
-    async def _fetch(self) -> None:
-        """Ask for part after part. The node ends each connection after a few seconds."""
-        failures, count = 0, GENESIS_PART_BYTES_MAX
-        while True:
+    async def _fetch(self, is_done: Callable[[], bool], count: int, moved: Callable[[int], None]) -> None:
+        """Ask for parts of at most `count` bytes until `is_done`. The node ends each connection after a few seconds."""
+        failures = 0
+        while not is_done():
+            is_answered = False
             try:
                 async with connect(self._peer.host, self._peer.port, self._seed) as connection:
                     if connection.node_id != self._peer.node_id:
                         raise PeerFault("wrong-peer", "another node answers there")
-                    while not self._size or self._done < self._size:
+                    while not is_done():
                         request = encode_get_snapshot(self._id, self._done, count)
                         part = decode_snapshot_part(await connection.exchange(request, SNAPSHOT_TAG))
-                        failures = 0
+                        failures, is_answered = 0, True
                         if part.size or self._size:
                             self._take(part)
+                            moved(LINK_BYTES_PER_BYTE * len(part.data))
                         else:
                             await asyncio.sleep(PAUSE_SECONDS)
-                return
             except Interrupted as cause:
                 failures += 1
                 if failures == ATTEMPTS_MAX:
                     raise PeerFault("lost", str(cause)) from None
-                if failures > 1:
+                if not is_answered:
                     count = max(PART_BYTES_MIN, count // 4)
                     await asyncio.sleep(PAUSE_SECONDS)
 
     def _take(self, part: SnapshotPart) -> None:
-        is_first = not self._size
-        if is_first:
+        if not self._size:
             self._begin(part)
         if (part.id, part.size) != (self._id, self._size):
             raise PeerFault("changed", "it replaced its snapshot during the download")
@@ -94,9 +102,6 @@ class Download:
         with open(self._file, "ab", opener=private) as file:
             file.write(part.data)
         self._done += len(part.data)
-        if is_first or self._done >= self._counted + STEP_BYTES:
-            self._counted = self._done
-            self._limit.reschedule(asyncio.get_running_loop().time() + STEP_SECONDS)
         self._progress(self._done, self._size)
 
     def _begin(self, part: SnapshotPart) -> None:
