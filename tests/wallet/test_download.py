@@ -142,7 +142,7 @@ def test_download_says_why_it_failed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(download, "EXTRA_S", 0.0)
     web = Web(hello)
     monkeypatch.setattr(web, "respond", drip)
-    with pytest.raises(NotFetched, match="not done within 0 s"):
+    with pytest.raises(NotFetched, match="fell 0 s behind 12,500 bytes a second"):
         web.fetch("http://files.example/", size=0)
 
 

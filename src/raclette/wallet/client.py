@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
+from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.spelling import bare
+from raclette.primitives.units import SECOND
 from raclette.wallet.local_http import ExchangeFailed, LocalConnections, loopback_of
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import accept, leave_open, may_repeat, refused_copies
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
     import httpx
     from websockets.asyncio.client import ClientConnection
 
-# A request that takes longer has hit a dead or frozen node.
+# A node that is silent for longer is dead or frozen.
 TIMEOUT_S = 30.0
 # Seconds after which an idle connection is not used again: nodes of older versions give theirs up after 5.
 IDLE_S = 4.0
@@ -179,7 +181,15 @@ class RpcClient:
         return response.status_code, response.content
 
     async def _send(self, content: bytes) -> "httpx.Response":
-        return await self._http.post(self.url, content=content)
+        return await self._http.post(self.url, content=content, timeout=self._timeouts_for(content))
+
+    def _timeouts_for(self, content: bytes) -> "httpx.Timeout":
+        """Return timeouts that allow for the upload, of whose progress httpx tells nothing."""
+        import httpx
+
+        return httpx.Timeout(
+            self._timeout + time_to_carry(len(content)) / SECOND, connect=self._timeout, pool=self._timeout
+        )
 
     @asynccontextmanager
     async def socket(self) -> AsyncIterator["RpcSocket"]:

@@ -11,9 +11,10 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from socket import SOCK_STREAM
 from typing import TYPE_CHECKING, TypeAlias
 
+from raclette.live.progress_timeout import progress_timeout
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.shared_file import LINK_MAX
-from raclette.primitives.units import KIBIBYTE
+from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND
 
 if TYPE_CHECKING:
     import httpx
@@ -22,10 +23,9 @@ if TYPE_CHECKING:
 Resolve: TypeAlias = Callable[[str, int], Awaitable[Sequence[str]]]
 
 REDIRECTS_MAX = 5
-# Seconds without any byte, and seconds for a whole download beside those that its size takes at the lowest rate.
+# Seconds without any byte, and seconds that a download may fall behind the slowest link, redirects included.
 SILENCE_S = 30.0
 EXTRA_S = 60.0
-BYTES_PER_S_MIN = 16 * KIBIBYTE
 _PORTS = {"http": 80, "https": 443}
 _REDIRECTS = (301, 302, 303, 307, 308)
 # This machine, and networks that a user may want to reach: RFC 1918, RFC 6598, RFC 4193.
@@ -88,19 +88,27 @@ class Downloader:
         """
         import httpx
 
-        seconds = EXTRA_S + size / BYTES_PER_S_MIN
+        done = 0
+
+        def take(piece: bytes) -> None:
+            nonlocal done
+            write(piece)
+            moved(max(0, min(len(piece), size - done)))  # bytes beyond `size` gain no time
+            done += len(piece)
+
         try:
             url = _checked(link)
             trusted = _server(url) if is_trusted else None
-            async with asyncio.timeout(seconds):
+            async with progress_timeout(EXTRA_S) as moved:
                 for _ in range(1 + REDIRECTS_MAX):
                     addresses = await self._addresses(url, is_trusted=_server(url) == trusted)
-                    moved = await self._ask(url, addresses, write)
-                    if moved is None:
+                    location = await self._ask(url, addresses, take)
+                    if location is None:
                         return
-                    url = _checked(str(url.join(moved)))
+                    url = _checked(str(url.join(location)))
         except TimeoutError:
-            raise NotFetched(f"not done within {seconds:,.0f} s") from None
+            lag = f"the download fell {EXTRA_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
+            raise NotFetched(f"{lag}, at {done:,} of {size:,} bytes") from None
         except (httpx.HTTPError, httpx.InvalidURL) as error:
             raise NotFetched(str(error) or type(error).__name__) from None
         raise NotFetched(f"more than {REDIRECTS_MAX} redirects")

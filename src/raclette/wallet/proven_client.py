@@ -12,11 +12,13 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger
 from raclette.chain.proofs import ProvenState
 from raclette.ledgers import ledger_of, traits_of
+from raclette.live.progress_timeout import progress_timeout
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, PeerFault, Refused, UnknownQuery
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import is_like_address
+from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, time_to_carry
 from raclette.primitives.text import TextError, decode
-from raclette.primitives.units import MEBIBYTE
+from raclette.primitives.units import MEBIBYTE, SECOND
 from raclette.protocols.terms import Border
 from raclette.rpc import errors
 from raclette.rpc.config import RpcLimits
@@ -161,6 +163,8 @@ class ProvenClient(RpcClient):
                 if _reason_of(error) != "no-genesis":
                     raise
                 raise Refused("no-genesis", f"{error}; accepted: `raclette wallet pin --genesis FILE`") from None
+            except Unreachable as error:
+                raise Unreachable(f"{error}; `raclette wallet pin --genesis FILE` avoids this download") from None
             with _reading("raclette_genesis"):
                 if said["size"] > GENESIS_BYTES_MAX:
                     large = f"the genesis file has {said['size']:,} bytes, a wallet fetches {GENESIS_BYTES_MAX:,}"
@@ -261,18 +265,23 @@ class ProvenClient(RpcClient):
                 state.check()
 
     async def _send(self, content: bytes) -> "httpx.Response":
-        """Send a request, and bound the time and size of the whole answer."""
+        """Send a request, and bound the answer's size and lowest rate."""
         import httpx
 
-        body = bytearray()
+        body, seconds = bytearray(), TIMEOUT_S + time_to_carry(len(content)) / SECOND
+        request = self._http.stream("POST", self.url, content=content, timeout=self._timeouts_for(content))
         try:
-            async with asyncio.timeout(TIMEOUT_S), self._http.stream("POST", self.url, content=content) as response:
+            async with progress_timeout(seconds) as moved, request as response:
                 async for part in response.aiter_raw():
+                    moved(len(part))
                     body += part
                     if len(body) > RECEIPT_BYTES_MAX:
                         raise DecodeError("too-large", f"more than {RECEIPT_BYTES_MAX:,} bytes")
         except TimeoutError:
-            raise Unreachable(f"no whole answer from {self.url} within {TIMEOUT_S:g} s") from None
+            lag = f"it fell {TIMEOUT_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second, at {len(body):,} bytes"
+            raise Unreachable(
+                f"no whole answer from {self.url}: {lag}; try again, or use another node (--rpc)"
+            ) from None
         check_density(data := bytes(body))
         return httpx.Response(response.status_code, content=data)
 
