@@ -36,7 +36,7 @@ class RpcLimits:
     waiting_max: int = 512
     # Seconds for one body's answer.
     request_s: float = 30.0
-    # Seconds for a client to deliver its headers, then its body, and to make room for more of the answer.
+    # Seconds for a client's headers, and by which its body or its reading may fall behind the slowest link.
     delivery_s: float = 15.0
     # Bytes of request line and headers.
     header_bytes_max: int = 16 * KIBIBYTE

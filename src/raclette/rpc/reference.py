@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
+from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.errors import (
     EXECUTION_REVERTED,
@@ -20,6 +21,7 @@ from raclette.rpc.errors import (
     SERVER_ERROR,
     TIMED_OUT,
 )
+from raclette.rpc.http.bounded_protocols import PING_S
 from raclette.rpc.http.load_throttle import CHANGES_PER_S, LONG_S, PARTS
 from raclette.rpc.methods import method_table
 from raclette.rpc.parameter_types import ADDRESS, NEXT, BlockRef, Kind
@@ -95,7 +97,8 @@ and listed host names ([security](../../SECURITY.md)).
 | batch | {limits.batch_max} calls | `max_batch` | {INVALID_REQUEST} `batch too large` |
 | response | {limits.response_bytes_max} bytes | `max_response_mib` | {RESPONSE_TOO_LARGE} `response too large` |
 | time of a request | {limits.request_s:g} seconds | `request_timeout_s` | {TIMED_OUT} `request timed out` |
-| time to send or read | {limits.delivery_s:g} seconds | `delivery_timeout_s` | HTTP 408, or closed |
+| silence while sending or reading | {limits.delivery_s:g} seconds | `delivery_timeout_s` | HTTP 408, or closed |
+| silence after a WebSocket's ping | {PING_S:g} seconds; a ping every {PING_S:g} | | closed with code 1011 |
 | concurrent bodies | {limits.in_flight_max} in progress, {limits.waiting_max} queued | `max_queued_requests` | \
 HTTP 503 with {LIMIT_EXCEEDED} |
 | unread responses | {limits.leaving_bytes_max} bytes | `max_waiting_mib` | requests wait; {LIMIT_EXCEEDED} |
@@ -111,6 +114,11 @@ HTTP 503 with {LIMIT_EXCEEDED} |
 | an error that names the limit |
 | trace | {limits.trace_steps_max} steps, {limits.trace_s:g} seconds | `max_trace_steps`, `trace_timeout_s` | \
 {SERVER_ERROR} |
+
+A body or response may take any time at {SLOWEST_BYTES_PER_SECOND * 8 // 1000} kbit/s or more. \
+A slower client is given up when it has fallen behind
+that rate by the limit of silence: at half the rate, after twice the limit. Headers must arrive within the limit.
+What a proxy has buffered counts as read, and on Windows also what the system has.
 
 One client (an IPv4 /24 or IPv6 /64) may use all slots and memory that are free. On a full node it keeps
 {limits.client_share:.0%} (`client_share`): its newest WebSockets (code 1013) and live pages are closed for other

@@ -1,13 +1,13 @@
 """ASGI application: routes HTTP and WebSocket requests and checks their headers before any JSON is parsed."""
 
 import asyncio
-import time
 from collections.abc import Iterable
 from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Any, TypeAlias
 
-from raclette.primitives.units import MEBIBYTE
+from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, Progress
+from raclette.primitives.units import MEBIBYTE, SECOND
 from raclette.rpc.backend import Backend
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
@@ -225,15 +225,16 @@ class Upload:
         """Count the body's bytes in `waiting`."""
         self._receive, self._limits, self._loop_budget, self._waiting = receive, limits, loop_budget, waiting
         self._is_over = False
+        # Nanoseconds spent waiting for the client: the time of `_progress`.
+        self._waited = 0
+        self._progress = Progress(0, int(limits.delivery_s * SECOND))
 
     async def read(self) -> bytearray:
         """Read the whole body. Raises BadRequest if it is too large or too slow."""
-        body, spent = bytearray(), 0.0  # grows in place: to join the parts of a large one takes milliseconds
-        self._add(body, await self._next(self._limits.delivery_s))
+        body = bytearray()  # grows in place: to join the parts of a large one takes milliseconds
+        self._add(body, await self._next())
         while not self._is_over:
-            asked = time.monotonic()
-            part = await self._next(self._limits.delivery_s - spent)
-            spent += time.monotonic() - asked
+            part = await self._next()
             await self._loop_budget.run(self._waiting.client, self._add_in_turn(body, part), is_large=True)
         return body
 
@@ -251,27 +252,31 @@ class Upload:
 
     async def discard(self) -> None:
         """Drain the body within limits: closing earlier resets the connection before the client reads the error."""
-        size, until = 0, time.monotonic() + self._limits.delivery_s
+        size = 0
         with suppress(BadRequest):
             while not self._is_over and size < REFUSED_BYTES_READ_MAX:
-                size += len(await self._next(until - time.monotonic()))
+                size += len(await self._next())
 
-    async def _next(self, seconds: float) -> bytes:
-        """Return the next part of the body. Raises BadRequest after `seconds`."""
+    async def _next(self) -> bytes:
+        """Return the next part of the body. Raises BadRequest if the client falls behind the slowest link."""
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + seconds
+        asked, seconds = loop.time(), (self._progress.deadline - self._waited) / SECOND
         try:
             async with asyncio.timeout(seconds):
                 message = await self._receive()
         except TimeoutError:
-            if was_paused(loop, deadline):
-                return await self._next(self._limits.delivery_s)
+            if was_paused(loop, asked + seconds):
+                self._progress = Progress(self._waited, int(self._limits.delivery_s * SECOND))
+                return await self._next()
             self._is_over = True
-            raise BadRequest(408, f"the body did not arrive within {self._limits.delivery_s:g} s") from None
+            lag = f"{self._limits.delivery_s:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
+            raise BadRequest(408, f"the body fell {lag}; send it faster (rpc.delivery_timeout_s)") from None
         self._is_over = not message.get("more_body", False)
         if message["type"] == "http.disconnect":
             raise BadRequest(400, "disconnected")
         part: bytes = message.get("body", b"")
+        self._waited += int((loop.time() - asked) * SECOND)
+        self._progress.moved(self._waited, len(part))
         return part
 
 

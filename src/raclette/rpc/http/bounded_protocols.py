@@ -7,12 +7,15 @@ reading. These subclasses abort such connections. `connection` throttles input b
 import asyncio
 import logging
 from asyncio.transports import BaseTransport
+from collections.abc import Callable
 from functools import cache
 from typing import Any, cast
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.protocols.utils import ClientDisconnected
 
+from raclette.primitives.slow_links import Progress, time_to_carry
+from raclette.primitives.units import SECOND
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.http.connection import Connection
 from raclette.rpc.http.repeated_requests import FastPath, Responder
@@ -24,8 +27,12 @@ CUT = "raclette.cut"
 FRAGMENTS_MAX = 1_024
 # Headers and trailers of a request: browsers send some 25, and each costs some microseconds.
 HEADERS_MAX = 100
-# Seconds that a closed WebSocket gets to take what was sent to it.
+# Seconds of silence in which a closed WebSocket may still take what was sent to it.
 LINGER_S = 5.0
+# Seconds between a WebSocket's pings, and of silence after one.
+PING_S = 20.0
+# Seconds between two counts of a connection's bytes, while the server waits for its client.
+LOOK_S_MIN, LOOK_S_MAX = 0.01, 1.0
 # A timer that is this many seconds late means that the process or machine was suspended.
 PAUSE_S = 1.0
 
@@ -47,29 +54,70 @@ _LOG.addFilter(_is_our_fault)
 
 
 class _Clock:
-    """At most one deadline; cuts the connection when it passes."""
+    """A progress clock that runs only between `start` and `stop`, while the server waits for the client.
 
-    def __init__(self) -> None:
-        self._handle: asyncio.TimerHandle | None = None
+    It calls `expire` when the bytes that `count` returns fall `seconds` behind the slowest link.
+    """
 
-    def start(self, loop: asyncio.AbstractEventLoop, transport: asyncio.Transport, seconds: float) -> None:
-        """Abort the connection in `seconds`, unless a deadline is already set."""
-        if self._handle is None:
-            self._handle = loop.call_later(seconds, self._pass, loop, transport, seconds, loop.time() + seconds)
-
-    def _pass(
-        self, loop: asyncio.AbstractEventLoop, transport: asyncio.Transport, seconds: float, deadline: float
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        seconds: float,
+        expire: Callable[[], None],
+        count: Callable[[], int] = lambda: 0,
     ) -> None:
-        self._handle = None
-        if was_paused(loop, deadline):
-            self.start(loop, transport, seconds)
-        else:
-            transport.abort()
+        self._loop, self._silence, self._expire, self._count = loop, int(seconds * SECOND), expire, count
+        self._handle: asyncio.TimerHandle | None = None
+        # Nanoseconds for which the clock had run at the loop's time `_since`.
+        self._waited, self._since = 0, 0.0
+        self._progress, self._counted = Progress(0, self._silence), 0
+
+    def start(self) -> None:
+        """Run on with the time that is left."""
+        if self._handle is None:
+            self._since = self._loop.time()
+            self._count_bytes()
+            self._wait()
 
     def stop(self) -> None:
+        """Stand still, and keep the time that is left: a client gains nothing by reading in bursts."""
         if self._handle is not None:
             self._handle.cancel()
             self._handle = None
+            self._count_time()
+
+    def reset(self) -> None:
+        """Stand still, with the whole time left."""
+        self.stop()
+        self._progress = Progress(self._waited, self._silence)
+
+    def _wait(self) -> None:
+        seconds = min(max((self._progress.deadline - self._waited) / SECOND, LOOK_S_MIN), LOOK_S_MAX)
+        self._handle = self._loop.call_later(seconds, self._look, self._since + seconds)
+
+    def _look(self, due: float) -> None:
+        self._count_time()
+        self._count_bytes()
+        if self._waited < self._progress.deadline:
+            self._wait()
+        elif was_paused(self._loop, due):
+            self.reset()
+            self.start()
+        else:
+            self._handle = None
+            self._expire()
+
+    def _count_time(self) -> None:
+        now = self._loop.time()
+        self._waited += int((now - self._since) * SECOND)
+        self._since = now
+
+    def _count_bytes(self) -> None:
+        size = max(0, self._count() - self._counted)
+        self._counted += size
+        # Bytes are seen only now, so they may excuse a passed deadline; a few bytes at each look must not.
+        if self._progress.deadline + time_to_carry(size) > self._waited:
+            self._progress.moved(self._waited, size)
 
 
 class _Joined:
@@ -127,8 +175,9 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             super().connection_made(cast(asyncio.Transport, transport))
             self._line = cast(Connection, transport)
             self._fast_path = FastPath(responder, self, limits.body_bytes_max)
-            self._arriving, self._leaving = _Clock(), _Clock()
-            self._arriving.start(self.loop, self.transport, limits.delivery_s)
+            self._arriving = _Clock(self.loop, limits.delivery_s, self._line.abort)
+            self._leaving = _Clock(self.loop, limits.delivery_s, self._line.abort, self._line.bytes_taken)
+            self._arriving.start()
 
         def connection_lost(self, exc: Exception | None) -> None:
             self._arriving.stop()
@@ -171,7 +220,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             super().on_message_begin()
             self.scope["state"][CUT] = self.transport.abort
             self._in_head, self._bare_bytes, self._is_between = True, 0, False
-            self._arriving.start(self.loop, self.transport, limits.delivery_s)
+            self._arriving.start()
 
         def on_header(self, name: bytes, value: bytes) -> None:
             if len(self.headers) >= HEADERS_MAX:
@@ -183,7 +232,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             if size > limits.header_bytes_max:  # they may have come in one piece
                 raise ValueError("too many bytes of headers")
             self._in_head, self._bare_bytes = False, 0
-            self._arriving.stop()
+            self._arriving.reset()
             before = self.cycle
             super().on_headers_complete()
             if self.cycle is not before:  # else it became a WebSocket
@@ -199,7 +248,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
 
         def pause_writing(self) -> None:
             super().pause_writing()
-            self._leaving.start(self.loop, self.transport, limits.delivery_s)
+            self._leaving.start()
 
         def resume_writing(self) -> None:
             super().resume_writing()
@@ -222,19 +271,39 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
         def connection_made(self, transport: BaseTransport) -> None:
             self.logger = _LOG
             super().connection_made(transport)
-            self._leaving = _Clock()
+            line = self._line = cast(Connection, transport)
+            self._leaving = _Clock(self.loop, limits.delivery_s, line.abort, line.bytes_taken)
+            self._lingering = _Clock(self.loop, LINGER_S, line.abort, line.bytes_taken)
+            # A ping waits behind a long answer, and its pong behind a long request.
+            self._pinged = _Clock(self.loop, PING_S, self._miss_pong, line.bytes_moved)
 
         def connection_lost(self, exc: Exception | None) -> None:
-            self._leaving.stop()
+            for clock in (self._leaving, self._lingering, self._pinged):
+                clock.stop()
             super().connection_lost(exc)
 
         def pause_writing(self) -> None:
             super().pause_writing()
-            self._leaving.start(self.loop, self.transport, limits.delivery_s)
+            self._leaving.start()
 
         def resume_writing(self) -> None:
             super().resume_writing()
             self._leaving.stop()
+
+        def send_keepalive_ping(self) -> None:
+            self._pinged.start()
+            super().send_keepalive_ping()
+
+        def handle_pong(self, event: Frame) -> None:
+            self._pinged.reset()
+            super().handle_pong(event)
+
+        def _miss_pong(self) -> None:
+            """Close with 1011, unless the pong may be among what the server has not read."""
+            self._pinged.reset()
+            if not self._line.is_deaf:
+                self.keepalive_timeout()
+                self._lingering.start()
 
         def handle_cont(self, event: Frame) -> None:
             if len(self.frames) >= FRAGMENTS_MAX:
@@ -243,7 +312,7 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
             super().handle_cont(event)
 
         def count_for(self, client: str) -> None:
-            cast(Connection, self.transport).count_for(client)
+            self._line.count_for(client)
 
         async def run_asgi(self) -> None:
             self.scope["state"][WIRE] = self
@@ -265,6 +334,6 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
         def on_task_complete(self, task: asyncio.Task[None]) -> None:
             super().on_task_complete(task)
             if not self.disconnected:
-                self._leaving.start(self.loop, self.transport, LINGER_S)
+                self._lingering.start()
 
     return BoundedWebSocket

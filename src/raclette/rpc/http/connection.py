@@ -7,18 +7,21 @@ Parsing pauses while the client does not read its responses. Connections are cou
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast
 
 from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.http.clients import Clients
 from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+from raclette.system.send_queue import unacknowledged_bytes
 
 log = logging.getLogger("raclette.rpc")
 
 # The smallest request has 18 bytes, the smallest frame 6, so a piece is parsed in about 2 ms at most.
 PIECE_BYTES = KIBIBYTE
+# The largest ping of a WebSocket (RFC 6455, section 5.5).
+CONTROL_FRAME_BYTES = 131
 # Line breaks of HTTP up to which a piece is cheap, whatever its size: browsers send some 25 headers. JSON has none.
 LINES_MAX = 64
 
@@ -36,6 +39,7 @@ class Connection(asyncio.Protocol):
         self.client = ""
         # Loop time since which the connection is idle, or 0.
         self.idle_since = 0.0
+        self._received = self._written = 0
         # Received data not parsed yet.
         self._held = bytearray()
         self._reading: asyncio.Task[None] | None = None
@@ -46,7 +50,6 @@ class Connection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport = cast(asyncio.Transport, transport)
-        self.write, self.writelines = transport.write, transport.writelines
         self.close, self.abort = transport.close, transport.abort
         self.is_closing, self.get_extra_info = transport.is_closing, transport.get_extra_info
         peer = transport.get_extra_info("peername")
@@ -68,6 +71,7 @@ class Connection(asyncio.Protocol):
         self._inner.connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
+        self._received += len(data)
         if (
             self._held
             or self._is_unwanted
@@ -93,6 +97,10 @@ class Connection(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._is_write_blocked = False
         self._inner.resume_writing()
+        if self._held and not (self._is_http or self._is_unwanted):
+            # A long answer blocks writing again before `_take_apart` runs, so a ping would wait for its end.
+            self._loop_budget.at_once(self.client, self._inner.data_received, self._take_piece(CONTROL_FRAME_BYTES))
+            self._waiting.count(len(self._held))
         self._go_on()
 
     def count_for(self, client: str) -> None:
@@ -104,7 +112,30 @@ class Connection(asyncio.Protocol):
 
     # For uvicorn's protocols, beside what `connection_made` takes from the transport
 
-    write: Callable[[bytes], None]
+    def write(self, data: bytes) -> None:
+        """Send data."""
+        self._written += len(data)
+        self._transport.write(data)
+
+    def writelines(self, pieces: Sequence[bytes]) -> None:
+        """Send several pieces at once."""
+        self._written += sum(map(len, pieces))
+        self._transport.writelines(pieces)
+
+    def bytes_taken(self) -> int:
+        """Return how many bytes have reached the client's machine."""
+        socket = self._transport.get_extra_info("socket")
+        in_kernel = 0 if socket is None else unacknowledged_bytes(socket)
+        return self._written - self._transport.get_write_buffer_size() - in_kernel
+
+    def bytes_moved(self) -> int:
+        """Return how many bytes have crossed the link, in both directions."""
+        return self._received + self.bytes_taken()
+
+    @property
+    def is_deaf(self) -> bool:
+        """Whether something that the client has sent may be unread."""
+        return self._is_paused or bool(self._held)
 
     def pause_reading(self) -> None:
         """Stop parsing."""
@@ -158,11 +189,13 @@ class Connection(asyncio.Protocol):
         """Pass buffered data to uvicorn in pieces, yielding in between."""
         is_dense = self._is_dense(self._held)
         while self._held and not (self._is_unwanted or self._is_write_blocked or self._transport.is_closing()):
-            size = PIECE_BYTES if is_dense else len(self._held)
-            piece = bytes(self._held[:size])
-            del self._held[:size]
-            self._inner.data_received(piece)
+            self._inner.data_received(self._take_piece(PIECE_BYTES if is_dense else len(self._held)))
             await asyncio.sleep(0)
+
+    def _take_piece(self, size: int) -> bytes:
+        piece = bytes(self._held[:size])
+        del self._held[:size]
+        return piece
 
 
 def paced(make: Callable[..., asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget) -> Any:

@@ -13,7 +13,7 @@ from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.backend import Backend
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.http.app import RpcApp
-from raclette.rpc.http.bounded_protocols import bounded_http, bounded_websocket
+from raclette.rpc.http.bounded_protocols import PING_S, bounded_http, bounded_websocket
 from raclette.rpc.http.connection import paced
 from raclette.rpc.http.site import Site
 from raclette.rpc.methods import method_table
@@ -99,6 +99,8 @@ def _uvicorn_config(app: RpcApp, limits: RpcLimits, headers: list[tuple[str, str
         http=paced(bounded_http(limits, app), app.clients, app.loop_budget),
         ws=bounded_websocket(limits),
         ws_max_size=limits.body_bytes_max,
+        ws_ping_interval=PING_S,
+        ws_ping_timeout=None,  # `bounded_websocket` waits for the pong while bytes move
         ws_per_message_deflate=False,  # nothing to inflate: no bombs
         interface="asgi3",
         lifespan="off",

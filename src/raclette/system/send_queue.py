@@ -1,0 +1,24 @@
+"""The kernel's queue of a TCP connection. It may hold megabytes, so a successful write says little about the peer."""
+
+import socket
+import struct
+import sys
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING or sys.platform != "win32":
+    import fcntl
+    import termios
+
+# An option of macOS, for which Python has no name.
+_SO_NWRITE = 0x1024
+
+
+def unacknowledged_bytes(connection: socket.socket) -> int:
+    """Return the written bytes that the peer has not acknowledged; 0 if the system does not tell, as Windows."""
+    with suppress(OSError, ValueError):  # closed meanwhile
+        if sys.platform == "linux":
+            return int(struct.unpack("i", fcntl.ioctl(connection.fileno(), termios.TIOCOUTQ, bytes(4)))[0])
+        if sys.platform == "darwin":
+            return connection.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
+    return 0
