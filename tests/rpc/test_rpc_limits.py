@@ -495,3 +495,22 @@ def test_guard_allows_its_own_origin_but_no_rebound_name() -> None:
     assert not guard.allows_origin("http://192.0.2.7", "192.0.2.7:8545")
     assert not guard.allows_origin("http://evil.example", "evil.example")
     assert not guard.allows_origin("null", "null")
+
+
+@pytest.mark.parametrize("is_repeated", [False, True])
+def test_half_closed_request_is_answered(tight: World, is_repeated: bool) -> None:
+    async def submit(raw: bytes) -> bytes:
+        await asyncio.sleep(0.05)  # the server sees the end of the input first
+        return bytes(32)
+
+    tight.backend.submit = submit  # type: ignore[method-assign]
+    body = json.dumps({**CHAIN_ID_CALL, "method": "eth_sendRawTransaction", "params": ["0x01"]}).encode()
+    head = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
+    with socket.create_connection((tight.host, tight.port), PATIENCE_S) as line:
+        if is_repeated:
+            line.sendall(head % len(body) + body)
+            assert b'"result"' in line.recv(4_096)
+        line.sendall(head % len(body) + body)
+        line.shutdown(socket.SHUT_WR)
+        assert b'"result"' in line.recv(4_096)
+        assert line.recv(4_096) == b""

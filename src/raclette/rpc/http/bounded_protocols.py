@@ -160,6 +160,11 @@ class _Joined:
         self._transport.close()
 
 
+def _awaits_answer(cycle: RequestResponseCycle) -> bool:
+    """Return whether a client that has stopped sending may still want the response. A begun page may be endless."""
+    return not (cycle.response_complete if cycle.scope["method"] == "POST" else cycle.response_started)
+
+
 def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protocol]:
     """Return an HTTP protocol class (uvicorn instantiates it) with these limits and `responder`'s fast path."""
 
@@ -177,13 +182,31 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             self._fast_path = FastPath(responder, self, limits.body_bytes_max)
             self._arriving = _Clock(self.loop, limits.delivery_s, self._line.abort)
             self._leaving = _Clock(self.loop, limits.delivery_s, self._line.abort, self._line.bytes_taken)
+            self._parting: _Clock | None = None
             self._arriving.start()
 
         def connection_lost(self, exc: Exception | None) -> None:
             self._arriving.stop()
             self._leaving.stop()
+            if self._parting is not None:
+                self._parting.stop()
             self._fast_path.close()
             super().connection_lost(exc)
+
+        def eof_received(self) -> bool:  # type: ignore[override]
+            """Keep the connection for the answer to a whole request: the client may have closed only its half."""
+            cycle = self.cycle
+            if self._fast_path.is_busy:
+                self._fast_path.is_last = True
+            elif self._is_between and cycle is not None and _awaits_answer(cycle):
+                cycle.keep_alive = False
+            else:
+                return self._parting is not None  # the end is reported again whenever reading resumes
+            if self._parting is None:  # a live page would not notice that its client has left
+                seconds = limits.request_s + limits.delivery_s
+                self._parting = _Clock(self.loop, seconds, self._line.abort, self._line.bytes_taken)
+                self._parting.start()
+            return True
 
         def shutdown(self) -> None:
             if self._fast_path.is_busy:
