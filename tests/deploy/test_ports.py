@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from raclette.deploy import ports
-from raclette.deploy.ports import BLOCK, END, FIRST, PortPool, is_free
+from raclette.deploy.ports import BLOCK, END, FIRST, PortPool, can_listen, is_free
 
 CHILD = (
     "import sys; from pathlib import Path; from raclette.deploy import ports; ports.is_free = lambda port: True; "
@@ -92,3 +92,12 @@ def test_folder_that_others_could_have_made_is_not_used(
     assert ports.free_port()
     assert not list(folder.iterdir())
     assert list((tmp_path / "cache" / "raclette" / "ports").iterdir())
+
+
+def test_port_that_is_in_use_only_by_ipv6_is_not_chosen() -> None:
+    try:
+        server = socket.create_server(("::1", 0), family=socket.AF_INET6)
+    except OSError:
+        pytest.skip("no IPv6")
+    with server:
+        assert not can_listen(server.getsockname()[1])

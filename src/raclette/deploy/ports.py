@@ -121,8 +121,17 @@ def is_free(port: int) -> bool:
         return True
 
 
-def can_listen(port: int, host: str = _LOOPBACK) -> bool:
-    """Return whether a server can have the port. Unlike for `is_free`, a closed connection may linger there."""
+def can_listen(port: int, host: str | None = None) -> bool:
+    """Return whether a server can have the port at `host`, or else at the loopback addresses of IPv4 and IPv6.
+
+    Unlike for `is_free`, a closed connection may linger there.
+    """
+    if host is None:
+        with suppress(OSError), socket.socket(socket.AF_INET6) as probe:  # the machine may lack IPv6
+            probe.settimeout(LOCAL_CONNECT_SECONDS)
+            if probe.connect_ex(("::1", port)) == 0:
+                return False
+        host = _LOOPBACK
     # With SO_REUSEADDR, macOS lets a socket bind to loopback although another listens there on all addresses.
     with socket.socket() as probe:
         probe.settimeout(LOCAL_CONNECT_SECONDS)
