@@ -25,7 +25,7 @@ def test_process_opens_as_many_files_as_it_may() -> None:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
     files = raise_limit()
-    assert files == resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] in (files, resource.RLIM_INFINITY)
     assert files == hard or (hard == resource.RLIM_INFINITY and files >= 10_240)
 
 
@@ -42,6 +42,13 @@ def test_limit_is_never_lowered_where_the_hard_limit_is_refused(soft: int, expec
         macos.setattr(resource, "getrlimit", lambda _: limits[-1])
         macos.setattr(resource, "setrlimit", set_as_macos)
         assert raise_limit() == expected
+
+
+def test_infinite_limit_counts_as_the_default_of_macos() -> None:
+    with pytest.MonkeyPatch.context() as macos:
+        macos.setattr(resource, "getrlimit", lambda _: (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+        macos.setattr(resource, "setrlimit", lambda *_: None)
+        assert raise_limit() == 10_240
 
 
 @pytest.mark.parametrize("files", [160, 256, 1_024])

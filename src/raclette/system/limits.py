@@ -30,4 +30,4 @@ def open_files_allowed() -> int:
     if sys.platform == "win32":
         return _ON_WINDOWS
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return sys.maxsize if soft == resource.RLIM_INFINITY else soft
+    return _MOST if soft == resource.RLIM_INFINITY else soft  # macOS accepts that limit, and caps it silently
