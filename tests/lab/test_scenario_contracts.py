@@ -90,3 +90,11 @@ def test_other_ledgers_refuse_contract_calls_and_front_running() -> None:
         scenario_from({"workload": {"calls": [{"contract": "RAC", "function": "totalSupply"}]}})
     with pytest.raises(ScenarioError, match="'front-run' makes no sense on the ledger bank; accepted with evm"):
         scenario_from({"liars": [{"kind": "front-run"}]})
+
+
+def test_call_whose_data_costs_more_than_its_gas_is_refused(tmp_path: Path) -> None:
+    abi = [{"type": "function", "name": "keep", "inputs": [{"name": "text", "type": "string"}], "outputs": []}]
+    (tmp_path / "Mine.json").write_text(json.dumps({"abi": abi, "bytecode": {"object": "0x60016000f3"}}))
+    call = {"contract": "mine", "function": "keep", "arguments": ["x" * 60_000]}
+    with pytest.raises(ScenarioError, match=r"calls\[0\].arguments: 60,068 bytes .* gas, and a call has 2,000,000"):
+        run({"contracts": {"mine": "Mine.json"}, "calls": [call]}, tmp_path)

@@ -8,6 +8,7 @@ from typing import Annotated, Any, ClassVar, Literal, TypeAlias
 from pydantic import BeforeValidator, Field
 
 from raclette.chain.presets import SAMPLE_ACCOUNTS, sample_key, sample_name
+from raclette.chain.transaction import enough_gas
 from raclette.lab.scenario.section import ScenarioError, Section, Tuple
 from raclette.ledgers.evm import planned_calls
 from raclette.ledgers.evm.abi import Interface
@@ -134,6 +135,9 @@ def _asked(call: Call, known: Known, accounts: int, path: str) -> list[planned_c
         data = interface.call(function.signature, *values)
     except Misuse as error:
         raise ScenarioError(f"{path}.arguments", str(error)) from None
+    if (gas := enough_gas(data)) > planned_calls.GAS_PER_CALL:
+        said = f"{len(data):,} bytes of data cost {gas:,} gas, and a call has {planned_calls.GAS_PER_CALL:,}"
+        raise ScenarioError(f"{path}.arguments", f"{said}; shorten them, or spread them over several calls")
     name = f"{call.contract}.{function.name}"
     return [planned_calls.Call(account, address, data, call.value, call.outcome, name) for account in call.accounts]
 
