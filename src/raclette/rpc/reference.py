@@ -118,7 +118,8 @@ HTTP 503 with {LIMIT_EXCEEDED} |
 A body or response may take any time at {SLOWEST_BYTES_PER_SECOND * 8 // 1000} kbit/s or more. \
 A slower client is given up when it has fallen behind
 that rate by the limit of silence: at half the rate, after twice the limit. Headers must arrive within the limit.
-What a proxy has buffered counts as read, and on Windows also what the system has.
+What a proxy has buffered counts as read, and on Windows also what the system has. The node's pong waits
+behind what is under way, so a WebSocket client that sends pings may need a longer timeout on a slow link.
 
 One client (an IPv4 /24 or IPv6 /64) may use all slots and memory that are free. On a full node it keeps
 {limits.client_share:.0%} (`client_share`): its newest WebSockets (code 1013) and live pages are closed for other
