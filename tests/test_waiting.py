@@ -17,16 +17,20 @@ SUSPECT = re.compile(rf"sleep\(|{CLOCK.pattern}")
 # "file:top-level function or class", or "file" -> why it may break the rule.
 EXCEPTIONS = {
     "waiting.py": "the helpers' own deadlines",
+    "slow_link.py": "its loop has a virtual clock, which skips every wait",
+    "cli/test_snapshot.py:drip": "is the slowness of a faulty peer; a longer sleep passes, too",
     "clients/run.py:wait_for": "polls a bounded number of times, outside pytest",
     "library/history_rules.py:Kind": "keeps a peer silent as a fault; any length must pass",
     "live/test_kill_node.py:kill_again_and_again": "draws the moments of kills; any moment must pass",
     "live/test_kill_node.py:settled": "a deadline of a minute, whose message names the late nodes",
     "live/test_rolling_upgrade.py:until": "a deadline of minutes, whose message names the last answer",
     "live/test_slow_return.py": "measures time on purpose, so `make long` runs it alone",
+    "live/test_slow_sources.py": "runs on the virtual clock of slow_link.py",
     "live/test_tracker_invariants.py": "its loop has a virtual clock, which skips every wait",
     "live/tracker_world.py": "that loop",
     "rpc/test_load_throttle.py": "its loop has a virtual clock, which skips every wait",
     "rpc/test_repeated_requests.py": "outlasts a timer; a longer sleep passes, too",
+    "rpc/test_slow_clients.py": "runs on the virtual clock of slow_link.py",
     "rpc/test_websocket.py:test_a_connection_may_end_at_any_moment": "spreads the moments; any moment must pass",
 }
 

@@ -499,8 +499,13 @@ def test_guard_allows_its_own_origin_but_no_rebound_name() -> None:
 
 @pytest.mark.parametrize("is_repeated", [False, True])
 def test_half_closed_request_is_answered(tight: World, is_repeated: bool) -> None:
+    may_answer = True
+
     async def submit(raw: bytes) -> bytes:
-        await asyncio.sleep(0.05)  # the server sees the end of the input first
+        while not may_answer:
+            await asyncio.sleep(0.01)
+        for _ in range(3):  # turns of the loop, in which the server sees the end of the input
+            await asyncio.sleep(0)
         return bytes(32)
 
     tight.backend.submit = submit  # type: ignore[method-assign]
@@ -510,7 +515,9 @@ def test_half_closed_request_is_answered(tight: World, is_repeated: bool) -> Non
         if is_repeated:
             line.sendall(head % len(body) + body)
             assert b'"result"' in line.recv(4_096)
+        may_answer = False
         line.sendall(head % len(body) + body)
         line.shutdown(socket.SHUT_WR)
+        may_answer = True
         assert b'"result"' in line.recv(4_096)
         assert line.recv(4_096) == b""
