@@ -35,6 +35,8 @@ ON_USE = (
     "live/faucet/coin_payments.py",
     "live/miner/",
     "live/preflight.py",
+    "primitives/key_import.py",
+    "primitives/keystore.py",
     "protocols/kit/",
     "rpc/",
     "store/shared_folder.py",

@@ -4,9 +4,7 @@ import os
 from pathlib import Path
 
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import SECRET_BYTES, AccountKey
-from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError, decode
 from raclette.store.files import create_file
 from raclette.system.files import exposure
@@ -18,6 +16,9 @@ _FILE_BYTES_MAX = 64 * 1024
 
 def load_account_key(path: Path, passphrase_file: Path | None = None) -> AccountKey:
     """Load the key in `path`. Raises ConfigError, which quotes nothing of the file."""
+    # Only a node with a faucet reads keystores.
+    from raclette.primitives.key_import import read_key
+    from raclette.primitives.keystore import WrongPassphrase
 
     def passphrase() -> str:
         if passphrase_file is None:
