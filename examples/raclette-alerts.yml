@@ -214,6 +214,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a stalling event loop"
           description: "See `raclette docs health-rules#health-states`."
+      - alert: RacletteSlowLinks
+        expr: raclette_condition{name="slow-links"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has links that are fully used"
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteMissingLinks
         expr: raclette_condition{name="missing-links"} == 1
         for: 5m

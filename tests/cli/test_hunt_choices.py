@@ -99,7 +99,7 @@ def test_hunt_reports_finding_when_interrupted_while_shrinking(
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        (("hunt", "pbft", "--tactic", "twin"), 'did you mean "twins"? accepted are borders, calm'),
+        (("hunt", "pbft", "--tactic", "twin"), 'did you mean "twins"? accepted are borders, bursts, calm'),
         (("hunt", "pbft", "--tactic", "explored"), "unknown tactic 'explored'"),
         (("hunt", "senate", "--tactic", "long-chain"), "does not apply to senate"),
         (("hunt", "pbft", "--without", "lifelock"), 'did you mean "livelock"? accepted are accountability'),

@@ -26,8 +26,8 @@ def test_gossip_requests_item_again_after_link_breaks() -> None:
 def test_hunt_finds_gossip_that_asks_only_the_first_announcer(finding: Finding) -> None:
     once = MissingItems.due
 
-    def due(self: MissingItems, now: int) -> dict[bytes, list[bytes]]:
-        grafts = once(self, now)
+    def due(self: MissingItems, now: int, moving=()) -> dict[bytes, list[bytes]]:
+        grafts = once(self, now, moving)
         self._asked.clear()
         return grafts
 

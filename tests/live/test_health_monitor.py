@@ -70,6 +70,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "not-voting": {"has_vote": False},
     "silent-validator": {"silent": IDS[3:], "has_seat": True, "reach": 3},
     "slow": {"stood_still": 16 * SECOND},
+    "slow-links": {"busy_links": IDS[3:], "queued_bytes": 300_000},
     "missing-links": {"peers": 2, "reach": 3, "unlinked": IDS[3:]},
     "too-far-behind": {"offered": 10**6, "highest": 10**6},
     "unproven": {"unproven": 7},

@@ -14,6 +14,7 @@ from raclette.node.consensus.block_reassembly import (
     ASSEMBLIES_MAX,
     ASSEMBLIES_PER_PEER_MAX,
     ATTEMPTS_MAX,
+    MOVING_MAX,
     UNHEARD_MAX,
     WAITING_PER_BLOCK_MAX,
     WAITING_PER_PEER_MAX,
@@ -265,3 +266,26 @@ def test_reassembly_asks_no_other_peer_while_the_answer_may_be_queued_locally() 
     ask = assemblies.timed_out(block.hash, {ALICE})
     assert isinstance(ask, Ask)
     assert ask.peer == BOB
+
+
+def waits_before_a_request(assemblies: Assemblies, block: Block, moving: set[bytes]) -> int:
+    waits = 0
+    while isinstance(assemblies.timed_out(block.hash, (), moving), Wait):
+        waits += 1
+    return waits
+
+
+@pytest.mark.parametrize(("holders", "waits"), [([ALICE], MOVING_MAX), ([ALICE, BOB], UNHEARD_MAX)])
+def test_answer_over_a_busy_link_is_awaited_for_a_bounded_time(holders: list[bytes], waits: int) -> None:
+    assemblies, block = Assemblies(), block_of(1, 2)
+    for peer in holders:
+        begin(assemblies, block, [], peer)
+    assert waits_before_a_request(assemblies, block, {ALICE}) == 0
+    assert waits_before_a_request(assemblies, block, {ALICE}) == waits
+
+
+@pytest.mark.parametrize(("moving", "waits"), [({ALICE}, MOVING_MAX), ({BOB}, 1)])
+def test_offered_transactions_are_awaited_only_briefly_beside_an_idle_proposer(moving: set[bytes], waits: int) -> None:
+    assemblies, block = Assemblies(hurry=lambda short_ids: transaction(2).hash[:8] in short_ids), block_of(1, 2)
+    begin(assemblies, block, [1])
+    assert waits_before_a_request(assemblies, block, moving) == waits

@@ -36,7 +36,7 @@ from raclette.node.sync import (
     serve_bodies,
     serve_headers,
 )
-from raclette.node.sync.requests import LISTEN, Effects
+from raclette.node.sync.requests import LISTEN, MOVING_TIME_MAX, Effects
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 
@@ -573,6 +573,16 @@ def test_answer_queued_locally_does_not_count_as_late() -> None:
         assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, LISTEN, {b"a"}))
     # Queued frames postpone the timeout only for a limited time.
     said = [e for _ in range(10) for e in world.sync.fired(world.now, LISTEN, {b"a"})]
+    assert Penalise(b"a", "stalled") in said
+
+
+def test_answer_over_a_busy_link_is_late_only_after_the_time_of_the_slowest_link() -> None:
+    world = World()
+    world.serve(b"a", HISTORY[:10], silent)
+    limits = world.sync.limits
+    for _ in range(limits.unheard_ticks + MOVING_TIME_MAX // limits.tick):
+        assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, LISTEN, (), {b"a"}))
+    said = [e for _ in range(10) for e in world.sync.fired(world.now, LISTEN, (), {b"a"})]
     assert Penalise(b"a", "stalled") in said
 
 

@@ -10,8 +10,9 @@ from typing import Any, NamedTuple
 
 from raclette.chain.block import BLOCK_TRANSACTIONS_MAX
 from raclette.chain.limits import RETENTION
-from raclette.chain.mempool import SHORT_ID_BYTES
+from raclette.chain.mempool import SHORT_ID_BYTES, MempoolLimits
 from raclette.gossip.events import Topic, Verb
+from raclette.gossip.limits import TopicLimits
 from raclette.live import snapshots, wire_pb2
 from raclette.live.tracker import messages
 from raclette.live.tracker.records import LEAVE_DOMAIN, RECORD_DOMAIN, PeerRecord
@@ -25,8 +26,10 @@ from raclette.live.transport.bootstrap import (
 )
 from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello, Role, Service
 from raclette.live.transport.frames import CONTROL_TAG, GENESIS_TAG, SNAPSHOT_TAG, TAGS, frame_head, tag_of
-from raclette.live.transport.genesis_source import GENESIS_BYTES_MAX
+from raclette.live.transport.genesis_source import GENESIS_BYTES_MAX, LINK_BYTES_PER_BYTE, SILENCE_SECONDS
 from raclette.live.transport.limits import (
+    BUSY_AFTER,
+    BUSY_SILENCE,
     GENESIS_BYTES_PER_SECOND,
     GENESIS_PART_BYTES_MAX,
     GENESIS_PEERS_MAX,
@@ -39,10 +42,23 @@ from raclette.live.transport.limits import (
 )
 from raclette.node import snapshot, wire
 from raclette.node import wire_pb2 as node_pb2
+from raclette.node.consensus import block_reassembly
 from raclette.node.host import Lane
-from raclette.node.sync import BODIES_PER_REQUEST_MAX, HEADERS_PER_REQUEST_MAX, LOCATOR_MAX, GetBodies, GetHeaders
+from raclette.node.peers import pulls
+from raclette.node.sync import (
+    BODIES_PER_REQUEST_MAX,
+    HEADERS_PER_REQUEST_MAX,
+    LOCATOR_MAX,
+    GetBodies,
+    GetHeaders,
+    SyncLimits,
+)
+from raclette.node.sync.machine import AWAITED_MAX
+from raclette.node.sync.requests import MOVING_TIME_MAX
 from raclette.primitives.signing import Ed25519Signer
-from raclette.primitives.units import KIBIBYTE, SECOND
+from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, time_to_carry
+from raclette.primitives.units import KIBIBYTE, MILLISECOND, SECOND
+from raclette.sim.network import BUSY_NS
 from raclette.store.text_files import read_text
 
 FOLDER = Path(wire_pb2.__file__).parent
@@ -69,6 +85,7 @@ LIMITS = {
     "CompactBody.short_ids": f"{BLOCK_TRANSACTIONS_MAX:,} ids of {SHORT_ID_BYTES} bytes",
     "Transactions.raw": f"{wire.TRANSACTIONS_PER_FRAME_MAX:,}",
     "Announcement.ids": f"{wire.IDS_PER_FRAME_MAX:,}",
+    "Announcement.sizes": "as many as ids",
     "GetHeaders.locator": f"{LOCATOR_MAX}",
     "GetHeaders.count": f"{HEADERS_PER_REQUEST_MAX}",
     "Headers.headers": f"{HEADERS_PER_REQUEST_MAX}",
@@ -119,7 +136,7 @@ def page() -> str:
     parts = [_introduction(), _connection(), _frames()]
     parts += ["## Transport\n", _messages(transport, "Control"), _order()]
     parts += [_without_genesis(), _table(transport["GenesisPart"]), _snapshots(), _table(transport["SnapshotPart"])]
-    parts += [f"## Between nodes\n\n{NODES}", _messages(node, "Frame"), _verbs()]
+    parts += [f"## Between nodes\n\n{NODES}", _messages(node, "Frame"), _verbs(), _slow_links()]
     parts += [f"## Between peer and tracker\n\n{TRACKER}", _messages(transport, "TrackerFrame"), _signatures()]
     parts += [_examples()]
     return "\n".join(parts)
@@ -222,6 +239,64 @@ def _order() -> str:
 """
 
 
+def _slow_links() -> str:
+    rate, window = SLOWEST_BYTES_PER_SECOND * 8 // 1_000, pulls.WINDOW_BYTES >> 10
+    return f"""## Slow links
+
+A deadline measures silence, not duration, and nothing is requested again while its answer is arriving. The slowest
+supported link carries {rate} kbit/s for each connection.
+
+Each connection has one progress clock. The link is *busy* once a frame has been arriving, or the send buffer has been
+full, for {BUSY_AFTER // MILLISECOND} ms. Each further byte keeps it busy for the time that the slowest link needs
+for that byte, and at most for {BUSY_SILENCE // SECOND} s. In the simulator, a link is busy while its frames
+wait or travel for more than {BUSY_NS // MILLISECOND} ms.
+
+A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
+{pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
+peer by a `GRAFT`, a waiting block's transactions first. It requests no more from a peer that owes {window} KiB, and so
+bounds the sender's queue. Releases up to 0.22 ignore the sizes and push all transactions, so a burst at such nodes
+still fills slow links. The library's node pushes all entries.
+
+A peer can keep its link busy on purpose, so each wait also has a bound:
+
+| awaited | from a silent peer | from a peer whose link stays busy | then |
+|---|---|---|---|
+{_waits()}
+
+A protocol's own timeouts do not wait, so a leader whose block is still arriving may lose its turn. The transactions
+stay in the pools, and a later leader's block needs no second transfer. A vote cannot pass a frame that has begun to
+leave, nor about 100 KiB in buffers; so small payments wait during a burst too.
+"""
+
+
+def _waits() -> str:
+    def s(nanoseconds: int) -> str:
+        return f"{nanoseconds / SECOND:.3g} s"
+
+    sync, gossip, answer = SyncLimits(), TopicLimits(), block_reassembly.ANSWER_TIMEOUT
+    silent = (pulls.SILENT_TICKS + 1) * pulls.TICK
+    offered = silent + time_to_carry(pulls.WINDOW_BYTES + MempoolLimits().transaction_bytes_max)
+    announced = (gossip.graft_extensions + 1) * gossip.graft_delay
+    block, others = s(block_reassembly.MOVING_MAX * answer), s(block_reassembly.UNHEARD_MAX * answer)
+    overtaken = sync.unheard_ticks * sync.tick
+    synced = f"{s(overtaken)}; {s(overtaken + MOVING_TIME_MAX)} without a faster peer"
+    answered = f"{others}; {block} if it alone has the block"
+    awaited = f"{s(overtaken)}, at a node that lacks at most {AWAITED_MAX} blocks"
+    cut, file = s(TransportLimits().silence_timeout), f"{SILENCE_SECONDS:g} s"
+    file_rate = SLOWEST_BYTES_PER_SECOND // LINK_BYTES_PER_BYTE
+    rows = (
+        ("an offered transaction", s(silent), s(offered), "it counts as announced by its other holders"),
+        ("an announced item", s(gossip.graft_delay), s(announced), "other announcers are asked"),
+        ("a block's offered transactions", s(answer), f"{block} if all its holders are busy", "its holders are asked"),
+        ("`BlockTransactions`", f"{s(answer)} at first", answered, "the next holder is asked"),
+        ("a validator's block that sync needs too", "", awaited, "sync requests its body"),
+        ("`Headers`, `Bodies`", f"{s(sync.deadline)} at first", synced, "another peer is asked"),
+        ("room in a full send buffer", cut, f"{cut} for about 100 KiB", "the link is cut (`not-reading`)"),
+        ("a genesis file or snapshot", file, f"{file} behind {file_rate:,} bytes a second", "the download fails"),
+    )
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+
+
 def _without_genesis() -> str:
     limits = TransportLimits()
     return f"""## Peers without a genesis file
@@ -276,7 +351,8 @@ The receiver builds the trie and the indexes itself. It drops code that no accou
 
 NODES = """A block travels as its header in a consensus message, and its body as short ids. The receiver takes the
 transactions from its mempool and asks for the others with `GetBlockTransactions`. Transactions and blocks spread by
-Plumtree: whole to a few peers, as ids to the others. A node that lacks blocks asks for headers first, checks them, and
+Plumtree: whole to a few peers, as ids to the others, and [only as ids](#slow-links) where they would queue up.
+A node that lacks blocks asks for headers first, checks them, and
 then asks for bodies. Headers, transactions and bodies are RLP, as in Ethereum.
 """
 TRACKER = """A tracker keeps the peers' records, assigns neighbours to new peers, and announces joins and departures.

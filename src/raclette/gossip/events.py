@@ -100,10 +100,11 @@ class Offer(NamedTuple):
 
 
 class TimerFired(NamedTuple):
-    """A timer that the machine set."""
+    """A timer that the machine set. The links of the peers in `moving` are busy with a transfer."""
 
     now: int
     name: str
+    moving: frozenset[bytes] = frozenset()
 
 
 Event: TypeAlias = (

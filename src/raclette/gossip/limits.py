@@ -21,8 +21,10 @@ class TopicLimits:
     # How long an announced item may fail to arrive before we graft: an eager path longer than the lazy one by this much
     # is worth changing.
     missing_delay: int = 300 * MILLISECOND
-    # How long a grafted item may take before other announcers are asked: a slow round trip with a large payload.
+    # How long a grafted item may take before other announcers are asked: a slow round trip.
     graft_delay: int = 1 * SECOND
+    # How often that delay begins again for an item, because the link of a peer that was asked is busy with a transfer.
+    graft_extensions: int = 10
     # Ids remembered as seen. Two sets of half this size; 32-byte ids cost about 130 bytes each.
     seen_max: int = 200_000
     # Ids older than this are forgotten (nothing honest is still under way then).

@@ -64,9 +64,9 @@ class Gossip:
                 effects = self._trees[topic].learned(now, ids)
             case Offer(_, peer, topic, ids):
                 effects = self._trees[topic].offer(peer, ids)
-            case TimerFired(now, name):
+            case TimerFired(now, name, moving):
                 kind, _, number = name.partition(":")
-                effects = self._trees[Topic(int(number))].fired(now, kind)
+                effects = self._trees[Topic(int(number))].fired(now, kind, moving)
             case PeerUp(_, peer):
                 effects = []
                 if peer != self.self_id:

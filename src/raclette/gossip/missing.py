@@ -9,7 +9,7 @@ An announcement costs its sender nothing, so no bound is filled first come, firs
 """
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from raclette.gossip.limits import GossipLimits, TopicLimits
 
@@ -17,12 +17,12 @@ from raclette.gossip.limits import GossipLimits, TopicLimits
 class _Missing:
     """An item's `announcers`. The first `asked` have an open request; `requests` counts those of all rounds."""
 
-    __slots__ = ("announcers", "asked", "item", "requests")
+    __slots__ = ("announcers", "asked", "extensions", "item", "requests")
 
     def __init__(self, item: bytes) -> None:
         self.item = item
         self.announcers: list[bytes] = []
-        self.asked = self.requests = 0
+        self.asked = self.requests = self.extensions = 0
 
 
 class MissingItems:
@@ -121,7 +121,7 @@ class MissingItems:
         self._open.pop(peer, None)
         self._failures.pop(peer, None)
 
-    def due(self, now: int) -> dict[bytes, list[bytes]]:
+    def due(self, now: int, moving: Container[bytes] = ()) -> dict[bytes, list[bytes]]:
         """Return the ids to graft now, by peer. An item is dropped when all its announcers have failed to send it."""
         grafts: dict[bytes, list[bytes]] = {}
         silent: dict[bytes, int] = {}
@@ -129,6 +129,11 @@ class MissingItems:
         for queue in (self._announced, self._asked):
             while queue and queue[0][0] <= now:
                 _, known = queue.popleft()
+                is_on_its_way = any(peer in moving for peer in known.announcers[: known.asked])
+                if is_on_its_way and known.extensions < self._topic.graft_extensions:
+                    known.extensions += 1
+                    self._asked.append((now + self._topic.graft_delay, known))
+                    continue
                 for peer in known.announcers[: known.asked]:
                     silent[peer] = silent.get(peer, 0) + 1
                     self._withdraw(peer, known)

@@ -4,6 +4,7 @@ There is one tree per incoming link. A *row* lists which neighbours get the item
 eagerly. All start eager; duplicates make a neighbour lazy in their row, and a graft makes it eager again.
 """
 
+from collections.abc import Container
 from typing import TypeAlias
 
 from raclette.gossip.events import Deliver, Effect, SendControl, SendItems, SetTimer, Topic, Verb
@@ -195,8 +196,8 @@ class Tree:
             self._lazy.get(row, {}).pop(peer, None)
         return self._send((peer,), wanted)
 
-    def fired(self, now: int, kind: str) -> list[Effect]:
-        """Handle a timer: flush, ihave or missing."""
+    def fired(self, now: int, kind: str, moving: Container[bytes] = ()) -> list[Effect]:
+        """Handle a timer: flush, ihave or missing. The links of the peers in `moving` are busy with a transfer."""
         if kind == "flush":
             self._flush_set = False
             return self._flush(now)
@@ -205,7 +206,7 @@ class Tree:
         self._missing_timer = None
         effects: list[Effect] = []
         step = self._limits.control_ids_max
-        for peer, ids in self.missing.due(now).items():
+        for peer, ids in self.missing.due(now, moving).items():
             self._counts["grafts"] += len(ids)
             for i in range(0, len(ids), step):
                 effects.append(SendControl((peer,), Verb.GRAFT, self.topic, tuple(ids[i : i + step])))

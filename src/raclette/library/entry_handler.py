@@ -79,5 +79,9 @@ class EntryHandler(TransactionHandler):
     def _publish_again(self, ids: Sequence[bytes]) -> None:
         super()._publish_again(self._mempool.in_order(ids)[:REPEATED_MAX])
 
+    def _sizes(self, ids: Sequence[bytes]) -> Sequence[int]:
+        """Return zeros, so that all entries are pushed: a peer needs them in their order."""
+        return [0] * len(ids)
+
     def _payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
         return super()._payloads(self._mempool.in_order(ids))

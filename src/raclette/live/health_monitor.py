@@ -51,6 +51,7 @@ _PLAIN = {
     "wrong-peer": "another node answers at the address",
     "lost": "the link broke",
     "silent": "the link went silent",
+    "not-reading": "the link was cut because it did not read",
 }
 # Reason of a link that ended by a clean shutdown of the peer.
 _FAREWELL = "shutdown"
@@ -211,6 +212,9 @@ class HealthMonitor:
                 twin_witnesses=clones.witnesses(),
                 cloned=clones.cloned(),
                 clock_offset=host.transport.clock_offset,
+                busy_links=tuple(sorted(host.transport.moving())),
+                queued_bytes=sum(sum(link.queued_bytes) for link in host.transport.links()),
+                cut_links=host.transport.counters.links_lost["not-reading"],
             )
         unreached = None if facts.peers else self._unreached()
         missed = max(self._missed(facts, obstacles), 0 if unreached is None else unreached.listed)
@@ -276,14 +280,14 @@ class HealthMonitor:
         return printable(handler.trouble, DETAIL_CHARS_MAX) or _plain(obstacles.get(handler.tracker_id, ""))
 
     def _names_of(self, facts: Facts, obstacles: Mapping[bytes, str]) -> Mapping[bytes, str]:
-        """Return a label for each forked peer, and each unlinked, silent or cloned validator, by its last name."""
+        """Return a label for each forked peer, and each unlinked, silent, cloned or busy validator, by its name."""
         forked = () if facts.fork is None else facts.fork.peers
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
         self._names = {peer: known[peer] for peer in (*facts.voters, *forked) if peer in known}
         # The id stays, since any peer can take a validator's name.
         names = {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in forked if peer in known}
-        names |= {peer: self._names[peer] for peer in facts.cloned if peer in self._names}
+        names |= {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}
         for peer in (*facts.unlinked, *facts.silent):
             why = "does not sign" if peer in facts.silent else _plain(obstacles.get(peer, ""))
             names[peer] = self._names.get(peer, peer.hex()[:ID_DIGITS]) + (f" ({why})" if why else "")

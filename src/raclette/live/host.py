@@ -41,7 +41,7 @@ from raclette.live.self_check_file import record_failure
 from raclette.live.signature_process import SignatureProcess
 from raclette.live.slow_checks import SlowChecks
 from raclette.live.submissions import Submissions
-from raclette.live.transport.contract import LocatesPeers, PeerHello, Role, Service, Transport
+from raclette.live.transport.contract import LocatesPeers, PeerHello, ReportsProgress, Role, Service, Transport
 from raclette.node.gate import NodeGate
 from raclette.node.health.condition_rules import SYNC_HANGS
 from raclette.node.host import (
@@ -203,6 +203,7 @@ class LiveHost:
         """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
         self.node = node
         self.transport = transport
+        self._moving = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
         self.store = store
         self.settings = settings or HostSettings()
         self.failure: BaseException | None = None
@@ -545,7 +546,7 @@ class LiveHost:
 
     def _fire(self, name: str) -> None:
         del self._timers[name]
-        self._happen(Fired(self.now(), name, self.scheduler.unheard()))
+        self._happen(Fired(self.now(), name, self.scheduler.unheard(), self._moving()))
 
     def _on_sealed(self, header: Header) -> None:
         self._happen(NonceFound(self.now(), header))

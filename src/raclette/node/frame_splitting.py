@@ -40,9 +40,9 @@ def cut(frame: bytes) -> Sequence[bytes]:
 
 
 def _cut_announcement(parsed: Frame) -> list[bytes]:
-    ids, portions = list(parsed.announcement.ids), []
+    said = parsed.announcement
+    ids, sizes, portions = list(said.ids), list(said.sizes), []
     for at in range(0, len(ids), IDS):
-        parsed.announcement.ClearField("ids")
-        parsed.announcement.ids.extend(ids[at : at + IDS])
+        said.ids[:], said.sizes[:] = ids[at : at + IDS], sizes[at : at + IDS]
         portions.append(parsed.SerializeToString())
     return portions

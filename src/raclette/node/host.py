@@ -119,11 +119,15 @@ class Misbehaved(NamedTuple):
 
 
 class Fired(NamedTuple):
-    """A timer expired. `unheard` are the peers with frames still queued at the gate, perhaps the awaited ones."""
+    """A timer expired. `unheard` are the peers with frames still queued at the gate, perhaps the awaited ones.
+
+    `moving` are the peers whose link is busy with a transfer, in either direction: a request or its answer may wait.
+    """
 
     now: int
     name: str
     unheard: frozenset[bytes] = frozenset()
+    moving: frozenset[bytes] = frozenset()
 
 
 class NonceFound(NamedTuple):

@@ -68,7 +68,8 @@ class SyncHandler:
         """`trusted` is a block that is not final here yet; only its past is imported."""
         self._port, self._chain, self._store, self._out, self._links = port, chain, store, out, links
         self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
-        self._sync = Sync(chain, port.engine, random, lambda: self.weight, limits)
+        self._sync = Sync(chain, port.engine, random, lambda: self.weight, limits, is_arriving=blocks.is_arriving)
+        blocks.on_assembled = lambda block: self._carry(self._sync.assembled(out.now, block))
         self.is_fetching_child = self._sync.awaits
         self.weight = self._kept_weight()
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
@@ -252,7 +253,7 @@ class SyncHandler:
             self._repeat()
             self.forks.look()
         else:
-            self._carry(self._sync.fired(self._out.now, name, self._links.unheard))
+            self._carry(self._sync.fired(self._out.now, name, self._links.unheard, self._links.moving))
 
     def _repeat(self) -> None:
         """Send all peers the status (REP-2) with the link report, and announce the open statements."""

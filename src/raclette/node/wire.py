@@ -93,11 +93,12 @@ class Transactions(NamedTuple):
 
 
 class Announced(NamedTuple):
-    """Plumtree's IHAVE, GRAFT or PRUNE."""
+    """Plumtree's IHAVE, GRAFT or PRUNE. `sizes` is empty, or has the bytes of each offered item, and else 0."""
 
     verb: Verb
     topic: Topic
     ids: tuple[bytes, ...]
+    sizes: tuple[int, ...] = ()
 
 
 class GetBlockTransactions(NamedTuple):
@@ -157,12 +158,13 @@ def encode_transactions(raws: Iterable[bytes]) -> bytes:
     return frame.SerializeToString()
 
 
-def encode_announcement(verb: Verb, topic: Topic, ids: Sequence[bytes]) -> bytes:
+def encode_announcement(verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: Sequence[int] = ()) -> bytes:
     """Encode a Plumtree control frame."""
     frame = Frame()
     frame.announcement.verb = _VERBS[verb]
     frame.announcement.topic = topic.value
     frame.announcement.ids.extend(ids)
+    frame.announcement.sizes.extend(sizes)
     return frame.SerializeToString()
 
 

@@ -235,7 +235,9 @@ class Host:
             for listener in world.listeners:
                 listener.heard(world, self, peer, parcel)
         elif event is Fired:
-            fields = (*fields, self._unheard())
+            moving = world.network.moving(self.index)
+            busy = frozenset(world.hosts[peer].node_id for peer in moving) if moving else NO_PEERS
+            fields = (*fields, self._unheard(), busy)
         try:
             effects = self.node.handle(event(now, *fields))
         except StoreRefused as refusal:

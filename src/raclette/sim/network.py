@@ -30,6 +30,10 @@ LANE_BYTES_MAX = 64 * MEBIBYTE
 SOCKET_BUFFER_NS = MILLISECOND
 # Bytes each frame costs on the wire besides its own: length, TLS record, TCP/IP headers.
 FRAME_OVERHEAD_BYTES = 90
+# A link counts as busy while its frames have waited for the uplink for so long, or one takes so long to transfer.
+BUSY_NS = 50 * MILLISECOND
+# ... or while the receiving port, which others share, owes it so many bytes after such a frame.
+BUSY_BYTES = 16_384
 MILLION = 1_000_000
 _GOLDEN = 0x9E3779B97F4A7C15
 _MASK = (1 << 64) - 1
@@ -96,15 +100,19 @@ class Link:
 
     `last_begin` is when its latest frame reaches the receiving port, `unreceived` the bytes that the port owes it.
     `where` is the place of its arrivals, `rates` the arguments of `transfer_times`, and `delay` that of draw `drawn`.
+    `queued` frames wait for the uplink, without a gap since `queued_at`, and a long transfer lasts until `busy_until`.
     """
 
     __slots__ = (
+        "busy_until",
         "counter",
         "delay",
         "drawn",
         "key",
         "last_arrival",
         "last_begin",
+        "queued",
+        "queued_at",
         "rates",
         "session",
         "unreceived",
@@ -121,6 +129,14 @@ class Link:
         self.last_arrival = 0
         self.last_begin = 0
         self.unreceived = 0
+        self.queued = self.queued_at = self.busy_until = 0
+
+    def is_busy(self, now: int) -> bool:
+        """Return whether the link is busy with a transfer."""
+        is_received = self.busy_until > 0 and self.unreceived > BUSY_BYTES
+        return self.up and (
+            self.busy_until > now or is_received or (self.queued > 0 and self.queued_at + BUSY_NS < now)
+        )
 
 
 class Traffic:
@@ -186,6 +202,8 @@ class Network:
         self._slowness: dict[tuple[int, int], int] = {}
         # Receiver -> the time until which its frames are lost.
         self._deaf: dict[int, int] = {}
+        # Node -> the peers whose links with it may be busy.
+        self._busy: defaultdict[int, set[int]] = defaultdict(set)
 
     # Links
 
@@ -203,12 +221,27 @@ class Network:
         found = self._links.get((sender, receiver))
         return found is not None and found.up
 
+    def moving(self, node: int) -> set[int]:
+        """Return the peers whose link with `node` is busy, as the live host's progress clocks report them."""
+        now, moving = self._kernel.now, set()
+        for peer in tuple(self._busy.get(node, ())):
+            out, back = self.link(node, peer), self.link(peer, node)
+            if out.is_busy(now) or back.is_busy(now):
+                moving.add(peer)
+            elif not (out.queued or back.queued):
+                self._busy[node].remove(peer)
+        return moving
+
+    def _watch(self, sender: int, receiver: int) -> None:
+        self._busy[sender].add(receiver)
+        self._busy[receiver].add(sender)
+
     def raise_link(self, a: int, b: int) -> None:
         """Connect, in both directions."""
         for link in (self.link(a, b), self.link(b, a)):
             link.up = True
             link.session += 1
-            link.last_arrival = link.last_begin = 0
+            link.last_arrival = link.last_begin = link.busy_until = 0
         self._drop_unreceived(a, b)
         self._drop_unreceived(b, a)
 
@@ -268,6 +301,8 @@ class Network:
         """Forget what `node` had not sent yet: it crashed."""
         uplink = self._uplinks[node]
         for lane in uplink.lanes:
+            for frame in lane:
+                self._links[node, frame.receiver].queued -= 1
             lane.clear()
         uplink.bytes = [0] * len(Lane)
         uplink.waiting = 0
@@ -295,6 +330,10 @@ class Network:
                 uplink.lanes[lane].append(frame)
                 uplink.bytes[lane] += size
                 uplink.waiting += 1
+                link.queued += 1
+                if link.queued == 1:
+                    link.queued_at = now
+                    self._watch(sender, receiver)
                 if uplink.waiting == 1:
                     self._schedule_turn(sender, uplink)
 
@@ -315,6 +354,7 @@ class Network:
             uplink.bytes[lane] -= len(frame.payload)
             uplink.waiting -= 1
             link = self._links[frame.sender, frame.receiver]
+            link.queued -= 1
             if link.up and link.session == frame.session:
                 self._start(uplink, link, frame)
             else:
@@ -346,6 +386,9 @@ class Network:
         if drawn != link.drawn:
             link.drawn, link.delay = drawn, self.model.delay(sender, receiver, self._draw(link, drawn, 0))
         arrival = start + path + link.delay
+        if path > BUSY_NS:
+            link.busy_until = arrival
+            self._watch(sender, receiver)
         if self._slowness:
             arrival += self._slowness.get((sender, receiver), 0)
         if self._impairments:

@@ -1,4 +1,4 @@
-"""Options of listening sockets, and this machine's network devices."""
+"""Options of sockets, and this machine's network devices."""
 
 import os
 import socket
@@ -23,6 +23,13 @@ def prepare_listener(listener: socket.socket) -> None:
     """Let a socket bind to a port at which closed connections linger, but not to one that another listens on."""
     if sys.platform != "win32":  # there this is the default, and the option would let it take a port in use
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+
+
+def limit_unsent(connection: socket.socket, size: int) -> None:
+    """Let the kernel take no more while `size` bytes wait to be sent. Windows has no such option."""
+    if sys.platform != "win32":
+        with suppress(AttributeError, OSError):  # an old kernel, or a connection that has just ended
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size)
 
 
 def interface_addresses() -> Iterator[str]:

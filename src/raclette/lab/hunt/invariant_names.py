@@ -20,7 +20,7 @@ OF_ENGINES = (
     *("validity", "view-base", "view-quorum", "wire"),
 )
 _OF_TACTICS = (
-    *("accountability", "bans", "calm", "pace", "rules", "gossip", "work-of-event", "work-of-return"),
+    *("accountability", "bans", "calm", "efficiency", "pace", "rules", "gossip", "work-of-event", "work-of-return"),
     *("sync-answers", "sync-back-off", "sync-serving", "sync-state"),
     *("approvals", "borders-of-terms"),
     *("catching-up", "false-certificate", "honest-blamed", "left-behind", "left-over", "liar-unblamed"),

@@ -45,7 +45,8 @@ SHARES: Mapping[str, Share] = {
     "node-terms": Share(7_000, built_in=1, custom=1, ledger=1),
     "catching-up": Share(16_000, built_in=2, custom=2, ledger=4),
     "long-chain": Share(8_000, built_in=1, ledger=1),
-    # It has no turns of its own: see `yields_to_probes`.
+    # These have no turns of their own: see `yields_to_bursts` and `yields_to_probes`.
+    "bursts": Share(12_000, built_in=0),
     "probes": Share(6_000, built_in=0),
 }
 # Events after which the turns repeat.
@@ -70,6 +71,11 @@ def _turns(kind: str) -> tuple[str, ...]:
 
 
 TURNS, CUSTOM_TURNS, LEDGER_TURNS = _turns("built_in"), _turns("custom"), _turns("ledger")
+
+
+def yields_to_bursts(tactic: str, seed: int) -> bool:
+    """Return whether `bursts` takes this turn where it applies: about one in each cycle."""
+    return tactic == "engines" and seed % 64 == 63
 
 
 def yields_to_probes(tactic: str, seed: int) -> bool:

@@ -149,3 +149,11 @@ class LocatesPeers(Protocol):
 
     def network(self, peer: bytes) -> str:
         """Return the network of a linked peer, with whose other members it shares limits."""
+
+
+@runtime_checkable
+class ReportsProgress(Protocol):
+    """A transport that knows which of its links are slow and in use, so that the node's deadlines can wait for them."""
+
+    def moving(self) -> frozenset[bytes]:
+        """Return the peers whose link is busy with a transfer, in either direction."""

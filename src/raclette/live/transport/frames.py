@@ -46,6 +46,11 @@ class FrameReader:
         self._held_bytes = 0
         self._needed = FRAME_OVERHEAD_BYTES
 
+    @property
+    def is_inside_frame(self) -> bool:
+        """Whether a frame has begun and not ended."""
+        return bool(self._held)
+
     def feed(self, data: bytes) -> Iterator[tuple[int, bytes]]:
         """Yield the (tag, payload) pairs that `data` completes; the caller must exhaust the iterator.
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from raclette.node.host import FRAME_BYTES_MAX
-from raclette.primitives.units import KIBIBYTE, MEBIBYTE, SECOND
+from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
 
 # Version of the transport's framing and hello. Raised on any change that an older peer would misread.
 TRANSPORT_VERSION = 1
@@ -33,11 +33,16 @@ NAME_BYTES_MAX = 64
 # DNS allows 253.
 HOST_BYTES_MAX = 253
 
-# Written to TLS in one call. Small frames are joined up to this, so that a burst of votes costs one system call.
-WRITE_BYTES = 64 * KIBIBYTE
+# Written to TLS in one call: one record. Small frames are joined up to this, and large ones cut, so that a reader's
+# progress shows. One turn of the event loop writes at most `WRITES_PER_TURN`.
+WRITE_BYTES = 16 * KIBIBYTE
+WRITES_PER_TURN = 32
 
-# Bytes buffered below the lanes, where priorities no longer apply: 2 ms on a gigabit link.
-SOCKET_BYTES_HIGH = 256 * KIBIBYTE
+# Unsent bytes in TLS, and again in the kernel, where priorities no longer apply. The event loop buffers 64 KiB more.
+SOCKET_BYTES_HIGH = 16 * KIBIBYTE
+
+# A link is busy once a frame or a full buffer has taken this long, and until at most `BUSY_SILENCE` after a byte.
+BUSY_AFTER, BUSY_SILENCE = 50 * MILLISECOND, 4 * SECOND
 
 
 @dataclass(frozen=True, slots=True)

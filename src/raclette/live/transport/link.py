@@ -37,12 +37,22 @@ from raclette.live.transport.controls import (
 )
 from raclette.live.transport.frames import CONTROL_TAG, GENESIS_TAG, SNAPSHOT_TAG, TAGS, FrameReader, frame_head
 from raclette.live.transport.lanes import Lanes
-from raclette.live.transport.limits import HELLO_BYTES_MAX, SOCKET_BYTES_HIGH, WRITE_BYTES, TransportLimits
+from raclette.live.transport.limits import (
+    BUSY_AFTER,
+    BUSY_SILENCE,
+    HELLO_BYTES_MAX,
+    SOCKET_BYTES_HIGH,
+    WRITE_BYTES,
+    WRITES_PER_TURN,
+    TransportLimits,
+)
 from raclette.live.transport.refusals import read, turned
 from raclette.live.transport.tls import node_id_of
 from raclette.node.host import Lane
 from raclette.primitives.errors import DecodeError, PeerFault
+from raclette.primitives.slow_links import Progress
 from raclette.primitives.units import KIBIBYTE, SECOND
+from raclette.system.network import limit_unsent
 
 # Pongs queued for a peer that pings and does not read. If this node was stalled, 20 minutes of pings may arrive at
 # once.
@@ -55,6 +65,9 @@ UNKNOWN_COST = 19
 
 # Bytes are charged to a peer's network in portions of at least so many.
 COUNTED_BYTES = 64 * KIBIBYTE
+
+# What has left at least when a full buffer takes more again.
+_BUFFERED_BYTES = 48 * KIBIBYTE
 
 # Why a link's reading is paused; they add up.
 _PAUSED_BY_HOST = 1
@@ -134,9 +147,12 @@ class Link(asyncio.Protocol):
         self.reason = ""
         self.heard = self._loop.time()
         self.since = self.heard
-        # When the peer last read queued data, and how much the socket's buffer held then.
-        self.taken = self.heard
-        self._buffered = 0
+        # When writing was last blocked, and when the frame that is arriving began.
+        self.taken = self._frame_began = self.heard
+        # The rest of what has left the lanes; nothing may come between.
+        self._unsent = memoryview(b"")
+        # It counts only the bytes of slow transfers, and has run out while there is none.
+        self._progress = Progress(-BUSY_SILENCE, BUSY_SILENCE)
         self.pinged = self.heard
         self.round_trip_ns = 0
         # How far (ns) our clock is ahead of the peer's, as far as it has said.
@@ -150,6 +166,7 @@ class Link(asyncio.Protocol):
         """Identify the peer after the TLS handshake; as the dialler, send the hello."""
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(high=SOCKET_BYTES_HIGH)
+        limit_unsent(transport.get_extra_info("socket"), SOCKET_BYTES_HIGH)
         peername = transport.get_extra_info("peername")
         if peername:
             ip = plain_ip(str(peername[0]))
@@ -168,7 +185,9 @@ class Link(asyncio.Protocol):
         if self.is_closed:
             return
         self.heard = self._loop.time()
-        frames = 0
+        if self._reader.is_inside_frame:
+            self._count_progress(self._frame_began, len(data))
+        frames, began_before = 0, self._reader.is_inside_frame
         try:
             for tag, payload in self._reader.feed(data):
                 frames += 1
@@ -186,15 +205,18 @@ class Link(asyncio.Protocol):
                 self._owner.on_link_fault(self, fault)
             self.close(fault.reason, fault.detail)
             return
+        if frames or not began_before:
+            self._frame_began = self.heard
         self._charge(len(data), frames)
 
     def pause_writing(self) -> None:
         """Stop writing while the socket's buffer is full."""
-        self._write_blocked = True
+        self._write_blocked, self.taken = True, self._loop.time()
 
     def resume_writing(self) -> None:
-        """Resume writing."""
+        """Resume writing: the peer has read what was buffered."""
         self._write_blocked = False
+        self._count_progress(self.taken, _BUFFERED_BYTES)
         self._schedule_pump()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -285,7 +307,7 @@ class Link(asyncio.Protocol):
         limits = self._owner.limits
         if self.state is not State.UP:
             return
-        if (now - self._last_taken(now)) * SECOND > limits.silence_timeout:
+        if self._blocked_for(now) * SECOND > limits.silence_timeout:  # a peer that only sends ties up memory
             self.abort("not-reading")
             return
         if self._paused:
@@ -303,22 +325,29 @@ class Link(asyncio.Protocol):
         """Reset the liveness times after this process was suspended."""
         self.heard = self.taken = now
 
+    def _blocked_for(self, now: float) -> float:
+        """Return the seconds for which the peer has not made room in a full buffer."""
+        return now - self.taken if self._write_blocked else 0.0
+
+    def is_moving(self) -> bool:
+        """Return whether the link is busy with a transfer, in either direction."""
+        now = self._loop.time()
+        return now * SECOND < self._progress.deadline or self._blocked_for(now) * SECOND > BUSY_AFTER
+
     # -- inside
 
-    def _last_taken(self, now: float) -> float:
-        """Return when the peer last read data or none waited for it. A peer that only sends ties up memory."""
-        buffered = self._transport.get_write_buffer_size() if self._transport is not None else 0
-        if not self._write_blocked or buffered < self._buffered:
-            self.taken = now
-        self._buffered = buffered
-        return self.taken
+    def _count_progress(self, began: float, size: int) -> None:
+        now = self._loop.time()
+        if (now - began) * SECOND > BUSY_AFTER:
+            self._progress.moved(int(now * SECOND), size)
 
     def _write_hello(self) -> None:
         self._write_control(encode_hello(self._owner.hello, self._owner.chain))
 
     def _write_control(self, payload: bytes) -> None:
         if self._transport is not None:
-            self._transport.write(frame_head(CONTROL_TAG, len(payload)) + payload)
+            rest, self._unsent = bytes(self._unsent), memoryview(b"")
+            self._transport.write(rest + frame_head(CONTROL_TAG, len(payload)) + payload)
 
     def _on_control(self, payload: bytes) -> bool:
         """Handle a control frame. Return False for an unknown kind, which a linked peer may send."""
@@ -430,15 +459,17 @@ class Link(asyncio.Protocol):
             self._loop.call_soon(self._pump)
 
     def _pump(self) -> None:
-        """Write one portion per loop turn, so that a new vote can overtake queued frames."""
+        """Write in small pieces until the buffer is full, so that a new vote can overtake queued frames."""
         self._pump_scheduled = False
-        if self.state is not State.UP or self._write_blocked or self._transport is None:
-            return
-        data = self.lanes.take(WRITE_BYTES)
-        if data:
-            self._transport.write(data)
-            if len(self.lanes):
-                self._schedule_pump()
+        for _ in range(WRITES_PER_TURN):
+            if self.state is not State.UP or self._write_blocked or self._transport is None:
+                return
+            data = self._unsent or memoryview(self.lanes.take(WRITE_BYTES))
+            if not data:
+                return
+            self._unsent = data[WRITE_BYTES:] or memoryview(b"")
+            self._transport.write(data[:WRITE_BYTES])
+        self._schedule_pump()
 
     def _pause_for(self, cause: int) -> None:
         if not self._paused and self._transport is not None and not self._transport.is_closing():

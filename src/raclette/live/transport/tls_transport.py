@@ -248,6 +248,10 @@ class TlsTransport:
         link = self._links.get(peer)
         return link.network if link is not None else ""
 
+    def moving(self) -> frozenset[bytes]:
+        """Return the peers whose link is busy with a transfer."""
+        return frozenset([peer for peer, link in self._links.items() if link.is_moving()])
+
     def source(self, peer: bytes) -> str:
         """Return the host from which a peer is linked, loopback if that is this machine; empty without a link."""
         link = self._links.get(peer)

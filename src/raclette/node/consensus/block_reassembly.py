@@ -1,8 +1,9 @@
 """Reconstruction of compact blocks: fills short transaction ids from the mempool and requests the rest.
 
 A message about a block waits here until its body is complete. Proposals use a faster lane than transactions, so missing
-ones first get a moment to arrive. Then the sender is asked for exactly those; after a timeout or an id collision (wrong
-root), each peer that mentioned the block is asked in turn for the whole body.
+ones first get a moment to arrive, and large ones that gossip is fetching get longer. Then the sender is asked for what
+is missing; after a timeout or an id collision (wrong root), each peer that mentioned the block is asked in turn for the
+whole body.
 
 The list of short ids is not authenticated, unlike the header. So each sender's list is a separate offer: a false one
 penalises its sender, and the block is filled from the others.
@@ -12,7 +13,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple, TypeAlias
 
-from raclette.chain.block import Block
+from raclette.chain.block import BLOCK_BYTES_MAX, Block
 from raclette.chain.compact import Reassembly
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
@@ -20,6 +21,7 @@ from raclette.engine.message import CarriesBlock
 from raclette.node.wire import GetBlockTransactions
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.marks import mark
+from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.units import MILLISECOND, SECOND
 
 # Timers of this part: named by the block's hash.
@@ -38,8 +40,12 @@ GOSSIP_GRACE = 10 * MILLISECOND
 # Timeout of a request: several bad round trips. Doubles after each failed round of all peers, up to the maximum.
 ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
-# Most timeouts that are ignored because frames of the asked peer are still queued at our gate.
+# Most timeouts that are ignored because frames of the asked peer are queued at our gate, or its link is busy.
 UNHEARD_MAX = 20
+# ... and if its link is busy and no other peer has the block: asking it again would only queue a second copy.
+MOVING_MAX = time_to_carry(BLOCK_BYTES_MAX) // ANSWER_TIMEOUT
+# Most waits for announced transactions while a peer that has the block is idle. Their announcer may withhold them.
+IDLE_WAITS_MAX = 1
 # Times a block's body is asked for before it is given up; a finality proof or sync brings it then.
 ATTEMPTS_MAX = 8
 
@@ -92,7 +98,7 @@ class _Offer:
 
 
 class _Pending:
-    __slots__ = ("asked", "attempts", "offers", "owner", "unheard", "waiting")
+    __slots__ = ("asked", "attempts", "idle_waits", "offers", "owner", "unheard", "waiting", "waits")
 
     def __init__(self, owner: bytes) -> None:
         self.owner = owner
@@ -103,6 +109,8 @@ class _Pending:
         self.asked: dict[bytes, None] = {}
         self.attempts = 0
         self.unheard = 0
+        # Waits for announced transactions: all, and those beside an idle peer that could send them.
+        self.waits = self.idle_waits = 0
 
     def messages_of(self, peer: bytes) -> int:
         return sum(waiting.peer == peer for waiting in self.waiting)
@@ -119,8 +127,13 @@ class _Pending:
 class Assemblies:
     """All blocks that wait for transactions, oldest first."""
 
-    def __init__(self, is_validator: Callable[[bytes], bool] = lambda peer: False) -> None:
-        self._is_validator = is_validator
+    def __init__(
+        self,
+        is_validator: Callable[[bytes], bool] = lambda peer: False,
+        hurry: Callable[[Container[bytes]], bool] = lambda short_ids: False,
+    ) -> None:
+        """`hurry(short_ids)` lets gossip fetch these transactions first, and returns whether it expects any."""
+        self._is_validator, self._hurry = is_validator, hurry
         self._pending: OrderedDict[bytes, _Pending] = OrderedDict()
 
     def __len__(self) -> int:
@@ -128,6 +141,13 @@ class Assemblies:
 
     def __contains__(self, block_hash: bytes) -> bool:
         return block_hash in self._pending
+
+    def is_arriving(self, block_hash: bytes, moving: Container[bytes]) -> bool:
+        """Return whether a validator's block waits for announced transactions, or for an answer over a busy link."""
+        pending = self._pending.get(block_hash)
+        if pending is None or not self._is_validator(pending.owner):
+            return False
+        return any(peer in moving for peer in pending.asked) if pending.attempts else pending.waits > 0
 
     def add(self, waiting: Waiting, reassembly: Reassembly) -> Step:
         """Queue a message whose block is missing.
@@ -193,15 +213,25 @@ class Assemblies:
         ready = self._completed(block_hash, pending, peer, offer)
         return ready if ready is not None or is_late else self.ask(block_hash)
 
-    def timed_out(self, block_hash: bytes, unheard: Container[bytes] = ()) -> Step:
+    def timed_out(self, block_hash: bytes, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Step:
         """Request what is missing after the grace period, or the whole body from the next peer after a timeout.
 
-        Keeps waiting if the asked peer is in `unheard`, whose frames are still queued.
+        Keeps waiting if the asked peer is in `unheard`, whose frames are still queued, or in `moving`.
         """
         pending = self._pending.get(block_hash)
-        if pending is not None and pending.asked and next(reversed(pending.asked)) in unheard:
+        if pending is None:
+            return None
+        if pending.asked:
+            peer = next(reversed(pending.asked))
             pending.unheard += 1
-            if pending.unheard <= UNHEARD_MAX:
+            most = MOVING_MAX if peer in moving and len(pending.offers) == 1 else UNHEARD_MAX
+            if (peer in unheard or peer in moving) and pending.unheard <= most:
+                return Wait(block_hash, ANSWER_TIMEOUT)
+        elif not pending.attempts:
+            pending.waits += 1
+            pending.idle_waits += not all(peer in moving for peer in pending.offers)
+            has_time = pending.waits <= MOVING_MAX and pending.idle_waits <= IDLE_WAITS_MAX
+            if has_time and self._hurry(pending.offers[pending.owner].missing):
                 return Wait(block_hash, ANSWER_TIMEOUT)
         return self.ask(block_hash, everything=True)
 

@@ -13,7 +13,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.compact import Reassembly, encode_short_ids
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
-from raclette.chain.mempool import Mempool
+from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
 from raclette.engine.contract import optional_members
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of, carries_block
@@ -26,6 +26,7 @@ from raclette.node.outbound import Outbound
 from raclette.node.peers.gossip_handler import GossipHandler
 from raclette.node.peers.links import Links
 from raclette.node.peers.peer_penalties import PeerPenalties
+from raclette.node.peers.pulls import LARGE_BYTES
 from raclette.node.wire import (
     BlockTransactions,
     ConsensusMessage,
@@ -46,6 +47,8 @@ STATEMENTS_MAX = 4_096
 OWING_MAX = 1_024
 # Most bytes of transactions in one answer for a compact body: all that a block can have, so one peer answers for it.
 ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
+# Bytes of transactions that are kept after their blocks.
+INCLUDED_BYTES_MAX = 2 * BLOCK_BYTES_MAX
 
 T = TypeVar("T")
 
@@ -67,7 +70,7 @@ class ConsensusRelay:
         """Register with gossip. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors."""
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
-        self._assemblies = Assemblies(lambda peer: peer in port.engine.validators())
+        self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), gossip.pulls.hurry)
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Public statements without a block: frames by id, and the senders of those that the engine has not published.
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
@@ -78,12 +81,33 @@ class ConsensusRelay:
         self.judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Answers that each peer may still send: one for each question, however late, over whatever link.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
+        # Transactions of the latest blocks by short id, and their bytes. Blocks of other leaders may repeat them.
+        self._included: OrderedDict[bytes, Transaction] = OrderedDict()
+        self._included_bytes = 0
+        self.on_assembled: Callable[[Block], None] = lambda block: None
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
 
     @property
     def waits(self) -> bool:
         """Whether a block waits for transactions."""
         return len(self._assemblies) > 0
+
+    def is_arriving(self, block_hash: bytes) -> bool:
+        """Return whether the transactions of a validator's block are on their way."""
+        return self._assemblies.is_arriving(block_hash, self._links.moving)
+
+    def keep_included(self, included: Sequence[Transaction]) -> None:
+        """Keep a new head's transactions for blocks that repeat them, if they are large or a link is busy."""
+        least = 0 if self._links.moving else LARGE_BYTES
+        for transaction in [one for one in included if len(one.raw) > least]:
+            if (short_id := transaction.hash[:SHORT_ID_BYTES]) not in self._included:
+                self._included[short_id] = transaction
+                self._included_bytes += len(transaction.raw)
+        while self._included_bytes > INCLUDED_BYTES_MAX:
+            self._included_bytes -= len(self._included.popitem(last=False)[1].raw)
+
+    def _by_short_id(self, short_id: bytes) -> Transaction | None:
+        return self._mempool.by_short_id(short_id) or self._included.get(short_id)
 
     # Out
 
@@ -153,7 +177,8 @@ class ConsensusRelay:
         if said.short_ids is None:
             self._port.enqueue(Received(self._out.now, peer, message), straight=not said.public)
             return
-        reassembly = Reassembly(message.header, said.short_ids, self._mempool.by_short_id)
+        lookup = self._by_short_id if self._included else self._mempool.by_short_id
+        reassembly = Reassembly(message.header, said.short_ids, lookup)
         self._act(self._assemblies.add(waiting, reassembly))
 
     def passed_by(self, peer: bytes, said: FarAhead) -> None:
@@ -239,7 +264,7 @@ class ConsensusRelay:
 
     def fired(self, name: str) -> None:
         """Handle the timeout of a block's reconstruction."""
-        self._act(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard))
+        self._act(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard, self._links.moving))
 
     def arrived(self, block: Block) -> None:
         """Release the messages that waited for a block that sync fetched."""
@@ -298,6 +323,7 @@ class ConsensusRelay:
         elif isinstance(step, Ready):
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
             self._deliver(step.block, step.waiting)
+            self.on_assembled(step.block)
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
         for peer, message, public in waiting:

@@ -43,6 +43,7 @@ _START_VALIDATORS = (
 _MOVED = "If the node has moved to another folder or machine, stop this copy and disable its service instead."
 # Reasons for which a reachable tracker refuses a node.
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
+_WAIT_FOR_LINKS = "Wait until the transfers end. If they never do, send less data, or give the nodes faster links."
 
 
 def _damaged(facts: Facts, past: FactHistory) -> str | None:
@@ -299,6 +300,8 @@ def _help_stall(facts: Facts) -> str | None:
     if facts.silent:
         return "Run `raclette status` at the validators that do not sign, and start those that are down."
     if facts.has_vote and facts.reach >= facts.quorum and not (facts.unlinked or facts.mines_slowly):
+        if any(peer in facts.voters for peer in facts.busy_links):
+            return f"All validators are linked, but links to them are fully used. {_WAIT_FOR_LINKS}"
         return "All validators are linked: compare their `raclette status`, their clocks and their logs."
     if not facts.mines_slowly or facts.reach < facts.quorum:
         return None
@@ -422,6 +425,16 @@ def _slow(facts: Facts, past: FactHistory) -> str | None:
     if lost < (SLOW // 3 if past.stands else SLOW):
         return None
     return f"stood still for {min(lost, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
+
+
+def _slow_links(facts: Facts, past: FactHistory) -> str | None:
+    found = []
+    if facts.busy_links:
+        waiting = f"{facts.queued_bytes:,} bytes wait in the send queues"
+        found.append(f"the links to these peers are fully used: {_named(facts, facts.busy_links)}; {waiting}")
+    if cuts := facts.cut_links - past.then.cut_links:
+        found.append(f"{_count(cuts, 'link')} cut in the last {MEMORY // SECOND} s because the peer did not read")
+    return "; ".join(found) or None
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:
@@ -614,6 +627,7 @@ RULES = (
         begins_after=RESTART,
     ),
     Rule("slow", _slow, "Give it more processor time, or send fewer requests to it."),
+    Rule("slow-links", _slow_links, _WAIT_FOR_LINKS, begins_after=RESTART),
     Rule(
         "missing-links",
         _missing_links,

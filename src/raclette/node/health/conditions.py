@@ -170,6 +170,10 @@ class Facts:
     head_lead: int = 0
     # Total time for which the event loop was stalled.
     stood_still: int = 0
+    # Peers whose link is busy with a transfer; bytes in all send queues; links cut so far because a peer did not read.
+    busy_links: tuple[bytes, ...] = ()
+    queued_bytes: int = 0
+    cut_links: int = 0
     # This node's reset, until its term has a final block.
     reset: OpenReset | None = None
     # The peers that its tracker lists, while it has no link with any.

@@ -1,13 +1,15 @@
 """Adapter between the node and Plumtree gossip: turns gossip effects into frames and looks up payloads.
 
-It omits two things, and works beside peers of older releases that do not:
+It omits three things, and works beside peers of older releases that do not:
 
+- It pushes no large transaction, and none over a busy link. It offers these with their sizes (`pulls`).
 - Transactions that have left the pool are not announced, since a request for them could not be answered.
 - A validator whose peers all vote counts a block as seen once votes have certified it. The leader's announcement is
   then a duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or an observer needs.
 """
 
 from collections.abc import Callable, Sequence
+from itertools import accumulate
 from typing import TypeAlias
 
 from raclette.gossip.events import (
@@ -33,21 +35,28 @@ from raclette.gossip.events import (
 from raclette.gossip.machine import Gossip
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
+from raclette.node.peers.links import Links
+from raclette.node.peers.pulls import LARGE_BYTES, TICK, WINDOW_BYTES, Pulls
 from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement
 
 # Payload frames of ids, with the kind to account them by; ids no longer held are left out.
 Payloads: TypeAlias = Callable[[Sequence[bytes]], list[tuple[bytes, str]]]
 
-OWNER = "gossip"
+OWNER, PULL_TIMER = "gossip", "pulls"
 _LANES = {Topic.TRANSACTIONS: Lane.TRANSACTIONS, Topic.BLOCKS: Lane.BLOCKS}
 
 
 class GossipHandler:
     """The gossip machine with its frames and timers."""
 
-    def __init__(self, gossip: Gossip, out: Outbound) -> None:
+    def __init__(self, gossip: Gossip, out: Outbound, links: Links | None = None) -> None:
         self._gossip = gossip
         self._out = out
+        self._links = Links(gossip.self_id) if links is None else links
+        self.pulls = Pulls(lambda peer, ids: self._control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
+        self._is_ticking = False
+        # Return the bytes of each of these transactions; 0 for one that is not to be offered.
+        self.sizes: Callable[[Sequence[bytes]], Sequence[int]] = lambda ids: [0] * len(ids)
         self._payloads: dict[Topic, Payloads] = {}
         self._holds: dict[Topic, Callable[[bytes], bool]] = {}
         self._has_room: dict[Topic, Callable[[], bool]] = {}
@@ -75,9 +84,12 @@ class GossipHandler:
     def down(self, peer: bytes) -> None:
         """Remove a neighbour."""
         self._carry(PeerDown(self._out.now, peer))
+        self.pulls.down(peer)
 
     def fresh(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Record payloads from a peer; return the ids that are new."""
+        if self.pulls and topic is Topic.TRANSACTIONS:
+            self.pulls.arrived(ids, peer)
         return self._carry(GotItems(self._out.now, peer, topic, ids))
 
     def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
@@ -101,8 +113,39 @@ class GossipHandler:
     def announce(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
         """Announce what we hold to several peers, once more."""
         for start in range(0, len(ids), IDS_PER_FRAME_MAX):
-            frame = encode_announcement(Verb.IHAVE, topic, tuple(ids[start : start + IDS_PER_FRAME_MAX]))
-            self._out.transmit(peers, _LANES[topic], frame, Verb.IHAVE.name.lower())
+            self._control(peers, Verb.IHAVE, topic, ids[start : start + IDS_PER_FRAME_MAX])
+
+    def push(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
+        """Send items that nobody has requested. Transactions are offered instead where they would queue up."""
+        if topic is not Topic.TRANSACTIONS:
+            self._send_whole(peers, topic, ids)
+            return
+        for group, is_busy in self._links.by_load(peers):
+            offered = _offers(self.sizes(ids), room=0 if is_busy else WINDOW_BYTES)
+            pairs = list(zip(ids, offered, strict=True))
+            self._send_whole(group, topic, [item for item, size in pairs if not size])
+            offers = [(item, size) for item, size in pairs if size]
+            for start in range(0, len(offers), IDS_PER_FRAME_MAX):
+                self._transmit(group, Verb.IHAVE, topic, *zip(*offers[start : start + IDS_PER_FRAME_MAX], strict=True))
+
+    def _send_whole(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
+        for frame, kind in self._payloads[topic](ids):
+            self._out.transmit(peers, _LANES[topic], frame, kind)
+
+    def _control(self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes]) -> None:
+        if verb is not Verb.IHAVE or topic is not Topic.TRANSACTIONS:
+            self._transmit(peers, verb, topic, ids)
+            return
+        for group, is_busy in self._links.by_load(peers):
+            offered = _offers(self.sizes(ids), room=0 if is_busy else len(ids) * LARGE_BYTES)
+            self._transmit(group, verb, topic, ids, offered if any(offered) else ())
+
+    def _transmit(
+        self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: Sequence[int] = ()
+    ) -> None:
+        """Send a control frame. Requests and offers pass the queued transactions; an announcement follows them."""
+        lane = _LANES[topic] if verb is Verb.IHAVE and not sizes else Lane.BLOCKS
+        self._out.transmit(peers, lane, encode_announcement(verb, topic, ids, sizes), verb.name.lower())
 
     def control(self, peer: bytes, said: Announced) -> None:
         """Handle a peer's IHAVE, GRAFT or PRUNE. Duplicate ids count once."""
@@ -112,35 +155,58 @@ class GossipHandler:
             if self._has_room[topic]():
                 self._gossip.forget_lacking(topic, said.ids)
             news = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # usually none remain
-            self._carry(GotIHave(now, peer, topic, tuple(item for item in news if not holds(item))))
+            sizes = dict(zip(said.ids, said.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
+            lacked = [item for item in news if not holds(item)]
+            offers = {item: sizes[item] for item in lacked if sizes.get(item)}
+            self._carry(GotIHave(now, peer, topic, tuple(item for item in lacked if item not in offers)))
+            if offers:
+                self.pulls.announced(peer, offers)
+                self._tick_on()
             return
         ids = tuple(dict.fromkeys(said.ids))
         self._carry(GotGraft(now, peer, topic, ids) if said.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:
         """Handle a gossip timer."""
-        self._carry(TimerFired(self._out.now, name))
+        busy = self._links.moving | self._links.unheard
+        if name != PULL_TIMER:
+            self._carry(TimerFired(self._out.now, name, self._links.moving))
+            return
+        for peer, ids in self.pulls.tick(busy):
+            self._carry(GotIHave(self._out.now, peer, Topic.TRANSACTIONS, ids))
+        self._is_ticking = False
+        self._tick_on()
+
+    def _tick_on(self) -> None:
+        if self.pulls and not self._is_ticking:
+            self._is_ticking = True
+            self._out.set_timer(OWNER, PULL_TIMER, TICK)
 
     def _carry(self, event: Event) -> tuple[bytes, ...]:
         delivered: tuple[bytes, ...] = ()
         for effect in self._gossip.handle(event):
             if isinstance(effect, Deliver):
                 delivered = effect.ids
+            elif isinstance(effect, SendItems):
+                send = self._send_whole if isinstance(event, GotGraft) else self.push
+                send(effect.peers, effect.topic, effect.ids)
             else:
                 self._send(effect)
         return delivered
 
     def _send(self, effect: Effect) -> None:
-        if isinstance(effect, SendItems):
-            for frame, kind in self._payloads[effect.topic](effect.ids):
-                self._out.transmit(effect.peers, _LANES[effect.topic], frame, kind)
-        elif isinstance(effect, SendControl):
+        if isinstance(effect, SendControl):
             ids = effect.ids
             if effect.verb is Verb.IHAVE and effect.topic is Topic.TRANSACTIONS:
                 ids = tuple(filter(self._holds[effect.topic], ids))
                 if not ids:
                     return
-            frame = encode_announcement(effect.verb, effect.topic, ids)
-            self._out.transmit(effect.peers, _LANES[effect.topic], frame, effect.verb.name.lower())
+            self._control(effect.peers, effect.verb, effect.topic, ids)
         elif isinstance(effect, SetTimer):
             self._out.set_timer(OWNER, effect.name, effect.delay)
+
+
+def _offers(sizes: Sequence[int], room: int) -> list[int]:
+    """Return the size of each item that is large, or does not fit into `room` bytes with the earlier ones; else 0."""
+    ends = accumulate(size if size <= LARGE_BYTES else 0 for size in sizes)
+    return [size if size > LARGE_BYTES or end > room else 0 for size, end in zip(sizes, ends, strict=True)]

@@ -17,6 +17,8 @@ class Links:
         self.heard: dict[bytes, int] = {}
         # Peers whose frames waited at the gate when the last timer fired.
         self.unheard: frozenset[bytes] = frozenset()
+        # Peers whose link was busy with a transfer then.
+        self.moving: frozenset[bytes] = frozenset()
         # Last statuses of disconnected peers, used until another peer sends one.
         self._parting: dict[bytes, Status] = {}
 
@@ -36,6 +38,12 @@ class Links:
     def among(self, members: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Return the linked ones of `members`, without this node."""
         return tuple(filter(self.statuses.__contains__, members))
+
+    def by_load(self, peers: tuple[bytes, ...]) -> list[tuple[tuple[bytes, ...], bool]]:
+        """Return groups of these peers, each with whether its links are busy with a transfer."""
+        if self.moving.isdisjoint(peers):
+            return [(peers, False)]
+        return [(tuple(peer for peer in peers if (peer in self.moving) is busy), busy) for busy in (False, True)]
 
     def up(self, peer: bytes) -> None:
         """Add a link."""

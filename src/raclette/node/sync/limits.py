@@ -11,7 +11,7 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, MINUTE, S
 class SyncLimits:
     """Limits of sync. Delays and ages are in nanoseconds."""
 
-    # How long a peer may take to send headers or bodies: 2 MiB over a 10 Mbit/s link, with a slow round trip.
+    # How long a peer may be silent after a request for headers or bodies: a slow round trip, and a slow disk.
     deadline: Nanoseconds = 4 * SECOND
     # Deadlines are counted in ticks of this length, small enough that one more or less does not matter.
     tick: Nanoseconds = SECOND // 2
@@ -22,8 +22,8 @@ class SyncLimits:
     overtake_ticks: int = 2
     # How long a peer that was overtaken is asked only if no faster one can be.
     slow_rest: Nanoseconds = 2 * MINUTE
-    # Most ticks ignored while the peer's frames are queued at our gate: a few full backlogs on a slow processor. The
-    # limit keeps a flood from postponing the deadline for ever.
+    # Most ticks ignored while the peer's frames are queued at our gate or its link is busy: a few full backlogs on a
+    # slow processor. The limit keeps a flood or a trickle from holding off other peers for ever.
     unheard_ticks: int = 60
     # If headers take longer, our own work included, the batch stops growing and another peer may be asked.
     slow: Nanoseconds = 1 * SECOND

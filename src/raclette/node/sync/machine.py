@@ -13,6 +13,7 @@ Every method takes `now` (ns) and returns effects in order.
 
 from collections.abc import Callable, Container, Sequence
 
+from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
@@ -31,6 +32,8 @@ from raclette.primitives.randomness import Random
 
 RETRY = "retry"
 GO_ON = "go-on"
+# A node that lacks more blocks than this waits for no body that arrives outside sync.
+AWAITED_MAX = 8
 
 
 class Sync:
@@ -44,8 +47,13 @@ class Sync:
         total_weight: Callable[[], int],
         limits: SyncLimits | None = None,
         root: Callable[[Sequence[bytes]], bytes] = ordered_root,
+        is_arriving: Callable[[bytes], bool] = lambda block_hash: False,
     ) -> None:
-        """Set up sync; `total_weight()` returns the fork-choice weight of our head."""
+        """Set up sync; `total_weight()` returns the fork-choice weight of our head.
+
+        `is_arriving(block_hash)` tells whether a body is on its way outside sync; `assembled` then brings it.
+        """
+        self._is_arriving = is_arriving
         self.limits = limits or SyncLimits()
         self._chain = chain
         self._engine = engine
@@ -297,6 +305,15 @@ class Sync:
             known.failed(now, self.limits)
         return self._turn(now)
 
+    def assembled(self, now: int, block: Block) -> Effects:
+        """Take a body that has arrived outside sync, if sync has waited for it."""
+        wanted = self._queue.get(block.hash)
+        if wanted is None or wanted.state is not State.WAITING or wanted.awaited_since is None:
+            return ()
+        self._queue.fill(block.hash, block.transactions)
+        self._import_ready(block.header.parent_hash)
+        return self._turn(now)
+
     # Results of imports
 
     def imported(self, now: int, *block_hashes: bytes) -> Effects:
@@ -327,8 +344,8 @@ class Sync:
             self._peers[wanted.source].hold(now, self.limits)
         return self._turn(now)
 
-    def fired(self, now: int, name: str, unheard: Container[bytes] = ()) -> Effects:
-        """Handle a timer. The peers in `unheard` have frames queued at the gate."""
+    def fired(self, now: int, name: str, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Effects:
+        """Handle a timer. The peers in `unheard` have frames queued at the gate, and those in `moving` a busy link."""
         if name == RETRY:
             self._retry_at = None
         elif name == PUT_OFF:
@@ -339,7 +356,7 @@ class Sync:
             for parent_hash in ready:
                 self._import_ready(parent_hash)
         elif name == LISTEN:
-            expired = self._requests.tick(now, unheard)
+            expired = self._requests.tick(now, unheard, moving)
             for request in (*expired, *self._requests.overtake(now, lambda request: self._has_faster(now, request))):
                 self._queue.put_back(request.hashes, request.peer)
                 if request.download is not None:
@@ -375,7 +392,7 @@ class Sync:
     def _ask_bodies(self, now: int) -> None:
         while self._queue.is_open():
             wanted = self._queue.first_waiting()
-            if wanted is None:
+            if wanted is None or self._awaits_arrival(now, wanted):
                 return
             peer = self._body_peer(now, wanted)
             if peer is None:
@@ -385,6 +402,17 @@ class Sync:
             hashes = self._queue.ask(peer, min(self._peers[peer].batch, self.limits.bodies_per_request))
             number = self._requests.open(now, peer, None, hashes)
             self._out.append(Ask(peer, GetBodies(number, hashes)))
+
+    def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
+        """Return whether to wait for a body that arrives outside sync. Liars can feign that, so it is bounded."""
+        if len(self._queue) > AWAITED_MAX or not self._is_arriving(wanted.header.hash):
+            return False
+        if wanted.awaited_since is None:
+            wanted.awaited_since = now
+        if now - wanted.awaited_since >= self.limits.unheard_ticks * self.limits.tick:
+            return False
+        self._retry(now, now + self.limits.tick)
+        return True
 
     def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy peer that may have the body; a slow one only if no other is left."""
@@ -447,9 +475,10 @@ class Sync:
         times = [known.doubted_until for known in peers if known.doubted is not None]
         if self._queue.is_open() or (downloads.main is None and any(map(downloads.is_better, peers))):
             times += [at for known in peers for at in (known.rest_until, known.follow_from) if at > now]
-        if not times:
-            return
-        at = min(times)
+        if times:
+            self._retry(now, min(times))
+
+    def _retry(self, now: int, at: int) -> None:
         if self._retry_at is None or at < self._retry_at:
             self._retry_at = at
             self._out.append(SetTimer(RETRY, at - now))

@@ -25,7 +25,19 @@ class State(Enum):
 class Wanted:
     """A block to download. `source` sent the header, `refused` peers failed this round, `counted`: in the window."""
 
-    __slots__ = ("body", "certificate", "counted", "header", "proven", "refused", "rounds", "size", "source", "state")
+    __slots__ = (
+        "awaited_since",
+        "body",
+        "certificate",
+        "counted",
+        "header",
+        "proven",
+        "refused",
+        "rounds",
+        "size",
+        "source",
+        "state",
+    )
 
     def __init__(self, header: Header, certificate: bytes, source: bytes) -> None:
         self.header = header
@@ -39,6 +51,8 @@ class Wanted:
         self.counted = False
         # Whether it is, or lies below, a block that proves its ancestors (TERM-36).
         self.proven = False
+        # Since when its body is not requested because it arrives outside sync.
+        self.awaited_since: int | None = None
 
 
 class BlockQueue:

@@ -4,7 +4,8 @@ Each request entitles the peer to one answer, however late; others are penalised
 sending. Late answers are still used.
 
 Deadlines count ticks, not clock time: a suspension of any length is one tick, and none passes for a peer whose frames
-are queued at our gate (`unheard`). So our own load never makes a peer late; a silent one is noticed later.
+are queued at our gate (`unheard`). So our own load never makes a peer late; a silent one is noticed later. Nor does one
+pass while the peer's link is busy with a transfer (`moving`), but a faster peer may then overtake it after a while.
 """
 
 from collections import OrderedDict
@@ -13,10 +14,12 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from raclette.engine.effects import SetTimer
+from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.sync.effects import Penalise, SyncEffect
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.peers import SyncPeer
+from raclette.primitives.slow_links import time_to_carry
 
 Effects: TypeAlias = tuple[SyncEffect, ...]
 
@@ -25,6 +28,8 @@ LISTEN = "listen"
 LATE_MAX = 256
 # Most former peers whose outstanding answers are remembered.
 GONE_MAX = 1_024
+# How long a busy link postpones a deadline: the slowest one carries two answers of the largest blocks.
+MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
 
 
 @dataclass(slots=True)
@@ -138,16 +143,19 @@ class Requests:
             self.close(download.request)
         download.request = None
 
-    def tick(self, now: int, unheard: Container[bytes]) -> list[Request]:
-        """Advance deadlines by one tick, except for peers in `unheard`; return the expired requests."""
+    def tick(self, now: int, unheard: Container[bytes], moving: Container[bytes] = ()) -> list[Request]:
+        """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
         self._listening = False
         expired: list[Request] = []
         for number, request in list(self._open.items()):
-            if request.peer in unheard and request.unheard:
+            is_moving = request.peer in moving
+            if (is_moving or request.peer in unheard) and request.unheard:
                 request.unheard -= 1
                 continue
-            request.ticks -= 1
             request.waited += 1
+            if is_moving and request.waited * self._limits.tick <= MOVING_TIME_MAX:
+                continue
+            request.ticks -= 1
             if request.ticks <= 0:
                 self.close(number)
                 self._expire(now, number, request)

@@ -1,0 +1,156 @@
+"""Tactic `bursts`: validators with slow uplinks get many transactions at once, and nothing else goes wrong.
+
+The links *need* the time in which a node that got transactions sends them to all others. The invariant `efficiency`:
+
+- all transactions are final at every node within `TIME_FACTOR` times that time, or within `LEAST_S` seconds;
+- no node sends more than `BYTES_FACTOR` times the bytes of the busiest node's share.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from raclette.lab.hunt.outcome import Breach, Outcome
+from raclette.lab.hunt.parameters import of_new_genesis
+from raclette.lab.hunt.tactic import Schedule, Sink
+from raclette.ledgers.evm.planned_calls import Call
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import HOUR, MILLISECOND, SECOND
+from raclette.protocols import PROTOCOLS
+from raclette.protocols.terms import has_terms
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.models import NetworkSpec
+from raclette.sim.simulate import Simulation
+from raclette.sim.upkeep import running_nodes
+
+_STREAM = 253
+TIME_FACTOR, LEAST_S, BYTES_FACTOR = 3, 15, 2
+# Data of one transaction, up to the most that a pool takes. It is zeros, which cost least gas.
+SIZES = (3_000, 12_000, 48_000, 120_000)
+KBIT_PER_S = (1_000, 2_000, 4_000, 10_000)
+BURST_BYTES = (1_500_000, 3_000_000)
+COUNT_MAX = 200
+RECEIVER = bytes(19) + b"\xff"
+_LIMITS = {
+    "nodes": (4, 16),
+    "count": (1, 10_000),
+    "size": (0, 128_000),
+    "kbit_per_s": (1, 10**6),
+    "latency_ms": (0, 1_000),
+}
+
+
+@dataclass(frozen=True)
+class BurstSchedule(Schedule):
+    """`count` transactions of `size` bytes reach `nodes` validators in turn; with `at_one`, only the first."""
+
+    protocol: str
+    seed: int
+    nodes: int = 4
+    count: int = 120
+    size: int = 48_000
+    kbit_per_s: int = 1_000
+    latency_ms: int = 1
+    at_one: bool = False
+
+    @property
+    def places(self) -> int:
+        return self.nodes
+
+    def simpler(self) -> Iterator["BurstSchedule"]:
+        if self.nodes > 4:
+            yield replace(self, nodes=4)
+        if self.count > 1:
+            yield replace(self, count=self.count // 2)
+
+    def describe(self) -> list[str]:
+        where = "one of them" if self.at_one else "all in turn"
+        return [
+            f"{self.nodes} {self.protocol} nodes, uplinks of {self.kbit_per_s:,} kbit/s, {self.latency_ms} ms apart",
+            f"{self.count} transactions of {self.size:,} bytes at {where}",
+        ]
+
+    def check(self, path: str) -> None:
+        for key, (least, most) in _LIMITS.items():
+            if not least <= getattr(self, key) <= most:
+                raise ConfigError(f"{path}.{key}: {getattr(self, key)}; accepted are {least:,} to {most:,}")
+
+
+def has_bursts(protocol: str) -> bool:
+    """Return whether this is a built-in protocol with certificates."""
+    return protocol in PROTOCOLS and has_terms(PROTOCOLS[protocol])
+
+
+def draw_burst(protocol: str, seed: int) -> BurstSchedule:
+    """Draw the schedule of this seed."""
+    random = Random(seed, _STREAM)
+    size = random.choice(SIZES)
+    return BurstSchedule(
+        protocol,
+        seed,
+        nodes=random.choice((4, 4, 5, 7)),
+        count=min(COUNT_MAX, random.between(*BURST_BYTES) // size),
+        size=size,
+        kbit_per_s=random.choice(KBIT_PER_S),
+        latency_ms=random.choice((1, 20)),
+        at_one=random.chance(1, 4),
+    )
+
+
+def config_of(schedule: BurstSchedule) -> SimConfig:
+    """Return the run. Clients serve the nodes in turn, so with `at_one` the other nodes get empty transactions."""
+    nodes, data = schedule.nodes, bytes(schedule.size)
+    count = schedule.count * (nodes if schedule.at_one else 1)
+    calls = (Call(n % nodes, RECEIVER, b"" if schedule.at_one and n % nodes else data) for n in range(count))
+    bits_per_s = 1_000 * schedule.kbit_per_s
+    return SimConfig(
+        protocol=schedule.protocol,
+        ledger="evm",
+        nodes=nodes,
+        seed=schedule.seed,
+        network=NetworkSpec("constant", schedule.latency_ms * MILLISECOND, bits_per_s=bits_per_s, ports="sender"),
+        parameters=of_new_genesis(schedule.protocol, {}),
+        accounts=nodes,
+        workload=Workload(count=count, interval=MILLISECOND, patience=HOUR, calls=tuple(calls)),
+    )
+
+
+def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
+    """Run until all transactions are final everywhere, or the time for that has passed."""
+    config = config_of(schedule)
+    simulation = Simulation(config, sink)
+    world, transactions = simulation.world, simulation.clients.transactions
+    copies = [len(transaction.raw) * (config.nodes - 1) for transaction in transactions]
+    busiest = max(sum(copies[node :: config.nodes]) for node in range(config.nodes))
+    needed = busiest * 8 * SECOND // (1_000 * schedule.kbit_per_s)
+    start = config.workload.start
+    end = start + max(TIME_FACTOR * needed, LEAST_S * SECOND)
+
+    def unfinished() -> int:
+        places = ((node.chain, node.chain.locate(one.hash)) for _, node in running_nodes(world) for one in transactions)
+        return sum(place is None or place[0].number > chain.finalized.number for chain, place in places)
+
+    sent: Counter[int] = Counter()
+    world.network.on_sent = lambda frame: sent.update({frame.sender: len(frame.payload)})
+    world.run_until(start)
+    while world.kernel.now < end and (simulation.clients.waiting or unfinished()):
+        world.run_until(min(end, world.kernel.now + SECOND // 2))
+    report, faults = simulation.report(), []
+    took, most = world.kernel.now - start, max(sent.values())
+    if left := unfinished():
+        share = f"{left} of {len(transactions) * config.nodes} copies of the transactions"
+        faults.append(f"{share} are not final after {took / SECOND:.1f} s; the links need {needed / SECOND:.1f} s")
+    if most > BYTES_FACTOR * busiest:
+        faults.append(f"a node has sent {most:,} bytes, where the largest share is {busiest:,}")
+    breaches = [
+        Breach(one["checker"], one["detail"], one["time_ms"] * MILLISECOND, one["node"]) for one in report.violations
+    ]
+    breaches += [Breach("efficiency", fault, world.kernel.now) for fault in faults]
+    happened = {
+        "blocks": report.height,
+        "events": report.events,
+        "burst-ms": took // MILLISECOND,
+        "bytes-sent": sent.total(),
+    }
+    return Outcome(schedule.seed, tactic, tuple(breaches), happened, report.digest)
