@@ -15,7 +15,7 @@ def room(tmp_path):
         subprocess.run(["unshare", "--net", "--mount", "--uts", "true"], capture_output=True, check=True)
     except (OSError, subprocess.CalledProcessError):
         report_missing("Linux's namespaces, and root to make them")
-    for program in ("ip", "nft"):
+    for program in ("ip", "nft", "tc"):
         if not shutil.which(program):
             report_missing(program)
     with ExitStack() as ending:

@@ -169,17 +169,17 @@ class Room:
     def __init__(self, folder: Path, ending: ExitStack) -> None:
         self._folder, self._ending = folder, ending
         self._hosts: list[Host] = []
-        self._switch = self._new_switch("switch")
+        self.switch = self._new_switch("switch")
 
     def add(self, name: str) -> Host:
         host = Host(name, self._folder, self._ending)
-        host.plug_into(self._switch, self._next_address())
+        host.plug_into(self.switch, self._next_address())
         return self._list(host)
 
     def add_behind_nat(self, name: str, forwarded_port: int | str = 0) -> Host:
         """Add a host with a router of its own, which may forward a port or a range, as "7044-7048", to it."""
         router, host = self._new_switch(f"nat-{name}"), Host(name, self._folder, self._ending)
-        router.plug_into(self._switch, self._next_address())
+        router.plug_into(self.switch, self._next_address())
         router.run("ip address add 192.168.1.1/24 dev ports")
         router.run("sh -c 'echo 1 > /proc/sys/net/ipv4/ip_forward'")
         router.add_rule("outward", "nat hook postrouting", "oifname eth0 masquerade")
