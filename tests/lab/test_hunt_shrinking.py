@@ -175,3 +175,14 @@ def test_replay_without_parameters_uses_defaults_or_names_the_key(protocol: str,
                 given[key] = drawn[key]
         assert run_schedule(replay.tactic, replay.schedule, "").breaches == ()
         assert replay.to_json()["schedule"]["parameters"] == given
+
+
+@pytest.mark.slow
+def test_heading_of_a_transcript_names_the_breach_of_the_shrunk_run(tmp_path: Path) -> None:
+    config = HuntConfig("pbft", seeds=4, first=1, mutant="P1", jobs=1, out=tmp_path, shrink_seconds=10)
+    finding = hunt(config).findings[0]
+    replay = read_replay(Path(finding.folder) / REPLAY, "pbft")
+    shown = [str(breach) for breach in run_schedule(replay.tactic, replay.schedule, replay.mutant).breaches]
+    assert str(finding.breach) not in shown, "choose a seed whose breach changes when it is shrunk"
+    heading = (Path(finding.folder) / TRANSCRIPT).read_text().splitlines()[0]
+    assert heading.partition(f"seed {finding.seed}: ")[2] in shown

@@ -241,6 +241,8 @@ def _show(report: "HuntReport") -> None:
                 console.print(f"    {line}", markup=False)
             for line in finding.story:
                 console.print(f"    {line}", markup=False, highlight=False, soft_wrap=True)
+            if finding.shrunk_breach is not None and str(finding.shrunk_breach) != str(finding.breach):
+                console.print(f"    in the shrunk run: {finding.shrunk_breach}", markup=False, soft_wrap=True)
     if report.findings:
         console.print("see it happen: the replay with --explore", markup=False)
 

@@ -100,6 +100,8 @@ class Finding:
     # The shrunk run, round by round, if its tactic tells it.
     story: tuple[str, ...] = ()
     shrink_timed_out: bool = False
+    # The same breach in the shrunk run, whose nodes and heights may differ.
+    shrunk_breach: Breach | None = None
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -239,9 +241,13 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     def run(candidate: Schedule) -> Outcome:
         return run_schedule(tactic, candidate, config.mutant, without=config.without)
 
-    def fails(candidate: Schedule) -> bool:
+    def same_breach(candidate: Schedule) -> Breach | None:
         # An exception in another line is another bug, whose story would not fit the summary.
-        return any((one.checker, one.where) == (checker, finding.breach.where) for one in run(candidate).breaches)
+        same = (one for one in run(candidate).breaches if (one.checker, one.where) == (checker, finding.breach.where))
+        return next(same, None)
+
+    def fails(candidate: Schedule) -> bool:
+        return same_breach(candidate) is not None
 
     deadline = time.monotonic() + config.shrink_seconds
     shrinker = Shrinker(fails, lambda: time.monotonic() < deadline)
@@ -252,8 +258,9 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     if finding.shrink_timed_out and tactic.name in NARRATED:
         shrunk.schedule = drop_unplayed(shrunk.schedule, run(shrunk.schedule).played, fails)
     finding.tries, finding.shrunk = shrunk.tries, shrunk.schedule.describe()
+    finding.shrunk_breach = same_breach(shrunk.schedule)
     heading = [
-        f"{config.protocol}, seed {finding.seed}: {finding.breach}",
+        f"{config.protocol}, seed {finding.seed}: {finding.shrunk_breach or finding.breach}",
         f"as drawn:  {finding.replay}",
         f"shrunk:    raclette hunt {config.protocol} --replay {quote(str(folder / REPLAY))}",
         f"in {shrunk.tries} runs" + ("" if shrunk.finished else ", when the time was over"),

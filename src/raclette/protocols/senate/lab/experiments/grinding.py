@@ -272,4 +272,5 @@ EXPERIMENT = Experiment(
     ),
     run=run,
     follows="senate-seats",
+    departures="the given number of seats instead of 1,024, a multinomial draw, and leaders in the order of seats",
 )

@@ -136,4 +136,5 @@ EXPERIMENT = Experiment(
     ),
     run=run,
     follows="committee",
+    departures="the given number of seats instead of 1,024, and a multinomial draw of them",
 )
