@@ -2,11 +2,12 @@
 
 import pytest
 
-from raclette.node.peers.pulls import OFFERS_MAX, SILENT_TICKS, TICK, WINDOW_BYTES, Pulls
+from raclette.node.peers.pulls import ITEM_BYTES_MIN, OFFERS_MAX, SILENT_TICKS, TICK, WINDOW_BYTES, Pulls
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.slow_links import time_to_carry
 
 ANN, BEN = b"ann", b"ben"
+VALIDATORS = [b"validator %d" % number for number in range(7)]
 SIZE = WINDOW_BYTES // 4
 ITEMS = [keccak256(b"%d" % number) for number in range(12)]
 
@@ -18,7 +19,9 @@ def asked():
 
 @pytest.fixture
 def pulls(asked):
-    return Pulls(lambda peer, ids: asked.append((peer, list(ids))))
+    pulls = Pulls(lambda peer, ids: asked.append((peer, list(ids))))
+    pulls.validators = lambda: VALIDATORS[:4]
+    return pulls
 
 
 def offer(pulls, peer, items, size=SIZE):
@@ -37,11 +40,33 @@ def test_each_item_is_requested_once_and_within_the_windows(pulls, asked):
 
 
 def test_a_waiting_block_gets_its_transactions_first(pulls, asked):
-    offer(pulls, ANN, ITEMS)
+    offer(pulls, VALIDATORS[0], ITEMS)
     assert pulls.hurry({ITEMS[11][:8]})
     assert not pulls.hurry({bytes(8)})
-    pulls.arrived(ITEMS[:2], ANN)
-    assert asked[1:] == [(ANN, [ITEMS[11], ITEMS[4]])]
+    pulls.arrived(ITEMS[:2], VALIDATORS[0])
+    assert asked[1:] == [(VALIDATORS[0], [ITEMS[11], ITEMS[4]])]
+
+
+def test_request_to_an_observer_holds_up_neither_a_block_nor_a_validator(pulls, asked):
+    offer(pulls, ANN, ITEMS[:1])
+    assert not pulls.hurry({ITEMS[0][:8]})
+    offer(pulls, VALIDATORS[0], ITEMS[:2])
+    offer(pulls, BEN, ITEMS[:2])
+    assert asked == [(ANN, ITEMS[:1]), (VALIDATORS[0], ITEMS[:2])]
+
+
+@pytest.mark.parametrize(("validators", "requests"), [(4, 2), (7, 3), (0, 2)])
+def test_idle_validators_are_asked_until_one_is_honest(pulls, asked, validators, requests):
+    pulls.validators = lambda: VALIDATORS[:validators]
+    for peer in VALIDATORS[:4]:
+        offer(pulls, peer, ITEMS[:1])
+    assert asked == [(peer, ITEMS[:1]) for peer in VALIDATORS[:requests]]
+
+
+def test_tiny_sizes_open_no_more_requests_than_the_least_size(pulls, asked):
+    for frame in range(5):
+        offer(pulls, ANN, [keccak256(b"%d %d" % (frame, number)) for number in range(4_000)], size=1)
+    assert sum(len(ids) for _, ids in asked) == WINDOW_BYTES // ITEM_BYTES_MIN
 
 
 def test_another_peer_is_asked_at_once_when_a_link_ends(pulls, asked):

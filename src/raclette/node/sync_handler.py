@@ -68,8 +68,15 @@ class SyncHandler:
         """`trusted` is a block that is not final here yet; only its past is imported."""
         self._port, self._chain, self._store, self._out, self._links = port, chain, store, out, links
         self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
-        self._sync = Sync(chain, port.engine, random, lambda: self.weight, limits, is_arriving=blocks.is_arriving)
-        blocks.on_assembled = lambda block: self._carry(self._sync.assembled(out.now, block))
+        self._sync = Sync(
+            chain,
+            port.engine,
+            random,
+            lambda: self.weight,
+            limits,
+            is_arriving=blocks.is_arriving,
+            assembled=blocks.assembled.get,
+        )
         self.is_fetching_child = self._sync.awaits
         self.weight = self._kept_weight()
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.

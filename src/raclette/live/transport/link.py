@@ -422,7 +422,7 @@ class Link(asyncio.Protocol):
 
     def _write_part(self, tag: int, part: bytes) -> None:
         self._part_waits = False
-        if self._transport is not None and not self._transport.is_closing():
+        if self.state is State.OPENING and self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame_head(tag, len(part)) + part)
 
     def _on_goodbye(self, reason: str, detail: str) -> None:

@@ -42,7 +42,7 @@ ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
 # Most timeouts that are ignored because frames of the asked peer are queued at our gate, or its link is busy.
 UNHEARD_MAX = 20
-# ... and if its link is busy and no other peer has the block: asking it again would only queue a second copy.
+# ... and if all peers that have the block are asked and busy: asking again would only queue a second copy.
 MOVING_MAX = time_to_carry(BLOCK_BYTES_MAX) // ANSWER_TIMEOUT
 # Most waits for announced transactions while a peer that has the block is idle. Their announcer may withhold them.
 IDLE_WAITS_MAX = 1
@@ -224,7 +224,7 @@ class Assemblies:
         if pending.asked:
             peer = next(reversed(pending.asked))
             pending.unheard += 1
-            most = MOVING_MAX if peer in moving and len(pending.offers) == 1 else UNHEARD_MAX
+            most = MOVING_MAX if all(one in moving and one in pending.asked for one in pending.offers) else UNHEARD_MAX
             if (peer in unheard or peer in moving) and pending.unheard <= most:
                 return Wait(block_hash, ANSWER_TIMEOUT)
         elif not pending.attempts:

@@ -49,6 +49,8 @@ OWING_MAX = 1_024
 ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
 # Bytes of transactions that are kept after their blocks.
 INCLUDED_BYTES_MAX = 2 * BLOCK_BYTES_MAX
+# Completed blocks that are kept for sync: a few views of a pipelined engine.
+ASSEMBLED_MAX = 16
 
 T = TypeVar("T")
 
@@ -71,6 +73,7 @@ class ConsensusRelay:
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
         self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), gossip.pulls.hurry)
+        gossip.pulls.validators = lambda: port.engine.validators()
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Public statements without a block: frames by id, and the senders of those that the engine has not published.
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
@@ -84,7 +87,8 @@ class ConsensusRelay:
         # Transactions of the latest blocks by short id, and their bytes. Blocks of other leaders may repeat them.
         self._included: OrderedDict[bytes, Transaction] = OrderedDict()
         self._included_bytes = 0
-        self.on_assembled: Callable[[Block], None] = lambda block: None
+        # The last blocks that were completed beside a busy link, for sync: the engine may have left their view.
+        self.assembled: OrderedDict[bytes, Block] = OrderedDict()
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
 
     @property
@@ -323,7 +327,8 @@ class ConsensusRelay:
         elif isinstance(step, Ready):
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
             self._deliver(step.block, step.waiting)
-            self.on_assembled(step.block)
+            if self._links.moving:
+                _keep(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
         for peer, message, public in waiting:
@@ -333,7 +338,7 @@ class ConsensusRelay:
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
-def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T) -> None:
+def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T, most: int = STATEMENTS_MAX) -> None:
     memory[key] = value
-    if len(memory) > STATEMENTS_MAX:
+    if len(memory) > most:
         memory.popitem(last=False)

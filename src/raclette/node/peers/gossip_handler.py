@@ -115,13 +115,16 @@ class GossipHandler:
         for start in range(0, len(ids), IDS_PER_FRAME_MAX):
             self._control(peers, Verb.IHAVE, topic, ids[start : start + IDS_PER_FRAME_MAX])
 
-    def push(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
-        """Send items that nobody has requested. Transactions are offered instead where they would queue up."""
+    def push(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes], *, again: bool = False) -> None:
+        """Send items that nobody has requested. Transactions are offered instead where they would queue up.
+
+        Sent `again`, the first ones go whole even if they are large: a peer that has refused one does not request it.
+        """
         if topic is not Topic.TRANSACTIONS:
             self._send_whole(peers, topic, ids)
             return
         for group, is_busy in self._links.by_load(peers):
-            offered = _offers(self.sizes(ids), room=0 if is_busy else WINDOW_BYTES)
+            offered = _offers(self.sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
             pairs = list(zip(ids, offered, strict=True))
             self._send_whole(group, topic, [item for item, size in pairs if not size])
             offers = [(item, size) for item, size in pairs if size]
@@ -206,7 +209,7 @@ class GossipHandler:
             self._out.set_timer(OWNER, effect.name, effect.delay)
 
 
-def _offers(sizes: Sequence[int], room: int) -> list[int]:
-    """Return the size of each item that is large, or does not fit into `room` bytes with the earlier ones; else 0."""
-    ends = accumulate(size if size <= LARGE_BYTES else 0 for size in sizes)
-    return [size if size > LARGE_BYTES or end > room else 0 for size, end in zip(sizes, ends, strict=True)]
+def _offers(sizes: Sequence[int], room: int, most: int = LARGE_BYTES) -> list[int]:
+    """Return the size of each item above `most`, or that does not fit into `room` with the earlier ones; else 0."""
+    ends = accumulate(size if size <= most else 0 for size in sizes)
+    return [size if size > most or end > room else 0 for size, end in zip(sizes, ends, strict=True)]

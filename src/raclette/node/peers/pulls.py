@@ -1,24 +1,32 @@
 """Requests for transactions that peers offer instead of pushing them: large ones, and all while a link is busy.
 
-An item is requested from one announcer, and each peer has at most a window of bytes open. So the receiver bounds what
-is queued for it, and what it has got from elsewhere is never sent. Items that a peer withholds go to Plumtree's repair.
+Each peer has at most a window of bytes open. So the receiver bounds what is queued for it, and what it has got from
+elsewhere is never sent. An item is requested from one peer, with two exceptions against liars that offer and withhold:
+
+- A request to a peer without a vote holds up no request to a validator, and no block.
+- A validator that owes nothing else is asked as well, until f + 1 validators are. One of them is honest.
+
+Where no validators are known, all peers count as such. What a peer has withheld goes to Plumtree's repair.
 """
 
-from collections.abc import Callable, Collection, Container, Iterable, Mapping
+from collections.abc import Callable, Collection, Container, Mapping
 from typing import NamedTuple
 
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.units import KIBIBYTE, MILLISECOND
 
-# A transaction above this size is never pushed. Its id and the request then cost under a tenth of it.
+# A transaction above this size is offered. Its id and the request then cost under a tenth of it.
 LARGE_BYTES = 1 * KIBIBYTE
 # No further item is requested from a peer that owes so many bytes: 20 Mbit/s with a round trip of 100 ms.
 WINDOW_BYTES = 256 * KIBIBYTE
-# Announcements kept for one peer. It repeats further ones later.
+# An item counts as at least so many bytes, which bounds the open requests whatever sizes a peer claims.
+ITEM_BYTES_MIN = 128
+# Offers kept for one peer. It repeats further ones later.
 OFFERS_MAX = 4_096
 # A request is given up after so many ticks of silence without a delivery, or when the slowest link has had its time.
-TICK, SILENT_TICKS = 500 * MILLISECOND, 4
+# On that link, a frame shows as arriving only after two records of TLS, or 2.6 s.
+TICK, SILENT_TICKS = 500 * MILLISECOND, 6
 
 
 class _Asked(NamedTuple):
@@ -31,12 +39,13 @@ class _Asked(NamedTuple):
 class _Source:
     """A peer's `offers` with their sizes, what it is `asked` for, and its `silent` ticks since the last delivery."""
 
-    __slots__ = ("asked", "offers", "silent")
+    __slots__ = ("asked", "offers", "silent", "votes")
 
     def __init__(self) -> None:
         self.offers: dict[bytes, int] = {}
         self.asked: dict[bytes, _Asked] = {}
         self.silent = 0
+        self.votes = False
 
 
 class Pulls:
@@ -45,8 +54,10 @@ class Pulls:
     def __init__(self, request: Callable[[bytes, tuple[bytes, ...]], None]) -> None:
         """`request(peer, ids)` sends a request."""
         self._request = request
+        self.validators: Callable[[], Collection[bytes]] = tuple
         self._sources: dict[bytes, _Source] = {}
-        self._asked: set[bytes] = set()
+        # Each requested item with the sources that owe it.
+        self._open: dict[bytes, list[_Source]] = {}
         self._ticks = 0
 
     def __bool__(self) -> bool:
@@ -54,15 +65,17 @@ class Pulls:
 
     def announced(self, peer: bytes, sizes: Mapping[bytes, int]) -> None:
         """Note that a peer has these items, and request those that its window admits."""
-        source = self._sources.setdefault(peer, _Source())
+        source, validators = self._sources.setdefault(peer, _Source()), self.validators()
+        source.votes = peer in validators or not validators
         for item, size in sizes.items():
             if len(source.offers) < OFFERS_MAX and item not in source.asked:
-                source.offers[item] = min(size, WINDOW_BYTES)
+                source.offers[item] = min(max(size, ITEM_BYTES_MIN), WINDOW_BYTES)
         self._fill(peer)
 
     def arrived(self, items: Collection[bytes], sender: bytes | None = None) -> None:
         """Forget items that a peer or a block has brought, and request the next ones."""
-        self._asked.difference_update(items)
+        for item in self._open.keys() & items:
+            del self._open[item]
         for peer, source in list(self._sources.items()):
             for item in source.offers.keys() & items:
                 del source.offers[item]
@@ -75,54 +88,74 @@ class Pulls:
                 self._fill(peer)
 
     def hurry(self, short_ids: Container[bytes]) -> bool:
-        """Request these transactions of a block before others; return whether any of them is announced."""
-        is_awaited = any(item[:SHORT_ID_BYTES] in short_ids for item in self._asked)
-        for source in self._sources.values():
+        """Request these transactions of a block before others; return whether a validator has offered any of them."""
+        is_awaited = False
+        for source in (source for source in self._sources.values() if source.votes):
             if first := {item: size for item, size in source.offers.items() if item[:SHORT_ID_BYTES] in short_ids}:
-                source.offers, is_awaited = first | source.offers, True
+                source.offers = first | source.offers
+            is_awaited |= bool(first) or any(item[:SHORT_ID_BYTES] in short_ids for item in source.asked)
         return is_awaited
 
     def down(self, peer: bytes) -> None:
         """Forget a peer, and request from others what it owed."""
         if (source := self._sources.pop(peer, None)) is not None:
-            self._asked.difference_update(source.asked)
+            self._release(source, list(source.asked))
             for other in list(self._sources):
                 self._fill(other)
 
     def tick(self, moving: Container[bytes]) -> list[tuple[bytes, tuple[bytes, ...]]]:
-        """Give up what late peers owe; return the other announcers of those items, each with its ids."""
-        withheld: list[bytes] = []
+        """Give up late requests. Return the offers that are left to Plumtree's repair, as peers with their ids."""
         self._ticks += 1
+        # Items that no peer owes now, and whether a validator has withheld them.
+        withheld: dict[bytes, bool] = {}
         for peer, source in self._sources.items():
             source.silent += peer not in moving
             is_silent = source.silent > SILENT_TICKS
-            withheld += [item for item, asked in source.asked.items() if is_silent or asked.due < self._ticks]
-        others = [(peer, _among(withheld, source.offers)) for peer, source in self._sources.items()]
-        self.arrived(withheld)
-        return [(peer, ids) for peer, ids in others if ids]
+            late = [item for item, asked in source.asked.items() if is_silent or asked.due < self._ticks]
+            self._release(source, late)
+            withheld |= {item: source.votes for item in late if item not in self._open}
+        handed = []
+        for peer, source in list(self._sources.items()):
+            ids = tuple(item for item, voted in withheld.items() if item in source.offers and voted >= source.votes)
+            for item in ids:
+                del source.offers[item]
+            handed += [(peer, ids)] if ids else []
+            self._fill(peer)
+        return handed
+
+    def _release(self, source: _Source, items: Collection[bytes]) -> None:
+        for item in items:
+            del source.asked[item]
+            self._open[item].remove(source)
+            if not self._open[item]:
+                del self._open[item]
 
     def _fill(self, peer: bytes) -> None:
-        source, wanted = self._sources[peer], {}
+        source = self._sources[peer]
         owed = sum(asked.size for asked in source.asked.values())
         if 2 * owed > WINDOW_BYTES:  # requests of many items cost less
             return
+        wanted = self._take(source, owed, others_max=0)
         if not owed:
             source.silent = 0
+            if not wanted and source.votes:
+                wanted = self._take(source, owed, others_max=max(1, (len(self.validators()) - 1) // 3))
+        if wanted:
+            self._request(peer, wanted)
+        elif not source.asked and not source.offers:
+            del self._sources[peer]
+
+    def _take(self, source: _Source, owed: int, others_max: int) -> tuple[bytes, ...]:
+        """Fill the window with offers that at most `others_max` sources of this rank or a higher one owe."""
+        wanted = {}
         for item, size in source.offers.items():
             if owed >= WINDOW_BYTES:
                 break
-            if item not in self._asked:
+            if sum(other.votes >= source.votes for other in self._open.get(item, ())) <= others_max:
                 owed += size
                 wanted[item] = _Asked(size, self._ticks + SILENT_TICKS + time_to_carry(owed) // TICK)
         for item in wanted:
             del source.offers[item]
+            self._open.setdefault(item, []).append(source)
         source.asked |= wanted
-        self._asked.update(wanted)
-        if wanted:
-            self._request(peer, tuple(wanted))
-        elif not source.asked and not source.offers:
-            del self._sources[peer]
-
-
-def _among(items: Iterable[bytes], offers: Container[bytes]) -> tuple[bytes, ...]:
-    return tuple(item for item in items if item in offers)
+        return tuple(wanted)

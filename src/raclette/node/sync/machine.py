@@ -48,12 +48,13 @@ class Sync:
         limits: SyncLimits | None = None,
         root: Callable[[Sequence[bytes]], bytes] = ordered_root,
         is_arriving: Callable[[bytes], bool] = lambda block_hash: False,
+        assembled: Callable[[bytes], Block | None] = lambda block_hash: None,
     ) -> None:
         """Set up sync; `total_weight()` returns the fork-choice weight of our head.
 
-        `is_arriving(block_hash)` tells whether a body is on its way outside sync; `assembled` then brings it.
+        `is_arriving(hash)` tells whether a body is on its way outside sync; `assembled` returns one that has come.
         """
-        self._is_arriving = is_arriving
+        self._is_arriving, self._assembled = is_arriving, assembled
         self.limits = limits or SyncLimits()
         self._chain = chain
         self._engine = engine
@@ -305,15 +306,6 @@ class Sync:
             known.failed(now, self.limits)
         return self._turn(now)
 
-    def assembled(self, now: int, block: Block) -> Effects:
-        """Take a body that has arrived outside sync, if sync has waited for it."""
-        wanted = self._queue.get(block.hash)
-        if wanted is None or wanted.state is not State.WAITING or wanted.awaited_since is None:
-            return ()
-        self._queue.fill(block.hash, block.transactions)
-        self._import_ready(block.header.parent_hash)
-        return self._turn(now)
-
     # Results of imports
 
     def imported(self, now: int, *block_hashes: bytes) -> Effects:
@@ -394,6 +386,10 @@ class Sync:
             wanted = self._queue.first_waiting()
             if wanted is None or self._awaits_arrival(now, wanted):
                 return
+            if (block := self._assembled(wanted.header.hash)) is not None:
+                self._queue.fill(block.hash, block.transactions)
+                self._import_ready(block.header.parent_hash)
+                continue
             peer = self._body_peer(now, wanted)
             if peer is None:
                 if not self._next_round(now, wanted):
