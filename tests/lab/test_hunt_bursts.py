@@ -33,7 +33,7 @@ def test_pbft_finishes_the_burst_of_a_class(kbit_per_s):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", CERTIFIED)
-@pytest.mark.parametrize("seed", [1, 3, 5])
+@pytest.mark.parametrize("seed", [3, 5, 12])
 def test_drawn_bursts_pass(protocol, seed):
     assert play_burst(draw_burst(protocol, seed), "bursts").breaches == ()
 

@@ -32,8 +32,8 @@ from raclette.primitives.randomness import Random
 
 RETRY = "retry"
 GO_ON = "go-on"
-# A node that lacks more blocks than this waits for no body that arrives outside sync.
-AWAITED_MAX = 8
+# A node that lacks more blocks waits for no body that arrives outside sync: reassembly holds so many of one leader.
+AWAITED_MAX = 16
 
 
 class Sync:
