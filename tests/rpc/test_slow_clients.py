@@ -127,7 +127,7 @@ def test_trickling_request_is_given_up(rate, seconds):
 
 
 @pytest.mark.parametrize("is_websocket", [False, True])
-@pytest.mark.parametrize(("rate", "seconds"), [(SLOWEST * 3 // 4, 60), (SLOWEST // 2, 30), (0, 15)])
+@pytest.mark.parametrize(("rate", "seconds"), [(SLOWEST // 2, 60), (SLOWEST // 3, 30), (0, 15)])
 def test_trickling_or_silent_reader_is_given_up(is_websocket, rate, seconds):
     async def story():
         async with connected(SLOWEST) as line:

@@ -323,7 +323,7 @@ class RpcSection(Section):
         default=15.0,
         gt=0,
         le=86_400,
-        description="Seconds by which a client's sending or reading may fall behind 100 kbit/s.",
+        description="Seconds by which a client may fall behind 100 kbit/s when it sends, or 67 when it reads.",
     )
     max_call_gas: int = Field(default=50_000_000, ge=21_000, le=2**40, description="Gas of one `eth_call` or estimate.")
     trace_timeout_s: float = Field(default=5.0, gt=0, le=86_400, description="Seconds of one trace.")

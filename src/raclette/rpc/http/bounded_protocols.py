@@ -160,6 +160,11 @@ class _Joined:
         self._transport.close()
 
 
+def _reading_clock(loop: asyncio.AbstractEventLoop, seconds: float, line: Connection) -> _Clock:
+    """Return the clock of a response. Two thirds of the slowest link's rate suffice, as in releases up to 0.22."""
+    return _Clock(loop, seconds, line.abort, lambda: line.bytes_taken() * 3 // 2)
+
+
 def _awaits_answer(cycle: RequestResponseCycle) -> bool:
     """Return whether a client that has stopped sending may still want the response. A begun page may be endless."""
     return not (cycle.response_complete if cycle.scope["method"] == "POST" else cycle.response_started)
@@ -181,7 +186,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             self._line = cast(Connection, transport)
             self._fast_path = FastPath(responder, self, limits.body_bytes_max)
             self._arriving = _Clock(self.loop, limits.delivery_s, self._line.abort)
-            self._leaving = _Clock(self.loop, limits.delivery_s, self._line.abort, self._line.bytes_taken)
+            self._leaving = _reading_clock(self.loop, limits.delivery_s, self._line)
             self._parting: _Clock | None = None
             self._arriving.start()
 
@@ -295,7 +300,7 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
             self.logger = _LOG
             super().connection_made(transport)
             line = self._line = cast(Connection, transport)
-            self._leaving = _Clock(self.loop, limits.delivery_s, line.abort, line.bytes_taken)
+            self._leaving = _reading_clock(self.loop, limits.delivery_s, line)
             self._lingering = _Clock(self.loop, LINGER_S, line.abort, line.bytes_taken)
             # A ping waits behind a long answer, and its pong behind a long request.
             self._pinged = _Clock(self.loop, PING_S, self._miss_pong, line.bytes_moved)
