@@ -126,8 +126,8 @@ class ConsensusRelay:
         if not carries_block(message):
             payload = self._port.engine.encode(message)
             item = keccak256(payload)
-            _keep(self._statements, item, (encode_engine(payload, None, public=True), message.kind))
-            _keep(self._open, item, None)
+            _keep(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
+            _keep(self._open, item, None, STATEMENTS_MAX)
             self._gossip.publish(Topic.BLOCKS, (item,), self._heard.pop(item, None))
             return
         block_hash = message.header.hash
@@ -195,7 +195,7 @@ class ConsensusRelay:
         item = keccak256(self._port.engine.encode(statement))
         if not self._gossip.fresh(peer, Topic.BLOCKS, (item,)):
             return False
-        _keep(self._heard, item, peer)
+        _keep(self._heard, item, peer, STATEMENTS_MAX)
         return True
 
     def _is_stale(self, header: Header) -> bool:
@@ -338,7 +338,7 @@ class ConsensusRelay:
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
-def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T, most: int = STATEMENTS_MAX) -> None:
+def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T, most: int) -> None:
     memory[key] = value
     if len(memory) > most:
         memory.popitem(last=False)
