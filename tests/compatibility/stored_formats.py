@@ -76,6 +76,8 @@ def node_frames(decode_transaction):
         for topic in Topic:
             announced = wire.Announced(verb=verb, topic=topic, ids=(A, B))
             yield f"{verb.name} {topic.name}", announced, wire.encode_announcement(verb, topic, (A, B))
+    offer = wire.Announced(verb=Verb.IHAVE, topic=Topic.TRANSACTIONS, ids=(A, B), sizes=(48_000, 0))
+    yield "offer", offer, wire.encode_announcement(*offer)
     block, short_ids = BlockAnnouncement(HEADER), encode_short_ids((A, B))
     for name, public in (("direct block", False), ("public block", True)):
         content = wire.ConsensusMessage(message=block, short_ids=short_ids, public=public)
