@@ -1,13 +1,14 @@
 """Tests of message relaying between validators that have no direct link, based on the link lists they exchange."""
 
+import pytest
 from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.neighbours import Neighbourhood
 from raclette.node.consensus.vote_relay import PATIENCE
-from raclette.node.host import Disconnected, Transmit
+from raclette.node.host import Connected, Disconnected, Transmit
 from raclette.node.peers.links import Links
-from raclette.node.wire import Frame, Neighbours
+from raclette.node.wire import Frame, Neighbours, encode_status
 from raclette.primitives.units import MILLISECOND
 
 IDS = tuple(bytes([number]) * 32 for number in range(1, 11))
@@ -109,3 +110,32 @@ def test_early_copy_from_a_non_validator_does_not_keep_a_vote_from_being_relayed
     cluster.submit(0, *sample_transfers(1, 1, cluster.genesis.chain_id, accounts=20))
     cluster.run(100)
     assert {index for index, sent in cluster.sent if sent.frame == votes[0]} == {0, 1, 2}
+
+
+class Watched(tuple):
+    """Validators that count how often they are scanned."""
+
+    scans = 0
+
+    def __iter__(self):
+        self.scans += 1
+        return super().__iter__()
+
+    def __contains__(self, item: object) -> bool:
+        self.scans += 1
+        return super().__contains__(item)
+
+
+@pytest.mark.parametrize("absent", [0, 1])
+def test_statuses_and_links_cause_no_scan_of_the_validators(absent: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster(7).start(*range(7 - absent)).run(2 * PATIENCE // MILLISECOND)
+    node = cluster.node(0)
+    validators = Watched(node.engine.validators())
+    monkeypatch.setattr(node.engine, "validators", lambda: validators)
+    own = node.sync.own_status()
+    for first in range(5):
+        cluster.inject(0, 1, encode_status(own._replace(first=first)))
+    node.handle(Disconnected(cluster.now, cluster.node(1).node_id))
+    node.handle(Connected(cluster.now, cluster.node(1).node_id))
+    assert validators.scans == 0
+    assert len(node.vote_relay.missing()) == absent

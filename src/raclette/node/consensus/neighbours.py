@@ -5,6 +5,8 @@ relay, in an order specific to the pair, so one of them is honest; otherwise two
 other's votes 98 times. A node that knows too few bridges errs towards relaying.
 """
 
+from collections.abc import Set
+
 from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours
 
@@ -22,6 +24,8 @@ class Neighbourhood:
         self._receivers: dict[bytes, tuple[bytes, ...]] = {}
         # Cache of `is_whole`.
         self._whole: bool | None = None
+        # The other validators without a link to this node.
+        self._missing: set[bytes] = set()
 
     def said(self, peer: bytes, neighbours: Neighbours | None) -> None:
         """Record a peer's link report; None removes it."""
@@ -31,6 +35,14 @@ class Neighbourhood:
         else:
             self.reports[peer] = neighbours
 
+    def relinked(self, peer: bytes) -> None:
+        """Note that the link with a peer has come up or gone down."""
+        self.changed()
+        if peer in self._links:
+            self._missing.discard(peer)
+        elif peer in self._members:
+            self._missing.add(peer)
+
     def changed(self) -> None:
         """Invalidate the caches after a change of links."""
         self._receivers.clear()
@@ -38,10 +50,17 @@ class Neighbourhood:
 
     def members(self, validators: tuple[bytes, ...]) -> frozenset[bytes]:
         """Return the validators as a set; invalidate the caches if they changed."""
-        if validators != self._validators:
-            self._validators, self._members = validators, frozenset(validators)
+        if validators is not self._validators and validators != self._validators:
+            self._members = frozenset(validators)
+            self._missing = set(self._members.difference(self._links.statuses, (self._links.node_id,)))
             self.changed()
+        self._validators = validators
         return self._members
+
+    def missing(self, validators: tuple[bytes, ...]) -> Set[bytes]:
+        """Return the other validators without a link to this node."""
+        self.members(validators)
+        return self._missing
 
     def is_whole(self, validators: tuple[bytes, ...]) -> bool:
         """Return whether the validators form a full mesh, as far as reported."""

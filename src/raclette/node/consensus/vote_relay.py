@@ -46,7 +46,9 @@ class VoteRelay:
         self._neighbours = Neighbourhood(links)
         # The peers' link reports. Without one, nothing is relayed.
         self.reports = self._neighbours.reports
-        self._told: dict[bytes, Neighbours] = {}
+        # Our last link report, and the linked peers that have it.
+        self._report: Neighbours | None = None
+        self._told: set[bytes] = set()
         # peer -> when we lost the link, oldest first.
         self._lost: OrderedDict[bytes, int] = OrderedDict()
         # When our first link came up.
@@ -65,9 +67,12 @@ class VoteRelay:
     def missing(self) -> tuple[bytes, ...]:
         """Return the validators without a link to this one; empty if this node is no validator."""
         voters = self._voters
-        if self._links.node_id not in self._neighbours.members(voters):
-            return ()
-        return tuple(peer for peer in voters if peer not in self._links and peer != self._links.node_id)
+        missing = self._neighbours.missing(voters) if self.is_voter(self._links.node_id) else ()
+        return tuple(peer for peer in voters if peer in missing) if missing else ()
+
+    def is_voter(self, node_id: bytes) -> bool:
+        """Return whether a node is a validator of a protocol with certificates."""
+        return node_id in self._neighbours.members(self._voters)
 
     def reach(self) -> tuple[bytes, ...]:
         """Return the validators that are reachable directly or over bridges, as far as known."""
@@ -89,26 +94,30 @@ class VoteRelay:
 
     def is_among_voters(self) -> bool:
         """Return whether this node and every linked peer are validators that get all votes directly."""
-        voters = frozenset(self._voters)
-        return self._links.node_id in voters and voters.issuperset(self._links) and self.is_idle
+        return self.is_voter(self._links.node_id) and len(self._links) == self._linked() and self.is_idle
+
+    def _linked(self) -> int:
+        """Return the number of linked validators, if this node is a validator."""
+        voters = self._voters
+        return len(voters) - 1 - len(self._neighbours.missing(voters))
 
     def up(self, peer: bytes) -> None:
         """Add a link."""
         self._lost.pop(peer, None)
         self._began = self._began or self._out.now
-        self._changed()
+        self._changed(peer)
 
     def down(self, peer: bytes) -> None:
         """Remove a link."""
         self._neighbours.said(peer, None)
-        self._told.pop(peer, None)
+        self._told.discard(peer)
         self._lost[peer] = self._out.now
         while self._lost and next(iter(self._lost.values())) + PATIENCE < self._out.now:
             self._lost.popitem(last=False)
-        self._changed()
+        self._changed(peer)
 
-    def _changed(self) -> None:
-        self._neighbours.changed()
+    def _changed(self, peer: bytes) -> None:
+        self._neighbours.relinked(peer)
         if self._told:
             self.look()
 
@@ -120,17 +129,17 @@ class VoteRelay:
 
     def look(self) -> None:
         """Schedule a link report if a peer needs one."""
-        if not self._settling and self._listeners():
+        if not self._settling and self._has_listeners():
             self._settling = True
             self._out.set_timer(OWNER, TIMER, SETTLE)
 
     def fired(self, _: str) -> None:
         """Send the scheduled link report."""
         self._settling = False
-        listeners = self._listeners()
-        if listeners:
+        if self._has_listeners():
             own = self._own()
-            self._told.update(dict.fromkeys(listeners, own))
+            listeners = tuple(peer for peer in self._links if own != self._report or peer not in self._told)
+            self._report, self._told = own, set(self._links)
             status = encode_status(self._own_status()._replace(neighbours=own))
             self._out.transmit(listeners, Lane.CONSENSUS, status, "status")
 
@@ -138,34 +147,34 @@ class VoteRelay:
         """Return the link report for a status to all peers, if one is needed, and note that they have it (REP-3)."""
         if not self._must_report():
             return None
-        own = self._own()
-        self._told = dict.fromkeys(self._links, own)
-        return own
+        self._report, self._told = self._own(), set(self._links)
+        return self._report
 
     def _must_report(self) -> bool:
-        if self._links.node_id not in self._neighbours.members(self._voters):
+        if not self.is_voter(self._links.node_id):
             return False
-        return bool(self.reports or self._told) or any(map(self._is_missed, self.missing()))
+        return bool(self.reports or self._told) or any(map(self._is_missed, self._neighbours.missing(self._voters)))
 
-    def _listeners(self) -> tuple[bytes, ...]:
-        """Return the peers that need our link report; non-validators use it too (`live.validator_addresses`)."""
-        if not self._must_report():
-            return ()
-        own = self._own()
-        return tuple(peer for peer in self._links.all() if self._told.get(peer) != own)
+    def _has_listeners(self) -> bool:
+        """Return whether a peer needs our link report; non-validators use it too (`live.validator_addresses`)."""
+        if not (len(self._links) and self._must_report()):
+            return False
+        return len(self._told) < len(self._links) or self._own() != self._report
 
     def _is_missed(self, peer: bytes) -> bool:
         """Return whether the link is overdue. One that never existed is so at once if we lack a quorum."""
         if peer not in self._lost:
             voters = len(self._voters)
-            heard = len(self._links.among(self._voters)) + 1
-            if heard < voters - (voters - 1) // 3:
+            if self._linked() + 1 < voters - (voters - 1) // 3:
                 return True
         return self._lost.get(peer, self._began) + PATIENCE <= self._out.now
 
     def _own(self) -> Neighbours:
-        missing, linked = self.missing(), self._links.among(self._voters)
-        return Neighbours(frozenset(missing), True) if len(missing) < len(linked) else Neighbours(frozenset(linked))
+        voters = self._voters
+        missing = self._neighbours.missing(voters)
+        if len(missing) < self._linked():
+            return Neighbours(frozenset(missing), True)
+        return Neighbours(self._neighbours.members(voters).intersection(self._links.statuses))
 
     # Messages
 
@@ -174,7 +183,7 @@ class VoteRelay:
         author = author_of(message) if self.reports else None
         if author is None or (carries_block(message) and message.block is None):
             return RelayStatus.OURS  # the same message with its block is still to come, and must count as new then
-        if peer not in self._neighbours.members(self._voters):
+        if not self.is_voter(peer):
             return RelayStatus.OURS  # not relayed, so it must neither take room nor make the author's copy an echo
         heard = self._words.add(self._out.now, peer, keccak256(self._port.engine.encode(message)))
         return RelayStatus.OURS if heard is RelayStatus.ECHO and peer == author else heard
@@ -199,7 +208,7 @@ class VoteRelay:
     def excuses(self, peer: bytes, message: Message) -> bool:
         """Return whether `peer` only relayed another validator's message and must not be penalised for it."""
         author = author_of(message) if self.reports else None
-        return author not in (None, peer) and author in self._neighbours.members(self._voters)
+        return author is not None and author != peer and self.is_voter(author)
 
     def _send(self, peers: tuple[bytes, ...], message: Message) -> None:
         if peers:

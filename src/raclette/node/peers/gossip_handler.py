@@ -116,7 +116,7 @@ class GossipHandler:
             self._control(peers, Verb.IHAVE, topic, ids[start : start + IDS_PER_FRAME_MAX])
 
     def push(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes], *, again: bool = False) -> None:
-        """Send items that nobody has requested. Transactions are offered instead where they would queue up.
+        """Send unrequested items. Transactions are offered instead where they would queue up.
 
         Sent `again`, the first ones go whole even if they are large: a peer that has refused one does not request it.
         """

@@ -12,7 +12,8 @@ class Links:
         self.node_id = node_id
         # The last status of each; None before its first.
         self.statuses: dict[bytes, Status | None] = {}
-        self._sorted: tuple[bytes, ...] = ()
+        # None after a change, since links come up in bursts.
+        self._sorted: tuple[bytes, ...] | None = ()
         # When each was last heard.
         self.heard: dict[bytes, int] = {}
         # Peers whose frames waited at the gate when the last timer fired.
@@ -26,13 +27,15 @@ class Links:
         return peer in self.statuses
 
     def __iter__(self) -> Iterator[bytes]:
-        return iter(self._sorted)
+        return iter(self.all())
 
     def __len__(self) -> int:
         return len(self.statuses)
 
     def all(self) -> tuple[bytes, ...]:
         """Return all linked peers."""
+        if self._sorted is None:
+            self._sorted = tuple(sorted(self.statuses))
         return self._sorted
 
     def among(self, members: tuple[bytes, ...]) -> tuple[bytes, ...]:
@@ -48,7 +51,7 @@ class Links:
     def up(self, peer: bytes) -> None:
         """Add a link."""
         self.statuses.setdefault(peer, None)
-        self._sorted = tuple(sorted(self.statuses))
+        self._sorted = None
 
     def down(self, peer: bytes) -> None:
         """Remove a link."""
@@ -56,7 +59,7 @@ class Links:
         said = self.statuses.pop(peer, None)
         if said is not None:
             self._parting[peer] = said
-        self._sorted = tuple(sorted(self.statuses))
+        self._sorted = None
 
     def said(self, peer: bytes, status: Status) -> None:
         """Record a peer's status."""

@@ -29,6 +29,7 @@ from raclette.protocols.senate.parameters import Parameters
 from raclette.protocols.senate.records import Word
 from raclette.protocols.senate.seats import Senate
 from raclette.protocols.senate.statements import Statements
+from raclette.protocols.senate.tally import Tally
 
 # Accusations remembered so that each is made once; a forgotten one is only repeated.
 ACCUSED_MAX = 1_024
@@ -65,8 +66,8 @@ class Work:
         self.is_refused = False
         # When we last sent a new PREPARE.
         self.prepared_at: int | None = None
-        self.prepares: dict[bytes, Prepare] = {}
-        self.commits: dict[bytes, Commit] = {}
+        self.prepares = Tally[Prepare](senate.weights)
+        self.commits = Tally[Commit](senate.weights)
         self.timeouts: dict[bytes, Timeout] = {}
 
     @property

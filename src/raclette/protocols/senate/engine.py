@@ -327,7 +327,7 @@ class SenateEngine(DecidingEngine):
 
     def validators(self) -> tuple[bytes, ...]:
         """Return all holders, since each may get a seat or enter the lottery (SENATE-9)."""
-        return tuple(sorted(self.core.work.senate.stakes))
+        return self.core.work.senate.holders
 
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks at the current height."""
@@ -365,8 +365,8 @@ class SenateEngine(DecidingEngine):
             "stake_age": core.parameters.stake_age,
             "entries": len(work.entries),
             "candidates": len(work.candidates),
-            "prepares": senate.weight([node for node, vote in work.prepares.items() if vote.round == work.round]),
-            "commits": senate.weight([node for node, vote in work.commits.items() if vote.round == work.round]),
+            "prepares": sum(work.prepares.seats.get(work.round, {}).values()),
+            "commits": sum(work.commits.seats.get(work.round, {}).values()),
             "timeouts": {"0x" + node.hex(): timeout.round for node, timeout in sorted(work.timeouts.items())},
             "locked": work.word.lock.round if work.word.lock is not None else None,
             "fetching": len(core.wanted),

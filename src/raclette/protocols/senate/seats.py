@@ -110,7 +110,7 @@ def order_turns(owners: tuple[tuple[bytes, int], ...], seed: bytes) -> tuple[byt
 class Senate(Immutable):
     """Senate of one height: `seats` lists owners by seat, `weights` seats by owner, `leaders` the leader order."""
 
-    __slots__ = ("_seed", "leaders", "owners", "quorum", "seats", "stakes", "total", "weights")
+    __slots__ = ("_seed", "holders", "leaders", "owners", "quorum", "seats", "stakes", "total", "weights")
 
     def __init__(
         self, members: Sequence[Member], seed: bytes, count: int, draw: str = MULTINOMIAL, order: str = BY_DRAW
@@ -118,6 +118,7 @@ class Senate(Immutable):
         """Draw `count` seats among `members`. Without any stake, `seats` is empty."""
         self._seed = seed
         self.stakes = {member.node_id: member.stake for member in members if member.stake > 0}
+        self.holders = tuple(sorted(self.stakes))
         self.total = sum(self.stakes.values())
         if not self.total:
             self.seats: tuple[bytes, ...] = ()

@@ -4,7 +4,6 @@ A quorum of PREPAREs locks a senator on the block, and it sends COMMIT. A quorum
 senator prepares one block per round, and in later rounds only what the justification allows (see `rounds`).
 """
 
-from collections.abc import Mapping
 from typing import TypeVar
 
 from raclette.primitives.errors import NotYet, PeerFault
@@ -14,6 +13,7 @@ from raclette.protocols.senate.directing import Directing
 from raclette.protocols.senate.evidence import amnesia, shows_amnesia, two_proposals, two_votes
 from raclette.protocols.senate.messages import Candidate, Commit, Lock, Prepare, Proposal, Vote, Votes
 from raclette.protocols.senate.rounds import Rounds
+from raclette.protocols.senate.tally import Tally
 
 AnyVote = TypeVar("AnyVote", bound=Vote)
 
@@ -120,7 +120,7 @@ class Voting:
             self._file(work.commits, vote)
             self.compare(vote.sender)
 
-    def _file(self, votes: dict[bytes, AnyVote], vote: AnyVote) -> None:
+    def _file(self, votes: Tally[AnyVote], vote: AnyVote) -> None:
         old = votes.get(vote.sender)
         if old is None or old.round < vote.round:
             votes[vote.sender] = vote
@@ -224,16 +224,10 @@ class Voting:
         work.commits[core.me] = vote
         core.send_to_senate(vote)
 
-    def quorum(self, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
+    def quorum(self, votes: Tally[AnyVote], round_number: int) -> tuple[bytes, Votes] | None:
         """Return the block with a quorum of votes in that round and those votes, by node id; else None."""
-        senate = self.core.work.senate
-        weights: dict[bytes, int] = {}
-        for sender, vote in votes.items():
-            if vote.round == round_number:
-                # SENATE-2: as many as the sender owns seats; SENATE-4: rounds and blocks are never added together.
-                weights[vote.block_hash] = weights.get(vote.block_hash, 0) + senate.weights[sender]
-        for block_hash, weight in weights.items():
-            if weight >= senate.quorum:
+        for block_hash, seats in votes.seats.get(round_number, {}).items():
+            if seats >= self.core.work.senate.quorum:
                 matching = [
                     (sender, vote.claim.signature)
                     for sender, vote in sorted(votes.items())
@@ -244,10 +238,8 @@ class Voting:
 
     def decided(self) -> tuple[int, bytes, Votes] | None:
         """Return (round, block hash, votes) of a quorum of COMMITs in any round, or None (SENATE-29)."""
-        by_round: dict[int, dict[bytes, Vote]] = {}
-        for sender, commit in self.core.work.commits.items():
-            by_round.setdefault(commit.round, {})[sender] = commit
-        for round_number, commits in by_round.items():
+        commits = self.core.work.commits
+        for round_number in commits.seats:
             found = self.quorum(commits, round_number)
             if found is not None:
                 return round_number, *found

@@ -17,6 +17,7 @@ from raclette.protocols.senate.messages import Candidate, Entry, Proposal, Vote,
 from raclette.protocols.senate.rounds import Rounds
 from raclette.protocols.senate.seats import Senate, draw_points, walk_seats
 from raclette.protocols.senate.statements import Statements
+from raclette.protocols.senate.tally import Tally
 from raclette.protocols.senate.timers import Timers
 from raclette.protocols.senate.voting import Voting
 
@@ -55,12 +56,10 @@ def _require_heads(self: Codec, weights: Mapping[bytes, int], votes: Votes) -> N
 
 def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
     """Count one vote per owner against a quorum of seats."""
-    senate = self.core.work.senate
-    honest, senate.weights = senate.weights, dict.fromkeys(senate.weights, 1)
-    try:
-        return _quorum(self, votes, round_number)
-    finally:
-        senate.weights = honest
+    heads = Tally[Vote](dict.fromkeys(votes, 1))
+    for sender, vote in votes.items():
+        heads[sender] = vote
+    return _quorum(self, heads, round_number)
 
 
 def _timeout_without_lock(self: Rounds) -> None:
