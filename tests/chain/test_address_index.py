@@ -91,7 +91,7 @@ def test_index_can_be_cleared_and_rebuilt():
     assert index.turn()
     assert not index.turn()
     assert (index.reached, looked_up(chain, store, NAMES[1])) == (1, [Place(1, 0)])
-    assert sum(index.clear()) == 2
+    assert sum(index.clear()) == 3  # sender, recipient, beneficiary
     assert (index.reached, looked_up(chain, store, NAMES[1])) == (-1, [])
     assert index.turn()
     assert looked_up(chain, store, NAMES[1]) == [Place(1, 0)]

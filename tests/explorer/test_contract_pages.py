@@ -30,7 +30,7 @@ def test_a_payment_in_tokens_reads_like_one_in_coins(world):
     bob = bytes.fromhex(world.accounts[1][2:])
     receipt = call(world, "mint", bob, 15 * 10**17)
     page = world.visit(f"/transaction/{receipt['transactionHash']}")
-    assert "minted 1.5 CHS for 0x709979…79C8" in words(page)
+    assert "minted 1.5 CHS 0xe7f172…0512 for 0x709979…79C8" in words(page)
     assert "Transfer" in words(page)
     assert "State changes" in words(page)
 

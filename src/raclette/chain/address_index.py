@@ -19,8 +19,8 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.state import end_of
 from raclette.store.contract import Reader, Table
 
-# Kinds: the address sent the transaction, is otherwise involved, or was created by it.
-SENT, MET, CREATED = 1, 2, 3
+# Kinds: a block may pay the address a reward or fees; it sent the transaction, is otherwise involved, or was created.
+EARNED, SENT, MET, CREATED = 0, 1, 2, 3
 # A log records a transfer of this token, or from or to this account.
 TOKEN, HOLDER = 4, 5
 # Without a place: account | token | id, if it has one, and token | account | id.
@@ -33,6 +33,8 @@ NUMBER_BYTES = 5
 # Bits of a position, and of a log's number.
 _PART = 24
 _PART_MAX = (1 << _PART) - 1
+# The position of a block's earnings: after all its transactions.
+BLOCK_END = _PART_MAX
 PLACE_BYTES = NUMBER_BYTES + 2 * _PART // 8
 
 

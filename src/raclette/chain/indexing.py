@@ -6,12 +6,14 @@ It works on adopted blocks a few milliseconds at a time; indexing in the adoptin
 from collections.abc import Callable, Iterator
 from itertools import islice
 
-from raclette.chain.address_index import MARK, NUMBER_BYTES, mention_finder, row_of
+from raclette.chain.address_index import BLOCK_END, EARNED, MARK, NUMBER_BYTES, Mention, mention_finder, row_of
+from raclette.chain.chain import Chain
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.ledger import Ledger, Transaction
-from raclette.chain.reads import ChainReads
 from raclette.chain.receipt import Receipt
+from raclette.chain.rewards import other_parts, own_part
 from raclette.chain.state import end_of
+from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Reader, Store, Table
 
@@ -20,6 +22,8 @@ TRANSACTIONS_PER_TURN = 32
 BLOCKS_PER_TURN = 64
 # In `meta`: blocks that are done, each as number and hash.
 REACHED_KEY = b"mentions/reached"
+# Ends that value. Releases up to 0.22 ignore it and write no rows of earnings, so their blocks are indexed again.
+_WITH_EARNINGS = b"\1"
 # Rows deleted at once.
 ROWS_AT_ONCE = 10_000
 
@@ -29,7 +33,7 @@ class Index:
 
     def __init__(
         self,
-        chain: ChainReads,
+        chain: Chain,
         ledger: Ledger,
         store: Store,
         decode: Callable[[bytes], Transaction] | None = None,
@@ -46,6 +50,7 @@ class Index:
         # The remainder of the current block.
         self._header: Header | None = None
         self._left: Iterator[tuple[int, bytes, Receipt]] = iter(())
+        self._has_fees = False
 
     @property
     def reached(self) -> int:
@@ -64,26 +69,41 @@ class Index:
         while room and done < BLOCKS_PER_TURN and (header := self._under_way()) is not None:
             part = list(islice(self._left, room))
             for index, raw, receipt in part:
-                for mention in self._mentions(self._decode(raw), receipt):
+                transaction = self._decode(raw)
+                for mention in self._mentions(transaction, receipt):
                     batch.put(Table.INDEX, row_of(mention, header.number, index), b"")
+                # A spend has no nonce, and its `fee` per gas is rounded down.
+                self._has_fees |= bool(header.base_fee or transaction.fee or transaction.nonce is None)
             if len(part) < room:
+                for account in self._earners(header):
+                    batch.put(Table.INDEX, row_of(Mention(EARNED, account), header.number, BLOCK_END), b"")
                 self._trail = [(header.number, header.hash)]
                 self._header = None
                 done += 1
             room -= len(part)
         if done:
             self._trail += self._older(self._trail[0][0])
-            batch.put(Table.META, REACHED_KEY, b"".join(n.to_bytes(NUMBER_BYTES) + h for n, h in self._trail))
+            trail = b"".join(n.to_bytes(NUMBER_BYTES) + h for n, h in self._trail)
+            batch.put(Table.META, REACHED_KEY, trail + _WITH_EARNINGS)
         if batch.operations:
             self._store.write(batch)
         return bool(batch.operations)
+
+    def _earners(self, header: Header) -> list[bytes]:
+        """Return the accounts that the block may pay."""
+        try:
+            reward = self._chain.reward_of(header) if header.number > self._chain.genesis.number else 0
+        except RacletteError:  # it depends on pruned blocks
+            return [header.beneficiary]
+        others = [account for account, _ in other_parts(reward)]
+        return [header.beneficiary, *others] if self._has_fees or own_part(reward) else others
 
     def _under_way(self) -> Header | None:
         """Return the block being indexed, else the next one, else None."""
         chain = self._chain
         if self._header is not None and chain.is_canonical(self._header) and not chain.is_pruned(self._header.number):
             return self._header
-        header = chain.canonical(self.reached + 1)
+        header, self._has_fees = chain.canonical(self.reached + 1), False
         if header is not None and header.transactions_root == EMPTY_ROOT:
             self._header, self._left = header, iter(())
             return header
@@ -122,5 +142,5 @@ class Index:
 
 def _read_trail(data: bytes) -> list[tuple[int, bytes]]:
     size = NUMBER_BYTES + HASH_BYTES
-    parts = (data[at : at + size] for at in range(0, len(data), size))
+    parts = (data[at : at + size] for at in range(0, len(data) - 1, size) if len(data) % size == len(_WITH_EARNINGS))
     return [(int.from_bytes(part[:NUMBER_BYTES]), part[NUMBER_BYTES:]) for part in parts]

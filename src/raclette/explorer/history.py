@@ -2,18 +2,20 @@
 
 from typing import Any, NamedTuple
 
-from raclette.chain.address_index import CREATED, HOLDER, MET, PLACE_BYTES, SENT, TOKEN, row_suffixes
+from raclette.chain.address_index import CREATED, END, HOLDER, PLACE_BYTES, TOKEN, Place, row_suffixes
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.receipt import Log
-from raclette.explorer.reader import NotFound, Outcome, Reader
-from raclette.explorer.tokens import Token
-from raclette.explorer.transaction_rows import ROWS_A_PAGE, TransactionRow, make_row
+from raclette.explorer.account_rows import AccountRow, account_row, with_unit
+from raclette.explorer.reader import NotFound, Reader
+from raclette.explorer.transaction_rows import ROWS_A_PAGE
 from raclette.explorer.transaction_summaries import Tokens
 from raclette.ledgers.evm.tokens import transfer_in
+from raclette.rpc.account_history import events_of, notes_of
 from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import IndexHit, find, first_of, up_to_date
 from raclette.rpc.methods.explorers import CURSOR, PLACE_BEHIND, holders_of, page_of, tokens_of
 from raclette.rpc.parameter_types import Kind
+from raclette.rpc.render import hex_data
 
 # Most token ids shown of one ERC-1155 batch.
 BATCH_MAX = 10
@@ -46,17 +48,16 @@ class History(NamedTuple):
 async def gather(reader: Reader, address: bytes, *, is_contract: bool) -> dict[str, Any]:
     """Return the history values of an account page. `no_history` holds the reason if they are unavailable.
 
-    Raises NotFound for a malformed query.
+    `gaps` name the blocks that the node lacks. Raises NotFound for a malformed query.
     """
     context = reader.context
     found: dict[str, Any] = dict.fromkeys(("transactions", "transfers", "holdings", "holders"), History([]))
     found |= {"creation": None, "has_transfers": False, "no_history": ""}
+    found["gaps"] = [entry["note"] for entry in notes_of(context) if "horizon" not in entry]
     before, transfers = read_cursor(reader, "before"), read_cursor(reader, "transfers")
     holdings, holders = read_cursor(reader, "tokens", PLACE_BEHIND), read_cursor(reader, "holders", PLACE_BEHIND)
     try:
-        hits, following = await page_of(context, (SENT, MET, HOLDER), address, before, ROWS_A_PAGE)
-        rows = [await row_of(reader, hit) for hit in {hit.transaction.hash: hit for hit in hits}.values()]
-        found["transactions"] = History(rows, following)
+        found["transactions"] = await _account_rows(reader, address, before)
         hits, following = await page_of(context, (TOKEN, HOLDER), address, transfers, ROWS_A_PAGE)
         found["transfers"] = History([await _transfer_row(reader, hit) for hit in hits], following)
         page = await tokens_of(context, address, holdings, ROWS_A_PAGE)
@@ -99,31 +100,31 @@ def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
         raise NotFound(f"{name} is a position from the link to the next page, not {text[:70]!r}.") from None
 
 
-async def row_of(reader: Reader, hit: IndexHit) -> TransactionRow:
-    """Describe a transaction that the index has found."""
-    outcome = Outcome.at(hit.receipts, hit.place.position)
-    return await make_row(reader, hit.transaction, hit.block.header, outcome)
-
-
 async def read_transfer(reader: Reader, log: Log) -> TokenTransfer | None:
     """Decode a log as a token transfer, or return None."""
     found = transfer_in(log)
     if found is None:
         return None
-    parts = [(number, await _tokens(reader, amount, log.address, number)) for number, amount in found.parts[:BATCH_MAX]]
+    shown = found.parts[:BATCH_MAX]
+    parts = [(number, await with_unit(reader, amount, log.address, number)) for number, amount in shown]
     return TokenTransfer(found.sender, found.receiver, parts, len(found.parts) - len(parts))
+
+
+async def _account_rows(reader: Reader, address: bytes, cursor: bytes | None) -> History:
+    rows: list[AccountRow] = []
+    end = Place.decode(cursor) if cursor else END
+    async for event in events_of(reader.context, address, end, once=True):
+        if len(rows) == ROWS_A_PAGE:
+            return History(rows, hex_data(end.encode()))
+        rows.append(await account_row(reader, event, address))
+        end = event.place._replace(log=0)
+    return History(rows)
 
 
 async def _transfer_row(reader: Reader, hit: IndexHit) -> tuple[bytes, Header, TokenTransfer | None]:
     return hit.transaction.hash, hit.block.header, await read_transfer(reader, hit.log)
 
 
-async def _tokens(reader: Reader, amount: int, contract: bytes, token_id: int | None) -> Tokens:
-    """Attach the unit to an amount; tokens with an id, and those that state no decimals, count in whole units."""
-    token = await reader.token(contract) if token_id is None else None
-    return Tokens(amount, token or Token("", 0), contract)
-
-
 async def _holding(reader: Reader, row: dict[str, Any], contract: bytes = b"") -> Holding:
     of, token_id = bytes.fromhex(row["holder" if contract else "token"][2:]), int(row["id"], 16) if row["id"] else None
-    return Holding(of, await _tokens(reader, int(row["balance"], 16), contract or of, token_id), token_id)
+    return Holding(of, await with_unit(reader, int(row["balance"], 16), contract or of, token_id), token_id)

@@ -1,9 +1,8 @@
 """Read access to a chain for explorer pages, with caches."""
 
-import re
 import statistics
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import cached_property
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -11,21 +10,18 @@ from typing import Any, NamedTuple
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
 from raclette.chain.ledger import StateReader, Transaction, optional_members
-from raclette.chain.receipt import Receipt
-from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.known_contracts import ArtifactIndex, KnownContract
 from raclette.explorer.protocol_texts import DEV, declared_by
 from raclette.explorer.stopwatch import Stopwatch
-from raclette.explorer.tokens import STANDARD, Token, Tokens
-from raclette.explorer.transaction_summaries import Story, as_attempt, is_move, tell, tell_treasury
+from raclette.explorer.tokens import Token, Tokens
+from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.visitors import Visitors
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
 from raclette.ledgers.community.treasury.actions import RESERVE
-from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.ledgers.traits import PAYMENTS
@@ -33,7 +29,6 @@ from raclette.live.transport.limits import NAME_BYTES_MAX
 from raclette.node.horizon import Horizon
 from raclette.node.view import Located
 from raclette.primitives.account_names import Meaning, PeerNames, Source, claimants_in, meanings_in, ranked
-from raclette.primitives.amounts import UNITS
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.keys import is_like_address
@@ -43,17 +38,14 @@ from raclette.rpc.block_votes import node_names
 from raclette.rpc.committees import Committees
 from raclette.rpc.elections import Electorates
 from raclette.rpc.encoding import ResultCache
-from raclette.rpc.errors import RpcError
 from raclette.rpc.http.site import PageRequest
-from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, has_contracts
-from raclette.rpc.render import block_size, gas_used
-from raclette.rpc.state_snapshots import remembers
+from raclette.rpc.lookup import has_contracts
+from raclette.rpc.render import block_size
 from raclette.rpc.transaction_rate import RATE_BLOCKS
 from raclette.rpc.worst_condition import worst_condition
 
 # Most block sizes cached, about 200 bytes each.
 SIZES_MAX = 10_000
-SELECTOR_BYTES = 4
 # Most transactions whose outcome is cached, about 100 bytes each.
 OUTCOMES_MAX = 30_000
 # Names looked up for one page: each takes some ten microseconds.
@@ -70,10 +62,6 @@ _LABELS = {
 }
 
 
-# The usual form of a token symbol; account names are normally lower case.
-_UNIT = re.compile(r"[A-Z][A-Z0-9]{1,10}")
-
-
 class NotFound(RacletteError):
     """A requested item does not exist. The message is shown to the visitor."""
 
@@ -83,20 +71,6 @@ class Size(NamedTuple):
 
     transactions: int
     bytes: int
-
-
-class Outcome(NamedTuple):
-    """A transaction's status, the gas that it used, and the wei that it `moved` besides its value."""
-
-    succeeded: bool
-    gas: int
-    moved: int = 0
-
-    @classmethod
-    def at(cls, receipts: Sequence[Receipt], place: int) -> "Outcome":
-        """Return the outcome of the transaction at this place of a block."""
-        receipt = receipts[place]
-        return cls(receipt.succeeded, gas_used(receipts, place), sum(move.value for move in receipt.moves))
 
 
 class Sizes:
@@ -151,7 +125,6 @@ class Reader:
         self.kept = kept
         self._names: dict[bytes, str] = {}
         self._unclear: dict[bytes, bool] = {}
-        self._units: dict[str, bool] = {}
         self._state: StateReader | None = None
 
     # Blocks
@@ -196,26 +169,6 @@ class Reader:
         return self.view.canonical(header.number) == header
 
     # Transactions
-
-    async def transactions(self, block: Block, places: slice) -> Sequence[Transaction]:
-        """Decode a slice of a block's transactions; large slices run in a thread, as sender recovery is slow."""
-        decode = self.view.decode if remembers(self.view) else self.view.ledger.decode
-        raws = block.transactions[places]
-        if len(raws) <= DECODE_IN_PLACE_MAX:
-            return [decode(raw) for raw in raws]
-        return await self.context.lookup.elsewhere(lambda: [decode(raw) for raw in raws])
-
-    async def outcomes(self, block: Block) -> tuple[Outcome, ...]:
-        """Return the outcomes of a block's transactions; none without its receipts, as if it was never adopted."""
-
-        async def find() -> tuple[Outcome, ...]:
-            receipts = await self.context.lookup.receipts(self.view, block)
-            return tuple(Outcome.at(receipts, place) for place in range(len(receipts)))
-
-        try:
-            return await self.kept.outcomes.recall(block.hash, find)
-        except RpcError:
-            return ()
 
     def find_transaction(self, digest: bytes) -> Located | Transaction | None:
         """Find a transaction in the chain or in the mempool."""
@@ -302,14 +255,6 @@ class Reader:
         known = self.kept.artifacts.recall(code) if code else None
         return token.symbol if token else known.name if known else ""
 
-    def is_plain_unit(self, symbol: str) -> bool:
-        """Return whether a token symbol can be shown without its address, as it resembles no account or coin."""
-        found = self._units.get(symbol)
-        if found is None:
-            is_usual = _UNIT.fullmatch(symbol) is not None and symbol.lower() not in UNITS
-            found = self._units[symbol] = is_usual and self.whose(symbol) is None
-        return found
-
     def registered_name(self, address: bytes) -> str:
         """Return an account's name in the chain's directory, or ""."""
         return (self.ask("account", address) or {}).get("name") or ""
@@ -387,29 +332,6 @@ class Reader:
     async def token(self, address: bytes) -> Token | None:
         """Return a contract's symbol and decimals, or None if it is not a token."""
         return await self.kept.tokens.of(self.context, address)
-
-    async def asked(self, detail: EthereumTransaction) -> Decoded | None:
-        """Decode a call with the contract's ABI if known, else with the standard token ABI."""
-        if detail.to is None or len(detail.data) < SELECTOR_BYTES:
-            return None
-        known = await self.contract(detail.to)
-        return (known.interface if known else STANDARD).asked(detail.data)
-
-    async def story(self, transaction: Transaction, outcome: Outcome | None) -> Story:
-        """Summarise a transaction, using the ABI of the contract that it calls. `outcome` is None until it has run."""
-        detail = transaction.detail
-        asked = await self.asked(detail) if isinstance(detail, EthereumTransaction) else None
-        token = await self.token(detail.to) if asked and is_move(asked) else None
-        story = tell_treasury(transaction) if self.is_for_reserve(transaction) else tell(transaction, asked, token)
-        return (
-            story
-            if outcome and outcome.succeeded
-            else as_attempt(story, "tried to" if outcome else "submitted a transaction to")
-        )
-
-    def is_for_reserve(self, transaction: Transaction) -> bool:
-        """Return whether the transaction is a withdrawal or an action of the chain's treasury."""
-        return self.currency is not None and transaction.detail.to == RESERVE
 
     # The chain
 

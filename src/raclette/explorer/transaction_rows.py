@@ -1,6 +1,7 @@
 """Rows of transaction tables: method, parties, value, fee and outcome, for every ledger."""
 
 import asyncio
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from raclette.chain.address_index import END, Place
@@ -9,7 +10,9 @@ from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
-from raclette.explorer.reader import SELECTOR_BYTES, Outcome, Reader
+from raclette.explorer.reader import Reader
+from raclette.explorer.transaction_outcomes import Outcome
+from raclette.explorer.transaction_stories import SELECTOR_BYTES, call_of, is_for_reserve, story_of
 from raclette.explorer.transaction_summaries import AccountRef, Coins, Story, Tokens, is_letter
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.coins.transaction import Spend
@@ -20,6 +23,9 @@ from raclette.ledgers.community.treasury.actions import RESERVE, action_of, verb
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.ledgers.poll.actions import POLL_ADDRESS
+from raclette.rpc.errors import RpcError
+from raclette.rpc.lookup import DECODE_IN_PLACE_MAX
+from raclette.rpc.state_snapshots import remembers
 
 ROWS_A_PAGE = 25
 # Headers read between two turns of the event loop: about a millisecond's work.
@@ -54,7 +60,7 @@ async def make_row(
     reader: Reader, transaction: Transaction, header: Header | None = None, outcome: Outcome | None = None
 ) -> TransactionRow:
     """Describe a transaction."""
-    story, detail = await reader.story(transaction, outcome), transaction.detail
+    story, detail = await story_of(reader, transaction, outcome), transaction.detail
     row = TransactionRow(transaction, header, outcome, story, "", [], None, None)
     named = [part.address for part in story[1:] if isinstance(part, AccountRef)]
     if isinstance(detail, Spend):
@@ -64,7 +70,7 @@ async def make_row(
         return row
     fee = outcome.gas * detail.price(header.base_fee) if header and outcome else detail.gas * detail.max_fee
     row = row._replace(method=await _method(reader, transaction), fee=fee if reader.has_payments else None)
-    if reader.is_for_reserve(transaction):
+    if is_for_reserve(reader, transaction):
         action = action_of(detail)
         verb = "withdrawal" if action is None else verb_of(action)
         moved = Coins(detail.value + (outcome.moved if outcome else 0))
@@ -86,16 +92,38 @@ async def _method(reader: Reader, transaction: Transaction) -> str:
         return "Message"
     if len(detail.data) < SELECTOR_BYTES:
         return "Payment"
-    asked = await reader.asked(detail)
+    asked = await call_of(reader, detail)
     return asked.entry.name if asked else f"0x{detail.data[:SELECTOR_BYTES].hex()}"
+
+
+async def outcomes_of(reader: Reader, block: Block) -> tuple[Outcome, ...]:
+    """Return the outcomes of a block's transactions; none without its receipts, as if it was never adopted."""
+
+    async def find() -> tuple[Outcome, ...]:
+        receipts = await reader.context.lookup.receipts(reader.view, block)
+        return tuple(Outcome.at(receipts, place) for place in range(len(receipts)))
+
+    try:
+        return await reader.kept.outcomes.recall(block.hash, find)
+    except RpcError:
+        return ()
+
+
+async def _decode(reader: Reader, block: Block, places: slice) -> Sequence[Transaction]:
+    """Decode a slice of a block's transactions; large slices run in a thread, as sender recovery is slow."""
+    decode = reader.view.decode if remembers(reader.view) else reader.view.ledger.decode
+    raws = block.transactions[places]
+    if len(raws) <= DECODE_IN_PLACE_MAX:
+        return [decode(raw) for raw in raws]
+    return await reader.context.lookup.elsewhere(lambda: [decode(raw) for raw in raws])
 
 
 async def rows_of(reader: Reader, block: Block, first: int, end: int) -> list[TransactionRow]:
     """Describe a block's transactions from position `first` to before `end`."""
-    outcomes = await reader.outcomes(block)
+    outcomes = await outcomes_of(reader, block)
     return [
         await make_row(reader, one, block.header, outcomes[place] if outcomes else None)
-        for place, one in enumerate(await reader.transactions(block, slice(first, end)), first)
+        for place, one in enumerate(await _decode(reader, block, slice(first, end)), first)
     ]
 
 

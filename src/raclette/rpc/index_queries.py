@@ -113,18 +113,20 @@ async def find(
     end: Place = END,
     *,
     newest: bool = True,
+    once: bool = False,
 ) -> AsyncIterator[IndexHit]:
     """Yield the transactions from `first` to before `end` that mention `address` in one of the `kinds`.
 
+    With `once`, a transaction is yielded only for the first of its logs that is found.
     Only kept blocks are searched: an answer must say so, with `first_block` or Pruned.
     """
     view, tell = context.view, mention_finder(context.view.ledger)
     decode = view.decode if isinstance(view, SnapshotView) else view.ledger.decode
     block, receipts = None, tuple[Receipt, ...]()
-    reader = await up_to_date(context)
+    reader, last = await up_to_date(context), None
     for place in places(reader, kinds, address, max(first, Place(view.first, 0)), end, newest=newest):
         await asyncio.sleep(0)
-        if place.number < view.first:  # pruned meanwhile
+        if place.number < view.first or (once and place[:2] == last):  # pruned meanwhile, or yielded
             continue
         header = view.canonical(place.number)
         if header is not None and (block is None or block.hash != header.hash):
@@ -135,6 +137,7 @@ async def find(
         transaction = decode(block.transactions[place.position])
         mentions = tell(transaction, receipts[place.position])
         if any(Mention(kind, address, place.log) in mentions for kind in kinds):
+            last = place[:2]
             yield IndexHit(block, place, transaction, receipts)
 
 

@@ -13,7 +13,7 @@ from raclette.chain.ledger import BlockContext, Executed, StateReader, StateWrit
 from raclette.chain.receipt import Receipt
 from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.transaction import AccessList, EthereumTransaction
-from raclette.ledgers.evm.contract import Message, Result
+from raclette.ledgers.evm.contract import Environment, Message, Result
 from raclette.ledgers.evm.fork_schedule import Activation
 from raclette.ledgers.evm.forks import Fork
 from raclette.node.view import NodeView
@@ -374,6 +374,10 @@ class ContractLedger(Protocol):
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         """Execute a simulated transaction and charge its fee. `strict` checks fee and nonce. Raises Refused."""
+        ...
+
+    def environment(self, context: BlockContext) -> Environment:
+        """Return the block's values that contracts can read."""
         ...
 
     def fork_of(self, context: BlockContext, state: StateReader) -> Fork:

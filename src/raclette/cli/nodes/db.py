@@ -205,7 +205,7 @@ def index(
     store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
     try:
         chosen = matching_genesis(folder, genesis, store, identity)
-        found = chain_in(store, chosen)
+        found = chain_in(store, chosen) if chosen.protocol == "dev" else open_checked(store, chosen).chain  # rewards
         maker = Index(found, found.ledger, store)
         with progress_bar() as progress:
             bar = progress.add_task("deleting the old one", total=None)

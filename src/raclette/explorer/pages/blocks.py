@@ -4,7 +4,7 @@ from raclette.chain.block import Block
 from raclette.explorer.finality_reasons import find_grounds
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.rendering import PageContent
-from raclette.explorer.transaction_rows import rows_of
+from raclette.explorer.transaction_rows import outcomes_of, rows_of
 from raclette.explorer.validator_changes import term_of, term_starts
 from raclette.rpc import committee_texts
 
@@ -33,7 +33,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "is_canonical": reader.is_canonical(header),
         "confirmations": reader.view.head.number - header.number,
         "rows": await rows_of(reader, block, first, first + TRANSACTIONS_A_PAGE),
-        "failed": sum(not outcome.succeeded for outcome in await reader.outcomes(block)),
+        "failed": sum(not outcome.succeeded for outcome in await outcomes_of(reader, block)),
         "first": first,
         "step": TRANSACTIONS_A_PAGE,
         "rival": _rival(reader, block),

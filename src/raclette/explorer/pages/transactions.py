@@ -10,9 +10,11 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.explorer.decoding import Call, Change, NamedValue, read_calls, read_changes, read_event, values_of
 from raclette.explorer.history import read_cursor, read_transfer
-from raclette.explorer.reader import NotFound, Outcome, Reader, as_bytes
+from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
+from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_rows import ROWS_A_PAGE, latest_rows, make_row
+from raclette.explorer.transaction_stories import call_of
 from raclette.explorer.transaction_summaries import is_letter, letter_bytes
 from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Spend
@@ -86,7 +88,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     transaction = found.transaction if isinstance(found, Located) else found
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
     outcome = None if where is None else await _outcome(reader, where, transaction)
-    asked = None if detail is None else await reader.asked(detail)
+    asked = None if detail is None else await call_of(reader, detail)
     ran = None if outcome is None else Outcome(outcome["succeeded"], outcome["gas"])
     values = {
         "transaction": transaction,

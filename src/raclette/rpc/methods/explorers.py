@@ -20,7 +20,7 @@ from raclette.chain.address_index import (
 )
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.primitives.hashing import keccak256
-from raclette.rpc.account_history import entries_of, notes_of
+from raclette.rpc.account_history import entries_of, events_of, notes_of
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.index_queries import IndexHit, find, first_block, first_of, short_receipt, transfers_json, up_to_date
 from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
@@ -54,13 +54,14 @@ async def transactions_of(context: Context, address: bytes, cursor: bytes | None
 
 
 async def history_of(context: Context, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """List the account's payments, fees, transfers by contracts and token transfers, newest first.
+    """List the account's payments, fees, rewards, transfers by contracts and token transfers, newest first.
 
-    Amounts are decimal, in wei or a token's smallest unit. A page ends with the transaction or log that fills it.
+    Amounts are decimal, in wei or a token's smallest unit. A page ends with the transaction, log or block
+    that fills it. The kinds `reward` and `fee-income` have no `transaction` and no `from`.
     If the node may lack entries, the last page ends with one of kind `note`, whose `note` says why.
     """
     entries: list[dict[str, Any]] = []
-    async for hit in find(context, (SENT, MET, HOLDER), address, end=Place.decode(cursor) if cursor else END):
+    async for hit in events_of(context, address, Place.decode(cursor) if cursor else END):
         for entry in entries_of(context, hit, address):
             entries.append(entry)
             await asyncio.sleep(0)  # one log or transaction may have tens of thousands

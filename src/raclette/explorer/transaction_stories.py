@@ -1,0 +1,36 @@
+"""Summaries of transactions that need the chain: the called contract's ABI and unit, or the treasury."""
+
+from raclette.chain.ledger import Transaction
+from raclette.chain.transaction import EthereumTransaction
+from raclette.explorer.reader import Reader
+from raclette.explorer.tokens import STANDARD
+from raclette.explorer.transaction_outcomes import Outcome
+from raclette.explorer.transaction_summaries import Story, as_attempt, is_move, tell, tell_treasury
+from raclette.ledgers.community.treasury.actions import RESERVE
+from raclette.ledgers.evm.abi import Decoded
+
+SELECTOR_BYTES = 4
+
+
+async def call_of(reader: Reader, detail: EthereumTransaction) -> Decoded | None:
+    """Decode a call with the contract's ABI if known, else with the standard token ABI."""
+    if detail.to is None or len(detail.data) < SELECTOR_BYTES:
+        return None
+    known = await reader.contract(detail.to)
+    return (known.interface if known else STANDARD).asked(detail.data)
+
+
+async def story_of(reader: Reader, transaction: Transaction, outcome: Outcome | None) -> Story:
+    """Summarise a transaction, using the ABI of the contract that it calls. `outcome` is None until it has run."""
+    detail = transaction.detail
+    asked = await call_of(reader, detail) if isinstance(detail, EthereumTransaction) else None
+    token = await reader.token(detail.to) if asked and is_move(asked) else None
+    story = tell_treasury(transaction) if is_for_reserve(reader, transaction) else tell(transaction, asked, token)
+    if outcome and outcome.succeeded:
+        return story
+    return as_attempt(story, "tried to" if outcome else "submitted a transaction to")
+
+
+def is_for_reserve(reader: Reader, transaction: Transaction) -> bool:
+    """Return whether the transaction is a withdrawal or an action of the chain's treasury."""
+    return reader.currency is not None and transaction.detail.to == RESERVE
