@@ -131,6 +131,16 @@ def test_history_has_transfers_by_contracts_and_tokens_and_is_never_cut(
 
 
 @pytest.mark.slow
+def test_history_prints_tokens_in_their_unit_and_never_without_the_address(shell: Shell, world: DevWorld) -> None:
+    owner = world.accounts[1]
+    token, of_token = world.create("Token", "Cheese", "CHS\x1b[2J")
+    world.send(to=token, data="0x" + of_token.call("mint", bytes.fromhex(owner[2:]), 12345 * 10**16).hex())
+    assert f'123.45 "chs[2j" {token.lower()}' in shell("wallet", "history", owner).out.lower()
+    world.ask("anvil_setCode", token, "0x5f5ffd")
+    assert f"{12345 * 10**16} units of {token.lower()}" in shell("wallet", "history", owner).out.lower()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "page",
     [

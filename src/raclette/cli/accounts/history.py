@@ -29,10 +29,13 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.token_units import TokenUnit, show_tokens, unit_of
 
 _METHOD, _PAGE = "raclette_history", 100
 # About the rows of a spreadsheet; it also ends the pages of a node that lies.
 ROWS_MAX = 1_000_000
+# Most tokens that are asked for their unit, the newest first; any contract can add one to a history.
+UNITS_MAX = 100
 
 
 @examples("raclette wallet history alice", "raclette wallet history alice --csv alice.csv")
@@ -49,9 +52,9 @@ def history(
     zone: Zone = None,
     decimal_comma: DecimalComma = False,
 ) -> None:
-    """List an account's payments, fees and token transfers, oldest first, as the node reports them.
+    """List an account's payments, fees, rewards and token transfers, oldest first, as the node reports them.
 
-    Genesis balances, block rewards and the fees that a proposer earns are no transactions, and are not listed.
+    A balance from the genesis file is not listed. A token's symbol is its own claim, so its address follows.
     The history of a community's member continues across its recoveries.
     A block that is not final is shown with its depth. A payment that a fork has removed becomes a note.
     """
@@ -92,9 +95,15 @@ def history(
     elif not entries:
         console.print("no transactions")
     else:
-        rows = [_row(entry, currency, period.zone) for entry in reversed(entries)]
+        units = at_node(rpc, lambda client: _units_in(client, entries))
+        rows = [_row(entry, currency, units, period.zone) for entry in reversed(entries)]
         columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")
         print_rows(columns, rows, numbers=("block", "amount", "depth"))
+
+
+async def _units_in(client: RpcClient, entries: list[dict[str, Any]]) -> dict[str, TokenUnit | None]:
+    tokens = dict.fromkeys(entry["token"] for entry in entries if entry["token"] and entry["tokenId"] is None)
+    return {token: await unit_of(client, token) for token in list(tokens)[:UNITS_MAX]}
 
 
 async def _add_depths(client: RpcClient, entries: list[dict[str, Any]]) -> None:
@@ -156,9 +165,11 @@ async def read_entries(
             cursor = page["next"]
 
 
-def _row(entry: dict[str, Any], currency: Currency | None, zone: tzinfo) -> tuple[object, ...]:
-    units = int(entry["amount"])
-    amount = f"{units} of {entry['token']}" if entry["token"] else show_money(units, currency)
+def _row(
+    entry: dict[str, Any], currency: Currency | None, units: dict[str, TokenUnit | None], zone: tzinfo
+) -> tuple[object, ...]:
+    value, token = int(entry["amount"]), entry["token"]
+    amount = show_tokens(value, token, entry["tokenId"], units.get(token)) if token else show_money(value, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
     moment = format_time(entry["time"], WITHOUT_ZONE, zone)
