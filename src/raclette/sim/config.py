@@ -104,8 +104,9 @@ class Workload:
 class SimConfig:
     """All inputs of a run: the same config gives the same trace on any machine.
 
-    `network` is "lan", "wan", "internet-2019" or a `NetworkSpec`; `topology` is "full", "regular", "bitcoin" or a
-    file's path. `parameters` go to genesis' `config.protocol`, where `validators` may be a count of the first nodes.
+    `network` is "lan", "wan", "internet-2019" or a `NetworkSpec`; `topology` is "full", "fanout", "regular",
+    "bitcoin" or a file's path, and `degree` the neighbours of the second and third kind.
+    `parameters` go to genesis' `config.protocol`, where `validators` may be a count of the first nodes.
     The last `observers` nodes do not vote; `liars` maps node numbers to lies. `hash_shares` is each node's relative
     hash power and `balances` each sample account's wei (empty: equal). `checkers` selects checkers by name (empty: the
     default ones). `slowness` multiplies each node's CPU costs (0 or empty: work is free; see `processor`). `contracts`

@@ -48,20 +48,20 @@ from raclette.sim.config import make_signers as make_signers
 from raclette.sim.core import unfinished_work
 from raclette.sim.double_spends import count_double_spends
 from raclette.sim.faults import plan_faults, quiet_from
+from raclette.sim.graph_of_run import graph_of
 from raclette.sim.hash_rates import whole_parts
 from raclette.sim.host import Host
 from raclette.sim.liars import LiarContext, LiarSpec, make_liar
 from raclette.sim.liars.private_chain import SIGNED, SPENT
 from raclette.sim.log import Entry, EventLog
 from raclette.sim.measured_code import measured_code
-from raclette.sim.models import internet_2019, make_model
+from raclette.sim.models import make_model
 from raclette.sim.new_accounts import count_pairs, newcomers
 from raclette.sim.record import NEVER, NO_WARM_UP, Conditions, Recorder, RunRecord, TransactionTimes, WarmUp, stretch_of
 from raclette.sim.replay import Replayer, scheduled_reward
 from raclette.sim.resets import Resets
 from raclette.sim.revenue import Revenue, beneficiary_of
 from raclette.sim.settings import with_settings
-from raclette.sim.topology import make_topology
 from raclette.sim.trade_loss import measure_trades
 from raclette.sim.upkeep import Upkeep
 from raclette.sim.usage.clients import UsageClients
@@ -186,9 +186,7 @@ class Simulation:
         self._unmarked = set(config.honest if config.restores or config.new_databases else ())
         self._shared_states: dict[LiarSpec, dict[str, Any]] = {}
         setup = WorldSetup(
-            graph=make_topology(
-                config.topology, config.nodes, config.seed, config.degree, internet_2019().degree_per_1000
-            ),
+            graph=graph_of(config),
             seed=config.seed,
             model=make_model(config.network, config.nodes, config.seed),
             epoch=EPOCH_S * SECOND,

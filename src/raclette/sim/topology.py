@@ -1,6 +1,6 @@
 """Network topologies: symmetric graphs with a sorted list of neighbours for each node."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from raclette.primitives.errors import ConfigError
@@ -12,6 +12,8 @@ _STREAM_TOPOLOGY = 2
 _ATTEMPTS_MAX = 100
 # Nodes that a message names.
 SHOWN_MAX = 5
+# The topology of a deployed network whose tracker has the policy of this name.
+FANOUT = "fanout"
 
 Graph = list[list[int]]
 
@@ -31,6 +33,21 @@ def random_regular(nodes: int, degree: int, seed: int) -> Graph:
         if graph is not None:
             return graph
     raise ConfigError(f"topology.degree: no regular graph of degree {degree} found for {nodes} nodes")
+
+
+def fanned_out(nodes: int, degree: int, seed: int, validators: Collection[int]) -> Graph:
+    """Return a graph in which all `validators` are linked, and each other node has `degree` random neighbours.
+
+    Up to twice that many nodes form a full mesh. If `nodes * degree` is odd, `degree` nodes lack one neighbour.
+    Raises ConfigError.
+    """
+    if nodes <= 2 * degree:
+        return full_mesh(nodes)
+    drawn = random_regular(nodes + nodes * degree % 2, degree, seed)
+    return [
+        sorted({*row, *(validators if node in validators else ())} - {node, nodes})
+        for node, row in enumerate(drawn[:nodes])
+    ]
 
 
 def _try_regular(nodes: int, degree: int, random: Random) -> Graph | None:

@@ -56,6 +56,17 @@ Set = Annotated[
         "--set", metavar="KEY=VALUE", help="A parameter of the protocol, or a scenario's key or variable; repeatable."
     ),
 ]
+FanOut = Annotated[
+    int | None,
+    typer.Option(
+        min=2, metavar="N", help="Link a scenario's validators with each other, and each other node with N nodes."
+    ),
+]
+
+
+def fan_out_keys(fan_out: int | None) -> list[str]:
+    """Return the values of `--set` that `--fan-out` stands for."""
+    return [] if fan_out is None else [f"topology={{kind='fanout', fan_out={fan_out}}}"]
 
 
 @examples("raclette scenarios list", "raclette scenarios list --json")

@@ -13,8 +13,10 @@ from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filmin
 from raclette.cli.laboratory.run_progress import run_progress
 from raclette.cli.laboratory.scenarios import (
     Beyond,
+    FanOut,
     ScenarioRequest,
     Set,
+    fan_out_keys,
     place_for_report,
     run_order,
     tell,
@@ -159,6 +161,7 @@ def sim(
             help="Divide a scenario's money as `up --start` does: `genic`, `10_rich_man`, `100_rich_man`, `unequal`.",
         ),
     ] = None,
+    fan_out: FanOut = None,
 ) -> None:
     """Simulate a network reproducibly in virtual time.
 
@@ -185,7 +188,8 @@ def sim(
             put = [*(put or []), f"kernel={kernel!r}"]
         if chain is not None:
             put = [*_preset_keys(chain), *(put or [])]
-        order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
+        put = [*fan_out_keys(fan_out), *(put or [])]
+        order = ScenarioRequest(file, put=put, beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
         order.tell_tables()
         if (explore or page) and not said & {"seed", "seeds"}:
             order = order.first()
@@ -212,7 +216,7 @@ def sim(
 
 # Options that make sense only without, or only with, a scenario file.
 _WITHOUT_FILE = frozenset({"protocol", "ledger", "nodes", "network", "seconds", "transactions", "faults"})
-_WITH_FILE = frozenset({"seeds", "beyond", "out", "jobs", "kernel", "chain"})
+_WITH_FILE = frozenset({"seeds", "beyond", "out", "jobs", "kernel", "chain", "fan_out"})
 
 
 def _preset_keys(name: str) -> list[str]:

@@ -15,7 +15,7 @@ from rich.console import Console
 from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.laboratory.grid import read_grid, run_grid
-from raclette.cli.laboratory.scenarios import Beyond, ScenarioRequest, Set, place_for_report
+from raclette.cli.laboratory.scenarios import Beyond, FanOut, ScenarioRequest, Set, fan_out_keys, place_for_report
 from raclette.cli.laboratory.violations import show_violations
 from raclette.cli.options import given, refuse
 from raclette.cli.output import (
@@ -71,8 +71,13 @@ def run_testbed(
         Path | None, typer.Option(help="Run over SSH on the hosts of this inventory file: see `raclette docs testbed`.")
     ] = None,
     neighbours: Annotated[
-        str, typer.Option(help="Peers that the tracker gives a new node: all, third (at random), or fanout:N.")
-    ] = "all",
+        str,
+        typer.Option(
+            help="Peers that the tracker gives a new node: all, third (at random), or fanout:N. Default: all, unless "
+            "the scenario's topology is fanout.",
+            show_default=False,
+        ),
+    ] = "",
     over: Annotated[
         list[str] | None,
         typer.Option(metavar="KEY=VALUES", help="Run once for each value, as in `raclette sweep`; repeatable."),
@@ -90,6 +95,7 @@ def run_testbed(
     ] = None,
     keep: Annotated[Path | None, typer.Option(help="Keep keys, databases and logs in this folder.")] = None,
     json: bool = Json,
+    fan_out: FanOut = None,
 ) -> None:
     """Run a scenario on real processes, on this machine or over SSH. Exit code 0 only if every property held.
 
@@ -104,7 +110,7 @@ def run_testbed(
     from raclette.lab.scenario.notes import mining_notes
     from raclette.sim.measured_code import measured_code
 
-    order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
+    order = ScenarioRequest(file, put=[*fan_out_keys(fan_out), *(put or [])], beyond=beyond, seed=seed, seeds=0)
     order.tell_tables()
     _check_fidelity(order.scenario)
     if hosts is not None and wires == "namespaces":
@@ -193,7 +199,7 @@ class _Placement:
         """Return the non-default options as command-line words."""
         words = ["--wires", self.wires] if self.wires != "auto" else []
         words += ["--hosts", str(self.hosts)] if self.hosts is not None else []
-        return words + (["--neighbours", self.neighbours] if self.neighbours != "all" else [])
+        return words + (["--neighbours", self.neighbours] if self.neighbours else [])
 
 
 def _run_series(

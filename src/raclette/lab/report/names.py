@@ -23,6 +23,7 @@ _KEYS = {
     "protocol.name": ("protocol", ""),
     "network.model": ("network", ""),
     "stop.blocks": ("length of the run", "blocks"),
+    "topology.fan_out": ("neighbours of a node without a vote", ""),
     "topology.degree": ("neighbours of a node", ""),
     "workload.block_bytes": ("block size", "bytes"),
     "workload.count": ("transactions sent", ""),

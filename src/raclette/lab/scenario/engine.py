@@ -24,14 +24,15 @@ from raclette.sim.config import SimConfig
 from raclette.sim.engines import EnginesReport, EnginesRun
 from raclette.sim.engines.run import NODES_MAX as VOTERS_MAX
 from raclette.sim.faults import CutLink, Impair, Partition
+from raclette.sim.graph_of_run import graph_of
 from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.miners import blocks_max, make_miners
-from raclette.sim.models import Lan, Regions, internet_2019, make_model
+from raclette.sim.models import Lan, Regions, make_model
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, stretch_of
 from raclette.sim.relay import Relayed
 from raclette.sim.relay_network import Cut, RelayNetwork, regional, uniform
 from raclette.sim.simulate import SimReport
-from raclette.sim.topology import Graph, make_topology
+from raclette.sim.topology import Graph
 
 # Defaults: Bitcoin's block interval and Bitcoin Cash's difficulty half-life.
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
@@ -77,8 +78,8 @@ def check_light(resolved: Resolved) -> None:
         raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; accepted is 0")
     if not seals and scenario.nodes > VOTERS_MAX:
         raise ScenarioError("nodes", f"{scenario.nodes}; accepted are 1 to {VOTERS_MAX} that vote")
-    if not seals and scenario.topology.kind not in ("full", "regular"):
-        raise ScenarioError("topology.kind", f"{scenario.topology.kind!r}; accepted are 'full' and 'regular'")
+    if not seals and scenario.topology.kind not in ("full", "fanout", "regular"):
+        raise ScenarioError("topology.kind", f"{scenario.topology.kind!r}; accepted are 'full', 'fanout' and 'regular'")
 
 
 def _check_miners(resolved: Resolved) -> None:
@@ -181,8 +182,7 @@ def _report(config: SimConfig, record: RunRecord, found: list[dict[str, Any]], *
 def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     """Build the relay network. Raises ScenarioError for unsupported models and faults."""
     scenario = resolved.scenario
-    degrees = internet_2019().degree_per_1000
-    graph = make_topology(config.topology, config.nodes, config.seed, config.degree, degrees)
+    graph = graph_of(config)
     model = make_model(config.network, config.nodes, config.seed)
     block_bytes = scenario.workload.block_bytes
     network = scenario.network

@@ -217,14 +217,21 @@ class Topology(Section):
     choice: ClassVar[str] = "kind"
     belong: ClassVar = {
         "full": frozenset[str](),
+        "fanout": frozenset({"fan_out"}),
         "regular": frozenset({"degree"}),
         "bitcoin": frozenset[str](),
         "file": frozenset({"file"}),
     }
-    kind: Literal["full", "regular", "bitcoin", "file"] = Field(
+    kind: Literal["full", "fanout", "regular", "bitcoin", "file"] = Field(
         default="full",
-        description="`full`: full mesh. `regular`: random regular graph. `bitcoin`: outbound degrees as measured in "
-        "2015. `file`: an edge list.",
+        description="`full`: full mesh. `fanout`: validators link with each other, and other nodes with `fan_out` "
+        "random nodes; voting engines at engine fidelity get a full mesh. `regular`: random regular graph. `bitcoin`: "
+        "outbound degrees as measured in 2015. `file`: an edge list.",
+    )
+    fan_out: int = Field(
+        default=10,
+        ge=2,
+        description="fanout: neighbours of a node without a vote. Up to twice as many nodes form a full mesh.",
     )
     degree: int = Field(default=8, ge=2, description="regular: neighbours per node.")
     file: str = Field(

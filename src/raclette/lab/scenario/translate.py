@@ -22,9 +22,10 @@ from raclette.protocols import find_protocol
 from raclette.protocols.parameters import accepts
 from raclette.sim.config import NODES_MAX, SimConfig, protocol_parameters
 from raclette.sim.config import Workload as SimWorkload
+from raclette.sim.graph_of_run import graph_of
 from raclette.sim.models import NetworkSpec, RegionTable, internet_2019, make_model
 from raclette.sim.simulate import Simulation
-from raclette.sim.topology import make_topology
+from raclette.sim.topology import FANOUT
 from raclette.sim.world import node_ids
 from raclette.store.paths import parse_path
 
@@ -43,7 +44,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         seed=resolved.seed,
         network=network_spec(scenario.network, scenario.nodes),
         topology=topology_name(scenario, folder),
-        degree=scenario.topology.degree,
+        degree=scenario.topology.fan_out if scenario.topology.kind == FANOUT else scenario.topology.degree,
         parameters=scenario.protocol.parameters,
         accounts=max(scenario.workload.accounts, len(resolved.stake)),
         balances=in_wei(resolved.stake),
@@ -104,7 +105,7 @@ def _milliseconds(duration: int) -> int | Fraction:
 
 
 def topology_name(scenario: Scenario, folder: Path) -> str:
-    """Return the argument for `sim.topology.make_topology`. Raises ScenarioError for an impossible graph."""
+    """Return the argument for `SimConfig.topology`. Raises ScenarioError for an impossible graph."""
     topology, nodes = scenario.topology, scenario.nodes
     if topology.kind == "file":
         if not topology.file:
@@ -181,7 +182,7 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     if "block_bytes" in scenario.workload.model_fields_set:
         raise ScenarioError("workload.block_bytes", 'does not apply with whole nodes; accepted is fidelity = "engine"')
     config.validate()
-    make_topology(config.topology, config.nodes, config.seed, config.degree, internet_2019().degree_per_1000)
+    graph_of(config)
     make_model(config.network, config.nodes, config.seed)
     if config.checkers:
         _check_names(config)

@@ -13,7 +13,7 @@ from raclette.lab.testbed.clients import Clients
 from raclette.lab.testbed.faults import FaultPlan
 from raclette.lab.testbed.kept_runs import cleared, marking
 from raclette.lab.testbed.observe import RunObserver, count_frames
-from raclette.lab.testbed.skipped import applied, not_done
+from raclette.lab.testbed.skipped import applied, not_done, tracker_policy
 from raclette.lab.testbed.verdicts import Verdicts
 from raclette.ledgers.samples import sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -56,13 +56,13 @@ async def run_on_processes(
     wires: Wires,
     progress: Callable[[str], None] = lambda text: None,
     *,
-    neighbours: str = "all",
+    neighbours: str = "",
     profiles: Path | None = None,
 ) -> RunResult:
     """Run the scenario and stop all processes. Raises ProcessFailed, WiresFailed, ConfigError, StoreRefused.
 
     The files of an earlier run in `folder` are replaced.
-    `neighbours` is the tracker's policy, `profiles` a folder for the nodes' profiles.
+    `neighbours` is the tracker's policy (empty: by the topology), `profiles` a folder for the nodes' profiles.
     """
     plan = NetworkPlan(
         folder,
@@ -74,7 +74,7 @@ async def run_on_processes(
         ledger_parameters=workload_parameters(config, config.accounts),
         alloc=make_alloc(config),
         wires=wires,
-        neighbours=neighbours,
+        neighbours=tracker_policy(config, neighbours),
         profiles=profiles,
     )
     progress(f"starting {config.nodes} processes on {wires.name}")

@@ -7,12 +7,14 @@ from raclette.lab.testbed.faults import Skipped, split_faults
 from raclette.lab.testbed.verdicts import CHECKERS
 from raclette.sim.config import SimConfig
 from raclette.sim.models import NetworkSpec
+from raclette.sim.topology import FANOUT
 
 _PLAIN = SimConfig()
 
 
 def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
     """Return only what reaches the processes; `emulates` is that of their wires. Equal results are equal runs."""
+    is_fanned_out = config.topology == FANOUT
     return SimConfig(
         protocol=config.protocol,
         ledger=config.ledger,
@@ -20,6 +22,8 @@ def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
         observers=config.observers,
         seed=config.seed,
         network=config.network if emulates else _PLAIN.network,
+        topology=FANOUT if is_fanned_out else _PLAIN.topology,
+        degree=config.degree if is_fanned_out else _PLAIN.degree,
         parameters=config.parameters,
         accounts=config.accounts,
         balances=config.balances,
@@ -34,7 +38,12 @@ def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
     )
 
 
-def not_done(config: SimConfig, neighbours: str = "all", *, emulates: bool = True) -> list[Skipped]:
+def tracker_policy(config: SimConfig, neighbours: str = "") -> str:
+    """Return the `neighbours` policy that the user has chosen, or else the nearest to the scenario's topology."""
+    return neighbours or (f"{FANOUT}:{config.degree}" if config.topology == FANOUT else "all")
+
+
+def not_done(config: SimConfig, neighbours: str = "", *, emulates: bool = True) -> list[Skipped]:
     """List what `applied` leaves out, given the tracker's `neighbours` policy."""
     return [
         *_of_nodes(config),
@@ -60,7 +69,8 @@ def _of_nodes(config: SimConfig) -> Iterator[Skipped]:
 
 
 def _of_links(config: SimConfig, neighbours: str, *, emulates: bool) -> Iterator[Skipped]:
-    if config.topology != "full":
-        yield Skipped(f"topology {config.topology}", f"the tracker links newcomers with others: {neighbours}")
+    policy = tracker_policy(config, neighbours)
+    if config.topology != "full" and not (config.topology == FANOUT and policy == tracker_policy(config)):
+        yield Skipped(f"topology {config.topology}", f"the tracker links newcomers with others: {policy}")
     if not emulates and config.network not in (_PLAIN.network, NetworkSpec()):
         yield Skipped(f"network {config.network}", "only --wires namespaces emulates latency and bandwidth")
