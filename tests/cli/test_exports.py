@@ -131,6 +131,19 @@ def test_history_has_transfers_by_contracts_and_tokens_and_is_never_cut(
 
 
 @pytest.mark.slow
+def test_history_of_a_development_chains_beneficiary_has_the_fees_of_impersonated_senders(world: DevWorld) -> None:
+    miner, whale = "0x" + "77" * 20, "0x" + "88" * 20
+    world.ask("anvil_setCoinbase", miner)
+    world.ask("anvil_setBalance", whale, hex(10**19))
+    world.ask("anvil_impersonateAccount", whale)
+    for fees in ({"maxPriorityFeePerGas": "0x7"}, {"gasPrice": hex(3 * 10**9)}):
+        world.send(**{"from": whale}, to=world.accounts[1], **fees)
+    rows = read(world.visit(f"/history.csv/{miner}").content)
+    assert [(row["kind"], row["transaction"], row["from"]) for row in rows] == [("fee-income", "", "")] * 2
+    assert net_wei(rows) == world.number("eth_getBalance", miner, "latest")
+
+
+@pytest.mark.slow
 def test_history_prints_tokens_in_their_unit_and_never_without_the_address(shell: Shell, world: DevWorld) -> None:
     owner = world.accounts[1]
     token, of_token = world.create("Token", "Cheese", "CHS\x1b[2J")

@@ -19,8 +19,11 @@ from raclette.chain.transaction import sign_transaction
 from raclette.chain.trie.bulk import root_of_state
 from raclette.engine.contract import Draft
 from raclette.explorer.site import Explorer
+from raclette.ledgers import capabilities_of
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Coin, Output, sign_spend
+from raclette.ledgers.community.treasury.actions import RESERVE, encode_action
+from raclette.ledgers.traits import PAYMENTS
 from raclette.primitives.errors import Pruned
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER
@@ -34,12 +37,19 @@ MINER, PAYER = b"\x77" * 20, b"\x88" * 20
 PAYS_OUT = "0x5f5f5f5f6020355f355af100"
 ACCOUNTS = [*(key.address for key in KEYS), MINER]
 SIGNS = {"in": 1, "out": -1, "self": 0, None: 0}
+TREASURY = {
+    "treasury": {"name": "Alpine Valley", "currency": "Taler", "symbol": "T", "decimals": 2},
+    "permissions": {"admin": [f"0x{key.address.hex()}" for key in KEYS], "send": "alloc", "issue": []},
+}
 CHAINS = {
     "bank": ("bank", 7, {}),
     "coins": ("coins", 7, {}),
     "evm": ("evm", 7, {}),
     "evm that burns": ("evm", 7, {"burnBaseFee": True}),
     "community": ("community", 0, {}),
+    "treasury": ("community", 0, TREASURY),
+    "poll": ("poll", 0, {}),
+    "data": ("data", 0, {}),
 }
 
 
@@ -50,6 +60,9 @@ class Mine(FakeBackend):
         alloc = dict(even_alloc(len(KEYS), BALANCE))
         if ledger == "evm":
             alloc[f"0x{PAYER.hex()}"] = {"balance": str(BALANCE), "code": PAYS_OUT}
+        self._has_treasury = parameters is TREASURY
+        if self._has_treasury:
+            alloc[f"0x{RESERVE.hex()}"] = {"balance": str(BALANCE)}
         genesis = Genesis("pbft", ledger, CHAIN_ID, alloc=alloc, base_fee=base_fee, ledger_parameters=parameters)
         super().__init__(genesis)
         block, state = make_genesis_block(genesis, self.ledger, root_of_state)
@@ -60,7 +73,7 @@ class Mine(FakeBackend):
 
     def reward(self, header: Header) -> Reward:
         shared = Split(ETHER, ((ACCOUNTS[header.timestamp % 4], ETHER // 8),))
-        return (0, 2 * ETHER, shared)[header.number % 3] if header.number else 0
+        return (0, 2 * ETHER, shared)[header.number % 3] if header.number and not self._has_treasury else 0
 
     def ask(self, path: str, account: bytes):
         return self.ledger.query(path, [account], self.chain.state(self.head.hash))
@@ -70,7 +83,8 @@ class Mine(FakeBackend):
         for _ in range(blocks):
             sign = self._spend if self.ledger.name == "coins" else self._transfer
             first = self._random.below(3)
-            self._next = [self.ledger.decode(sign((first + one) % 3)) for one in range(self._random.below(3))]
+            count = self._random.below(3) * (PAYMENTS in capabilities_of(self.ledger))
+            self._next = [self.ledger.decode(sign((first + one) % 3)) for one in range(count)]
             block = self.chain.build(self.head, Draft(self.head.timestamp + 1 + self._random.below(4), self._anyone()))
             self.chain.check(block)
             self.chain.adopt(block.hash)
@@ -79,12 +93,15 @@ class Mine(FakeBackend):
         return ACCOUNTS[self._random.below(len(ACCOUNTS))]
 
     def _transfer(self, sender: int) -> bytes:
-        key, to, value = KEYS[sender], self._anyone(), self._random.below(ETHER)
+        key, to, value = KEYS[sender], self._anyone(), self._random.below(100) * ETHER // 100
         fields = {"to": to, "value": value}
         if self.ledger.name == "evm" and self._random.below(2):
             # With too little gas, the call fails.
             fields = {"to": PAYER, "value": 5, "data": to.rjust(32, b"\0") + value.to_bytes(32)}
             fields["gas"] = (23_500, 100_000, 100_000)[self._random.below(3)]
+        if self._has_treasury:
+            issue = {"to": RESERVE, "data": encode_action("issue", value + ETHER)}
+            fields = self._random.choice([issue, {"to": RESERVE, "value": value}, fields | {"to": KEYS[0].address}])
         tip = self._random.below(5) if self._base_fee else 0
         nonce = self.ask("nonce", key.address)
         return sign_transaction(
@@ -116,8 +133,8 @@ def rows_of(url: str, account: bytes) -> list[str]:
 
 def wei_in(row: str) -> int:
     """Add up the signed amounts that a reader sees in a row."""
-    amounts = re.findall(r"([+−])([\d,.]+) (wei|coin)", unescape(re.sub(r"<[^>]*>", "", row)))
-    wei = (int(Decimal(figure.replace(",", "") + "e18" * (unit == "coin"))) for _, figure, unit in amounts)
+    amounts = re.findall(r"([+−])([\d,.]+) (wei|coin|T)", unescape(re.sub(r"<[^>]*>", "", row)))
+    wei = (int(Decimal(figure.replace(",", "") + "e18" * (unit != "wei"))) for _, figure, unit in amounts)
     return sum(one if sign == "+" else -one for one, (sign, _, _) in zip(wei, amounts, strict=True))
 
 
@@ -140,7 +157,7 @@ def test_rows_of_each_account_add_up_to_its_balance_through_a_fork(chain: str, s
     monkeypatch.setattr("raclette.cli.accounts.history._PAGE", 3)
     monkeypatch.setattr("raclette.explorer.history.ROWS_A_PAGE", 4)
     mine = Mine(*CHAINS[chain], seed=155)
-    opening = {account: mine.ask("balance", account) for account in (*ACCOUNTS, PAYER)}
+    opening = {account: mine.ask("balance", account) for account in (*ACCOUNTS, PAYER, RESERVE)}
     for world in serve(backend=mine, site=Explorer()):
         mine.grow(6)
         fork_point = mine.head
@@ -149,8 +166,16 @@ def test_rows_of_each_account_add_up_to_its_balance_through_a_fork(chain: str, s
         mine.chain.adopt(fork_point.hash)
         mine.grow(10)
         kinds |= check_books(mine, world.url, shell, opening)
-    expected = {"bank": {"fee-income"}, "coins": {"fee-income", "input"}, "evm": {"fee-income", "internal"}}
-    assert kinds >= {"payment", "fee", "reward", *expected.get(mine.ledger.name, ())}
+    paid = {"payment", "fee", "reward"}
+    expected = {
+        "bank": {*paid, "fee-income"},
+        "coins": {*paid, "fee-income", "input"},
+        "community": paid,
+        "treasury": {"payment", "fee", "internal"},
+        "poll": {"reward"},
+        "data": {"reward"},
+    }
+    assert kinds == expected.get(chain, {*paid, "fee-income", "internal"})
 
 
 def test_index_of_an_earlier_release_gets_the_rows_of_rewards(shell: Shell) -> None:
