@@ -199,3 +199,15 @@ def test_reward_that_the_node_cannot_compute_is_named(shell: Shell, monkeypatch)
     for world in serve(backend=mine, site=Explorer()):
         assert "reward of block" in shell("wallet", "history", f"0x{MINER.hex()}", RACLETTE_RPC=world.url).err
         assert any("unknown" in row for row in rows_of(world.url, MINER))
+
+
+def test_last_page_of_an_account_names_the_pruned_blocks(monkeypatch) -> None:
+    mine = Mine(*CHAINS["bank"])
+    mine.grow(12)
+    monkeypatch.setattr(Mine, "first", 7, raising=False)
+    for world in serve(backend=mine, site=Explorer()):
+        assert min(int(re.findall(r"/block/(\d+)", row)[0]) for row in rows_of(world.url, MINER)) >= 7
+        for account in (MINER, PAYER):
+            page = httpx.get(f"{world.url}/explorer/address/0x{account.hex()}", trust_env=False).text
+            assert "This history begins with block 7" in page
+            assert "No transactions." not in page
