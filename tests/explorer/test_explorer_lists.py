@@ -158,7 +158,8 @@ def test_holders_are_ordered_by_balance_or_the_page_says_otherwise(world, monkey
     for amount, holder in enumerate(sorted(world.accounts[:3]), 1):
         call(world, world.token, world.interface, "mint", holder, amount * 10**18)
     assert re.search(
-        "Holder Balance .* 3 CHS .* 2 CHS .* 1 CHS 0xe7f172…0512 Listed are", words(world.visit(f"/token/{world.token}"))
+        "Holder Balance .* 3 CHS .* 2 CHS .* 1 CHS 0xe7f172…0512 Listed are",
+        words(world.visit(f"/token/{world.token}")),
     )
     monkeypatch.setattr("raclette.explorer.history.ROWS_A_PAGE", 2)
     assert "Holders Ordered by address." in words(world.visit(f"/token/{world.token}"))
