@@ -231,6 +231,9 @@ class OptionalMembers(NamedTuple):
     # Given a verified message with a block, before the engine handles it, and this node's id: whether it has a vote of
     # that key which the records cannot have cast (TERM-58). A synced block comes as `protocols.certified.Synced`.
     shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
+    # The validators that this node would abandon as leaders if they lacked a transaction that it has (REP-11). None:
+    # the node relays everything to all peers, however many validators there are.
+    awaited_leaders: Callable[[], tuple[bytes, ...]] | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:
@@ -243,6 +246,12 @@ def shows_unknown_vote(engine: Engine, message: Message, node_id: bytes) -> bool
     """Call the optional member of this name without looking up the others: each block needs it."""
     shows = getattr(engine, "shows_unknown_vote", None)
     return shows is not None and bool(shows(message, node_id))
+
+
+def awaited_leaders(engine: Engine) -> tuple[bytes, ...] | None:
+    """Call the optional member of this name, if there is one, without looking up the others: gossip needs it."""
+    leaders = getattr(engine, "awaited_leaders", None)
+    return None if leaders is None else tuple(leaders())
 
 
 def payments_of(engine: Engine) -> Callable[[Header], Reward] | None:

@@ -14,6 +14,7 @@ Deviations:
   everywhere at once and keeps falling apart; with separate trees a full mesh settles to direct sending.
 - Items travel in batches, so a sender is pruned when duplicates exceed new items by `waste_max` (paper: 1).
 - There are no round numbers and no optimisation step (section 3.8).
+- The node may name an audience, and so omit links that the source's own copies make redundant.
 - The seen set is two generations, not a log.
 """
 
@@ -36,16 +37,16 @@ from raclette.gossip.events import (
     Verb,
 )
 from raclette.gossip.limits import GossipLimits
-from raclette.gossip.tree import Tree
+from raclette.gossip.tree import Audience, Tree
 
 
 class Gossip:
     """All topics of one node. `handle(event)` returns effects in order. Needs no randomness."""
 
-    def __init__(self, self_id: bytes, limits: GossipLimits | None = None) -> None:
+    def __init__(self, self_id: bytes, limits: GossipLimits | None = None, audience: Audience | None = None) -> None:
         self.self_id = self_id
         self.limits = limits or GossipLimits()
-        self._trees = {topic: Tree(topic, own, self.limits) for topic, own in self.limits.topics.items()}
+        self._trees = {topic: Tree(topic, own, self.limits, audience) for topic, own in self.limits.topics.items()}
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return its effects in order. Never raises for peer input."""

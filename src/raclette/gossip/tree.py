@@ -4,7 +4,8 @@ There is one tree per incoming link. A *row* lists which neighbours get the item
 eagerly. All start eager; duplicates make a neighbour lazy in their row, and a graft makes it eager again.
 """
 
-from collections.abc import Container
+from collections.abc import Callable, Collection, Container
+from itertools import chain
 from typing import TypeAlias
 
 from raclette.gossip.events import Deliver, Effect, SendControl, SendItems, SetTimer, Topic, Verb
@@ -14,13 +15,16 @@ from raclette.gossip.seen import SeenSet
 
 # A row is named by the neighbour its items come from; None for our own.
 Row: TypeAlias = bytes | None
+# Returns the only neighbours that get a given neighbour's items or their announcements; None for all.
+Audience: TypeAlias = Callable[[bytes], Collection[bytes] | None]
 
 
 class Tree:
     """Leitão et al. 2007, algorithms 1 and 2, for one topic and every way in."""
 
-    def __init__(self, topic: Topic, own: TopicLimits, limits: GossipLimits) -> None:
+    def __init__(self, topic: Topic, own: TopicLimits, limits: GossipLimits, audience: Audience | None = None) -> None:
         self.topic = topic
+        self._audience = audience
         self._own = own
         self._limits = limits
         # Neighbours in order of arrival. The value is the peer's duplicates minus its new items.
@@ -132,10 +136,11 @@ class Tree:
         self._quiet_until = now + self._own.batch_delay
         was_owed = bool(self._owed)
         shared: dict[tuple[Row, ...], list[bytes]] = {}
-        for peer in self._links:
+        few = self._audiences(rows)
+        for peer in self._links if len(few) < len(rows) else dict.fromkeys(chain(*few.values())):
             eager: list[Row] = []
             for row, ids in rows.items():
-                if row == peer:
+                if row == peer or (row in few and peer not in few[row]):
                     continue
                 if peer in self._lazy.get(row, ()):
                     self._owed.setdefault(peer, []).append(ids)
@@ -149,6 +154,12 @@ class Tree:
         if self._owed and not was_owed:
             effects.append(SetTimer(f"ihave:{self.topic.value}", self._own.ihave_delay))
         return effects
+
+    def _audiences(self, rows: Collection[Row]) -> dict[Row, Collection[bytes]]:
+        """Return the audience of each of these rows that does not go to all neighbours."""
+        if self._audience is None:
+            return {}
+        return {row: peers for row in rows if row is not None and (peers := self._audience(row)) is not None}
 
     def _send(self, peers: tuple[bytes, ...], ids: list[bytes]) -> list[Effect]:
         if not peers:

@@ -25,6 +25,7 @@ from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.controls import check_name
 from raclette.live.transport.limits import TransportLimits
+from raclette.node.config import FLOOD_MAX
 from raclette.node.pruning_handler import check_keep_blocks
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.amounts import format_amount, parse_amount
@@ -202,6 +203,12 @@ class NodeSection(Section):
         ge=0,
         description=f"Final blocks to keep; older ones are [pruned](../operate/storage.md#pruning). At least "
         f"{RETENTION.keep_min:,} and `history`; 0 keeps all. Deleted blocks are not restored.",
+    )
+    flood_max: int = Field(
+        default=FLOOD_MAX,
+        ge=0,
+        description="Under `pbft` and `senate`, the most linked validators, with this one, among which it relays "
+        "everything to all. Among more it [relays to a few](../../spec/repetition.md#relay-among-many-validators).",
     )
     index: bool = Field(
         default=True,

@@ -223,6 +223,7 @@ async def prepare_process(
             first_block=origin.first_block(),
             history=config.node.history_depth,
             keep_blocks=config.node.keep_blocks,
+            flood_max=config.node.flood_max,
             mines_on_request=config.node.miner_threads == 0,
             trusted=TrustedBlock.parse(config.node.trust) if config.node.trust else None,
             joined=config.node.joined,

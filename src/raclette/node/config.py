@@ -21,6 +21,8 @@ GATHER = 200 * MILLISECOND
 # How long a miner that has peers to find waits for the first of them: a few attempts to reach one. The first node of a
 # network begins by itself after that.
 LISTEN_FIRST = 10 * SECOND
+# Most linked validators, with the node itself, among which it relays everything to all (REP-10).
+FLOOD_MAX = 16
 
 
 @dataclass(frozen=True)
@@ -43,6 +45,7 @@ class NodeConfig:
     - `joined`: the node was not made as a validator, so it is healthy without a vote until the validators add it.
     - `byzantine`: the simulator makes this node lie, so it runs without `self_checks`.
     - `seeks_unknown_votes`: stop signing at a vote of this key that the database has not cast (TERM-58).
+    - `flood_max`: among more linked validators, a validator relays their news only to a few (`thin_relay`).
     """
 
     genesis: Genesis
@@ -70,6 +73,7 @@ class NodeConfig:
     batching: BatchingLimits = field(default_factory=BatchingLimits)
     sync: SyncLimits = field(default_factory=SyncLimits)
     seeks_unknown_votes: bool = True
+    flood_max: int = FLOOD_MAX
 
 
 def node_config(

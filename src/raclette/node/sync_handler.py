@@ -1,5 +1,7 @@
 """Adapter between the node and sync: sends its requests, answers those of peers, and imports fetched blocks."""
 
+from collections.abc import Callable, Collection
+
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.engine.contract import optional_members
@@ -82,6 +84,12 @@ class SyncHandler:
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
         self.importing: dict[bytes, bytes] = {}
         self._status_due = False
+        # Returns the only peers that need the status of a head that all validators have decided; None for all.
+        self.audience: Callable[[], Collection[bytes] | None] = lambda: None
+        # Whether the next status of a new head goes to all peers.
+        self._tells_all = False
+        # Whether the last one went only to a few, and whether it said that the node signs.
+        self._told_few, self._told_signs = False, True
         # False while `ceiling` returns None, until sync acts again.
         self.has_ceiling = False
         self.proof = None if trusted is None else PastProof(trusted, chain, out, links, self._resume)
@@ -233,9 +241,28 @@ class SyncHandler:
         others = [header.hash for header in added if header.hash not in self.importing]
         if others:
             self._carry(self._sync.imported(self._out.now, *others))
+        self._tells_all |= len(others) < len(added)
+        self._schedule_status()
+
+    def _schedule_status(self) -> None:
         if not self._status_due:
             self._status_due = True
             self._out.set_timer(OWNER, STATUS_TIMER, STATUS_INTERVAL)
+
+    def tell_all(self) -> None:
+        """Send the present head's status to all peers, if some would otherwise wait for its repetition (REP-12)."""
+        if self._status_due or self._told_few:
+            self._tells_all = True
+            self._schedule_status()
+
+    def _tell_head(self) -> None:
+        """Send the status after a new head."""
+        signs = self._port.signs
+        few = None if self._tells_all or signs != self._told_signs else self.audience()
+        self._status_due = self._tells_all = False
+        self._told_few, self._told_signs = few is not None, signs
+        peers = self._links.all() if few is None else tuple(few)
+        self._out.transmit(peers, Lane.BLOCKS, wire.encode_status(self.own_status()), "status")
 
     def judged(self) -> None:
         """Report to sync which blocks the engine accepted. Call after it has handled all queued events."""
@@ -252,9 +279,7 @@ class SyncHandler:
     def fired(self, name: str) -> None:
         """Handle a timer of sync, of the status or of the repetition."""
         if name == STATUS_TIMER:
-            self._status_due = False
-            status = wire.encode_status(self.own_status())
-            self._out.transmit(self._links.all(), Lane.BLOCKS, status, "status")
+            self._tell_head()
         elif name == REPEAT_TIMER:
             self._out.set_timer(OWNER, REPEAT_TIMER, REPEAT_INTERVAL)
             self._repeat()

@@ -18,6 +18,7 @@ from raclette.protocols.terms.record import withdraw
 from raclette.sim.checkers.stored_rows import copy_of
 from raclette.sim.config import SimConfig, Workload, make_signers
 from raclette.sim.faults import Move, Restore, SignAgain
+from raclette.sim.settings import Setting
 from raclette.sim.simulate import Simulation
 from raclette.sim.upkeep import last_certified
 
@@ -56,6 +57,7 @@ class Drill:
             accounts=validators + 1,
             workload=Workload(count=0),
             checkers=("no-engine-error",),
+            settings=(Setting("flood_max", 0),) if seed % 2 else (),
         )
         self.simulation = Simulation(config)
         self.world, self._signers = self.simulation.world, make_signers(config)

@@ -10,6 +10,9 @@ from collections.abc import Set
 from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours
 
+# REP-11: a validator's followers are 1, 4, 16, ... places after it in the ring of node ids.
+STRIDE = 4
+
 
 class Neighbourhood:
     """The link reports of connected validators, and this node's resulting relay duties."""
@@ -24,6 +27,8 @@ class Neighbourhood:
         self._receivers: dict[bytes, tuple[bytes, ...]] = {}
         # Cache of `is_whole`.
         self._whole: bool | None = None
+        # Cache of `followers`; empty if unknown.
+        self._followers: tuple[bytes, ...] | None = ()
         # The other validators without a link to this node.
         self._missing: set[bytes] = set()
 
@@ -46,7 +51,7 @@ class Neighbourhood:
     def changed(self) -> None:
         """Invalidate the caches after a change of links."""
         self._receivers.clear()
-        self._whole = None
+        self._whole, self._followers = None, ()
 
     def members(self, validators: tuple[bytes, ...]) -> frozenset[bytes]:
         """Return the validators as a set; invalidate the caches if they changed."""
@@ -66,11 +71,26 @@ class Neighbourhood:
         """Return whether the validators form a full mesh, as far as reported."""
         members = self.members(validators)
         if self._whole is None:
-            said = ((peer, neighbours) for peer, neighbours in self.reports.items() if peer in members)
-            self._whole = len(self._links.among(validators)) >= len(members) - 1 and all(
-                neighbours.include(other) for peer, neighbours in said for other in members if other != peer
-            )
+            self._whole = len(self._links.among(validators)) >= len(members) - 1 and self._are_linked(members)
         return self._whole
+
+    def _are_linked(self, group: frozenset[bytes]) -> bool:
+        """Return whether no report of a validator in `group` lacks another one of them."""
+        for peer, said in self.reports.items():
+            if peer in group and (said.ids & group if said.all_but else group - said.ids) - {peer}:
+                return False
+        return True
+
+    def followers(self, validators: tuple[bytes, ...]) -> tuple[bytes, ...] | None:
+        """Return the peers of a thin relay (REP-11); None if linked validators lack links with each other."""
+        members, own = self.members(validators), self._links.node_id
+        if self._followers == ():
+            ring = sorted((own, *self._links.among(validators)))
+            start, steps = ring.index(own), (STRIDE**power for power in range(len(ring).bit_length()))
+            ahead = [ring[(start + step) % len(ring)] for step in steps if step < len(ring)]
+            others = [peer for peer in self._links if peer not in members]
+            self._followers = (*ahead, *others) if self._are_linked(frozenset(ring)) else None
+        return self._followers
 
     def receivers(self, author: bytes, validators: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Return the linked validators to which this node must relay messages of `author`."""

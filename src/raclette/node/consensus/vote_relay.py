@@ -43,9 +43,9 @@ class VoteRelay:
         self, port: EnginePort, out: Outbound, links: Links, blocks: ConsensusRelay, own_status: Callable[[], Status]
     ) -> None:
         self._port, self._out, self._links, self._blocks, self._own_status = port, out, links, blocks, own_status
-        self._neighbours = Neighbourhood(links)
+        self.neighbours = Neighbourhood(links)
         # The peers' link reports. Without one, nothing is relayed.
-        self.reports = self._neighbours.reports
+        self.reports = self.neighbours.reports
         # Our last link report, and the linked peers that have it.
         self._report: Neighbours | None = None
         self._told: set[bytes] = set()
@@ -67,20 +67,20 @@ class VoteRelay:
     def missing(self) -> tuple[bytes, ...]:
         """Return the validators without a link to this one; empty if this node is no validator."""
         voters = self._voters
-        missing = self._neighbours.missing(voters) if self.is_voter(self._links.node_id) else ()
+        missing = self.neighbours.missing(voters) if self.is_voter(self._links.node_id) else ()
         return tuple(peer for peer in voters if peer in missing) if missing else ()
 
     def is_voter(self, node_id: bytes) -> bool:
         """Return whether a node is a validator of a protocol with certificates."""
-        return node_id in self._neighbours.members(self._voters)
+        return node_id in self.neighbours.members(self._voters)
 
     def reach(self) -> tuple[bytes, ...]:
         """Return the validators that are reachable directly or over bridges, as far as known."""
-        return self._neighbours.reach(self._voters)
+        return self.neighbours.reach(self._voters)
 
     def receivers(self, author: bytes) -> tuple[bytes, ...]:
         """Return the linked validators that rely on this node for messages of `author`."""
-        return self._neighbours.receivers(author, self._voters) if self.reports else ()
+        return self.neighbours.receivers(author, self._voters) if self.reports else ()
 
     @property
     def is_used(self) -> bool:
@@ -90,7 +90,7 @@ class VoteRelay:
     @property
     def is_idle(self) -> bool:
         """Whether the validators form a full mesh, as far as reported, so that nothing is relayed."""
-        return not self.reports or self._neighbours.is_whole(self._voters)
+        return not self.reports or self.neighbours.is_whole(self._voters)
 
     def is_among_voters(self) -> bool:
         """Return whether this node and every linked peer are validators that get all votes directly."""
@@ -99,7 +99,7 @@ class VoteRelay:
     def _linked(self) -> int:
         """Return the number of linked validators, if this node is a validator."""
         voters = self._voters
-        return len(voters) - 1 - len(self._neighbours.missing(voters))
+        return len(voters) - 1 - len(self.neighbours.missing(voters))
 
     def up(self, peer: bytes) -> None:
         """Add a link."""
@@ -109,7 +109,7 @@ class VoteRelay:
 
     def down(self, peer: bytes) -> None:
         """Remove a link."""
-        self._neighbours.said(peer, None)
+        self.neighbours.said(peer, None)
         self._told.discard(peer)
         self._lost[peer] = self._out.now
         while self._lost and next(iter(self._lost.values())) + PATIENCE < self._out.now:
@@ -117,14 +117,14 @@ class VoteRelay:
         self._changed(peer)
 
     def _changed(self, peer: bytes) -> None:
-        self._neighbours.relinked(peer)
+        self.neighbours.relinked(peer)
         if self._told:
             self.look()
 
     def heard(self, peer: bytes, neighbours: Neighbours | None) -> None:
         """Record the link report of a peer's status, if it has one."""
         if neighbours is not None and neighbours != self.reports.get(peer):
-            self._neighbours.said(peer, neighbours)
+            self.neighbours.said(peer, neighbours)
         self.look()
 
     def look(self) -> None:
@@ -153,7 +153,7 @@ class VoteRelay:
     def _must_report(self) -> bool:
         if not self.is_voter(self._links.node_id):
             return False
-        return bool(self.reports or self._told) or any(map(self._is_missed, self._neighbours.missing(self._voters)))
+        return bool(self.reports or self._told) or any(map(self._is_missed, self.neighbours.missing(self._voters)))
 
     def _has_listeners(self) -> bool:
         """Return whether a peer needs our link report; non-validators use it too (`live.validator_addresses`)."""
@@ -171,10 +171,10 @@ class VoteRelay:
 
     def _own(self) -> Neighbours:
         voters = self._voters
-        missing = self._neighbours.missing(voters)
+        missing = self.neighbours.missing(voters)
         if len(missing) < self._linked():
             return Neighbours(frozenset(missing), True)
-        return Neighbours(self._neighbours.members(voters).intersection(self._links.statuses))
+        return Neighbours(self.neighbours.members(voters).intersection(self._links.statuses))
 
     # Messages
 
@@ -193,7 +193,7 @@ class VoteRelay:
         author = author_of(message)
         if author is None or author == self._links.node_id:
             return
-        receivers = self._neighbours.receivers(author, self._voters)
+        receivers = self.neighbours.receivers(author, self._voters)
         self._send(tuple(receiver for receiver in receivers if receiver != peer), message)
 
     def hand_out(self, message: Message) -> None:

@@ -277,6 +277,11 @@ class PbftEngine(DecidingEngine):
         """Return the committee's node ids in order."""
         return self.core.committee.ids
 
+    def awaited_leaders(self) -> tuple[bytes, ...]:
+        """Return the primaries of this view and the next, since a pending transaction starts the view timer."""
+        committee, view = self.core.committee, self.core.view
+        return committee.ids[committee.primary(view)], committee.ids[committee.primary(view + 1)]
+
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote (PBFT-8); None if weights are unequal."""
         core, committee = self.core, self.core.committee

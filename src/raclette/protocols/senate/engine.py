@@ -329,6 +329,10 @@ class SenateEngine(DecidingEngine):
         """Return all holders, since each may get a seat or enter the lottery (SENATE-9)."""
         return self.core.work.senate.holders
 
+    def awaited_leaders(self) -> tuple[bytes, ...]:
+        """Return no leader: a leader without a pending transaction loses only a round that no client waits for."""
+        return ()
+
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks at the current height."""
         work = self.core.work

@@ -31,9 +31,10 @@ from raclette.sim.harness.slots import slots_of
 from raclette.sim.liars import LIARS, LiarSpec, private_chain
 from raclette.sim.liars.contract import LiarKind
 from raclette.sim.models import internet_2019
+from raclette.sim.settings import ALL_NODES, Setting
 from raclette.sim.topology import make_topology
 
-_STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY = 103, 105, 109, 131
+_STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN = 103, 105, 109, 131, 254
 PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND
 # Where committees change as a chain of proof of work grows, the period spans two or three of them, and each fault
 # less than the blocks at which that chain is taken to be stable.
@@ -45,6 +46,8 @@ _SMALL_NODES_MAX, _SMALL_FAULTS_MAX, _SMALL_LOAD_MAX = 5, 3, 10
 IDLE_ONE_IN = 200
 # One run in so many has clients in a hurry.
 HASTY_ONE_IN = 3
+# One run in so many has validators that relay as among many (REP-10).
+THIN_ONE_IN = 3
 _IDLE_INTERVALS_MS = (200, 1_000, 1_000, 5_000)
 _OF_IDLE_CHAINS = ("idle_interval_ms", "mine_empty")
 # Byzantine behaviours that need an account ledger.
@@ -116,7 +119,16 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
         fsync_us=random.choice((0, 200, 200, 5_000)),
         cpu_us=random.choice((20, 500)) if "slow-machines" in features else 0,
     )
-    return _with_ledger(_with_odd_parameters(adapter.fit_nodes(config)))
+    return _with_thin_relay(_with_ledger(_with_odd_parameters(adapter.fit_nodes(config))))
+
+
+def _with_thin_relay(config: SimConfig) -> SimConfig:
+    """Sometimes let all nodes relay thinly, or about half of them, as during an upgrade."""
+    random = Random(config.seed, _STREAM_THIN)
+    if not random.chance(1, THIN_ONE_IN):
+        return config
+    nodes = (ALL_NODES,) if random.chance(3, 4) else sorted(random.sample(range(config.nodes), config.nodes // 2))
+    return replace(config, settings=(*config.settings, *(Setting("flood_max", 0, node) for node in nodes)))
 
 
 def fitted_to_slots(config: SimConfig) -> SimConfig:

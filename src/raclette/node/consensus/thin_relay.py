@@ -1,0 +1,30 @@
+"""Thin relay: among many linked validators, each passes a validator's news on to a few (`spec/repetition.md`)."""
+
+from collections.abc import Collection
+
+from raclette.engine.contract import awaited_leaders
+from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.consensus.neighbours import Neighbourhood
+from raclette.node.peers.links import Links
+
+
+class ThinRelay:
+    """The choice of the peers that get a copy of what all validators have probably received already."""
+
+    def __init__(self, port: EnginePort, links: Links, neighbours: Neighbourhood, flood_max: int) -> None:
+        self._port, self._links, self._neighbours, self._flood_max = port, links, neighbours, flood_max
+
+    def audience(self, origin: bytes) -> Collection[bytes] | None:
+        """Return the peers that get the news from `origin`, in a defined order; None for all (REP-10, REP-11)."""
+        if len(self._links) < self._flood_max or (leaders := awaited_leaders(self._port.engine)) is None:
+            return None
+        validators = self._port.engine.validators()
+        members = self._neighbours.members(validators)
+        if origin not in members or self._links.node_id not in members:
+            return None
+        if len(members) - len(self._neighbours.missing(validators)) <= self._flood_max:
+            return None
+        followers = self._neighbours.followers(validators)
+        if followers is None:
+            return None
+        return dict.fromkeys((*filter(self._links.__contains__, leaders), *followers))
