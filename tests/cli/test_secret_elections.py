@@ -167,7 +167,8 @@ def test_commands_run_a_weighted_election(chain: Shell, monkeypatch: pytest.Monk
     assert done(chain, "election", "decrypt", "board", "--secret=tea")["result"] is None
     result = [[5, 2, 3, 2], [2, 3, 5]]
     assert done(chain, "election", "decrypt", "board", typed="3" * 22)["result"] == result
-    assert "5 ballots, their sum, 2 decryptions, the result" in chain("election", "verify", "board").out
+    verified = chain("election", "verify", "board").out
+    assert "3 counted ballots, their sum, 2 replaced ballots, 2 decryptions, the result" in verified
     assert done(chain, "election", "export", "board", "--out=b.bel")["bytes"] == Path("b.bel").stat().st_size
     assert done(chain, "election", "tally", "board", "--csv=tally.csv")["result"] == result
     counts = {row["choice"]: int(row["votes"]) for row in rows("tally.csv")}

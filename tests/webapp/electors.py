@@ -58,7 +58,6 @@ class Elector(Member):
         self.type({"Title": TITLE, "Description (optional)": "General meeting of the allotment society."})
         self.type({"Question": "Who joins the board?", "Answers": "\n".join(CANDIDATES)})
         self.choose("Kind", 1)
-        self.tick("Allow a blank vote")
         self.use("Add a question")
         self.type({"Question": MOTION})
         self.choose("Kind", 2)

@@ -4,18 +4,20 @@ import copy
 import csv
 import json
 import os
+import re
 from pathlib import Path
+from random import Random
 
 import pytest
 from booth_scripts import booth_scripts
 
 from raclette.ledgers.poll.belenios import ballots, group
 from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
+from raclette.ledgers.poll.results import ABSTENTIONS, abstention_note, result_of, results_of, with_results
 from raclette.ledgers.poll.secret.claims import binding_text
-from raclette.ledgers.poll.secret.standings import ABSTENTIONS, abstention_note, standings_of
 from raclette.primitives import rlp
 from raclette.primitives.keys import parse_address
-from raclette.store.spreadsheets import as_cell
+from raclette.store.spreadsheets import as_cell, secret_tally_csv
 
 pytestmark = pytest.mark.slow
 VECTORS = json.loads((Path(__file__).parents[1] / "ledgers" / "secret_vectors.json").read_text(encoding="utf-8"))
@@ -193,9 +195,42 @@ def test_pages_check_each_status_that_they_show(page, role, lie):
     ],
 )
 def test_page_and_command_sort_the_result_and_name_ties(page, question, counts, lines, ties):
-    shown = page.run("return m.standingsOf(...given, 5, '(blank)')", [question, counts])
-    (printed,) = standings_of({"questions": [question | {"question": "?"}], "result": [counts], "voted_weight": 5})
-    assert (shown["lines"], shown["ties"]) == ([*map(list, printed.lines)], printed.ties) == (lines, ties)
+    printed = result_of(question | {"question": "?"}, counts, 5)
+    assert ([*map(list, printed.lines)], printed.ties) == (lines, ties)
+    assert page.run("return m.resultOf(...given, 5).ties", [question, counts]) == ties
+
+
+def seeded_status(random):
+    """Return the status of a counted election, from random ballots."""
+    answers = random.choice((["Yes", "No", "Abstain"], ["Ida", "Jon", "Kim", "Lu"]))
+    most, least, blank = random.randint(1, 3), random.randint(0, 1), random.random() < 0.5
+    choices = random.choice(((1,), (1, 2, 1000, 10**8)))
+    weights, counts = [random.choice(choices) for _ in range(random.randint(1, 6))], [0] * (1 + len(answers))
+    for weight in weights:
+        for place in random.sample(range(1, len(counts)), random.randint(least * (not blank), most)) or [0]:
+            counts[place] += weight
+    group = {"voters": len(weights), "weight": sum(weights)}
+    question = {"question": "?", "answers": answers, "min": least, "max": most, "blank": blank}
+    status = {"id": "board", "phase": "counted", "questions": [question], "result": [counts[not blank :]], **group}
+    status |= {"voted": len(weights), "voted_weight": sum(weights), "ballots": len(weights) + random.randint(0, 1)}
+    return status | {"electorate": dict.fromkeys(("opening", "added", "removed"), group)}
+
+
+def test_page_and_command_give_the_same_result_and_csv(page):
+    statuses = [seeded_status(Random(seed)) for seed in range(300)]
+    shown = page.run(
+        """const texts = parts => parts.flat().filter(Boolean).flatMap(part =>
+            part.tBodies ? [...part.tBodies[0].rows].flatMap(row => [...row.cells]) : part).map(one => one.textContent);
+        return given.map(status => [m.resultCsv(status), texts(m.resultParts(status, 0))])""",
+        statuses,
+    )
+    for status, (table, texts) in zip(statuses, shown, strict=True):
+        assert table.encode() == secret_tally_csv(with_results(status))
+        (result,) = results_of(status)
+        lines = [(one.answer.replace("(blank)", "Blank votes"), f"{one.votes:,}", *one[2:]) for one in result.lines]
+        cells = [cell for line in lines for cell in line[: 3 + result.has_abstentions]]
+        verdict = [re.sub(", (and )?", " and ", text) for text in texts[: len(result.verdict)]]
+        assert [*verdict, *texts[len(verdict) :]] == [*result.verdict, *cells, " ".join(result.notes)]
 
 
 def test_page_and_command_know_the_same_abstentions(page):
@@ -216,9 +251,9 @@ def test_page_and_command_know_the_same_abstentions(page):
 def test_motion_is_carried_without_its_abstentions_and_has_no_run_off(page, yes, no, abstain):
     question = {"question": "?", "answers": [no, abstain, yes], "max": 1}
     lines = [[yes, 2, "40.0 %", "66.7 %"], [no, 1, "20.0 %", "33.3 %"], [abstain, 2, "40.0 %", ""]]
-    shown = page.run("return m.standingsOf(given, [1, 2, 2], 5, '')", question)
-    (printed,) = standings_of({"questions": [question], "result": [[1, 2, 2]], "voted_weight": 5})
-    assert (shown["lines"], shown["ties"]) == ([*map(list, printed.lines)], printed.ties) == (lines, [])
+    printed = result_of(question, [1, 2, 2], 5)
+    assert ([*map(list, printed.lines)], printed.verdict) == (lines, [f"{yes} has won."])
+    assert page.run("return m.winnersNote(m.resultOf(given, [1, 2, 2], 5))", question) == f"{yes} has won."
     carried_and_tied = {"questions": [question, question], "result": [[1, 2, 2], [2, 1, 2]]}
     assert page.run("return m.runoffQuestions(given)", carried_and_tied) == []
 
@@ -230,6 +265,8 @@ def test_motion_is_carried_without_its_abstentions_and_has_no_run_off(page, yes,
             {"answers": ["Ida", "Enthaltung"], "max": 1, "blank": True},
             'Counted as an abstention: "Enthaltung" and a blank vote.',
         ),
+        ({"answers": ["Ida", "Jon"], "min": 0, "max": 1}, "Counted as an abstention: a blank vote."),
+        ({"answers": ["Ida", "Jon"], "min": 0, "max": 2}, "Empty ballots are allowed, but not counted separately."),
         ({"answers": ["Ida", "Jon", "Enthaltung"], "max": 2}, "None of the answers counts as an abstention."),
         (
             {"answers": ["Abstain from the merger", "Astenuto", "李"], "max": 1},

@@ -24,6 +24,7 @@ _FIGURES = r"[\d\s.,:/%()$€£+-]*"
 _NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
 _VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 BLANK = "(blank)"
+_TOTALS = ("unit", "ballots", "counted", "decided", "abstaining", "empty", "replaced")
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
 HISTORY_COLUMNS = ("time_utc", *_PLAIN, "coins", "exact", "token", "token_id", "note")
 
@@ -76,15 +77,34 @@ def _field(value: object, separator: str) -> str:
     return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
+def _result_cells(found: Mapping[str, Any], place: int, answer: str, *, is_blank: bool = False) -> dict[str, object]:
+    """Return the cells that a question's entry in `results` gives an answer; all are empty without that entry."""
+    if not found.get("results"):
+        return dict.fromkeys(("winner", "share", "decided_share", *_TOTALS))
+    result = found["results"][place]
+    # An answer can have the text of the blank votes, whose line is the last.
+    line = result["lines"][-1] if is_blank else next(one for one in result["lines"] if one["answer"] == answer)
+    winner = not is_blank and ("tie" if answer in result["tied"] else answer in result["winners"])
+    shares = {name: line[name] for name in ("share", "decided_share")}
+    return {"winner": winner, **shares, **{name: result[name] for name in _TOTALS}}
+
+
+def _table_of(rows: Sequence[Mapping[str, object]], notes: Sequence[str]) -> bytes:
+    return to_csv([list(rows[0]), *(list(row.values()) for row in rows)], notes=notes)
+
+
 def tally_csv(tally: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
-    """Encode the answer to the query `tally`, one row per choice. Each row says whether the count is complete."""
-    about = ("phase", "final", "height", "enrolled", "cast", "unrevealed")
-    titles = as_text(tally["id"]), as_text(tally["question"])
-    rows = (
-        (*titles, as_text(one), tally["counts"][one], one in tally["winners"], *map(tally.get, about))
-        for one in tally["choices"]
-    )
-    return to_csv([("election", "question", "choice", "votes", "winner", *about), *rows], notes=notes)
+    """Encode the answer to the query `tally` with its `results`, one row per choice."""
+    about = {name: tally.get(name) for name in ("phase", "final", "height", "enrolled", "cast", "unrevealed")}
+    titles = {"election": as_text(tally["id"]), "question": as_text(tally["question"])}
+    rows = []
+    for choice in tally["choices"]:
+        cells = _result_cells(tally, 0, choice)
+        del cells["winner"]
+        winner = choice in tally["winners"] and ("tie" if len(tally["winners"]) > 1 else True)
+        own = {"choice": as_text(choice), "votes": tally["counts"][choice], "winner": winner}
+        rows.append({**titles, **own, **about, **cells})
+    return _table_of(rows, notes)
 
 
 def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[str, int | None]]]]:
@@ -98,17 +118,18 @@ def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[s
 
 
 def secret_tally_csv(status: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
-    """Encode the answer to the query `secret_election` with its `electorate`, one row per answer."""
+    """Encode the answer to the query `secret_election` with its `electorate` and `results`, one row per answer."""
     about = {name: status.get(name) for name in ("phase", "voters", "voted", "weight", "voted_weight")}
     electorate = status.get("electorate")
     for part in ("opening", "added", "removed"):
         about |= {f"{part}_{unit}": electorate and electorate[part][unit] for unit in ("voters", "weight")}
-    rows = (
-        (*map(as_text, (status["id"], question, answer)), votes, *about.values())
-        for question, counts in secret_counts(status)
-        for answer, votes in counts
-    )
-    return to_csv([("election", "question", "choice", "votes", *about), *rows], notes=notes)
+    rows = []
+    for place, (question, counts) in enumerate(secret_counts(status)):
+        for number, (answer, votes) in enumerate(counts):
+            texts = {"election": as_text(status["id"]), "question": as_text(question), "choice": as_text(answer)}
+            is_blank = number == len(status["questions"][place]["answers"])
+            rows.append({**texts, "votes": votes, **about, **_result_cells(status, place, answer, is_blank=is_blank)})
+    return _table_of(rows, notes)
 
 
 def note_entry(note: str, block: int, time: int) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from raclette.webapp.imports import modules_of
 
 # The beginnings of the paths of each page's scripts.
 SCRIPTS = {
-    "wallet": ("lib/", "wallet/"),
+    "wallet": ("lib/", "wallet/", "booth/motions.js", "booth/standings.js"),
     "booth": ("lib/", "booth/", "wallet/accounts.js", "wallet/backup-words.js"),
 }
 _KEY = re.compile(rb'\b(?:t|rich)\(\s*("(?:[^"\\\n]|\\.)*")')

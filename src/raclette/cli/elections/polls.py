@@ -41,6 +41,7 @@ from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
+from raclette.ledgers.poll.results import results_of, with_results
 from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
@@ -304,7 +305,7 @@ def tally(
 
     reader = Reader(rpc, wallet, verify, fingerprint)
     found, ending = reader.run(work)
-    has_trustees = "trustees" in found
+    found, has_trustees = with_results(found), "trustees" in found
     if csv is not None:
         write_file(csv, (secret_tally_csv if has_trustees else tally_csv)(found, lag_notes()))
     if json:
@@ -314,11 +315,11 @@ def tally(
         results.print_status(found)
         reader.print_block()
         return
-    print_table(
-        found["question"], ("choice", "votes"), ((choice, found["counts"][choice]) for choice in found["choices"])
-    )
+    (result,) = results_of(found)
+    results.print_result(result)
     shown = ("phase", "height", "enrolled", "cast", "unrevealed", "final")
-    print_pairs("", {key: found[key] for key in shown} | {"winners": ", ".join(found["winners"]) or None})
+    winners = ", ".join(found["winners"]) + " (tie)" * bool(result.tied)
+    print_pairs("", {key: found[key] for key in shown} | {"winners": winners or None})
     if ending is not None:
         console.print(str(ending), markup=False, soft_wrap=True)
     reader.print_block()

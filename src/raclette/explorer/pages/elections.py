@@ -7,8 +7,8 @@ from typing import Any
 from raclette.chain.presets import is_sample
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.rendering import PageContent, clock, count, span
+from raclette.ledgers.poll.results import results_of
 from raclette.ledgers.poll.secret.electorate import electorate_lines
-from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives.keys import parse_address
 from raclette.store.spreadsheets import secret_counts
 
@@ -29,7 +29,9 @@ async def show_many(reader: Reader) -> PageContent:
         start = page["next"]
     secret = [reader.ask("secret_election", name) for name in hidden[::-1][:SECRET_ELECTIONS_MAX]]
     more = len(names) - len(tallies) + len(hidden) - len(secret)
-    return PageContent("elections.html", "Elections", {"tallies": tallies, "secret": secret, "more": more})
+    results = {one["id"]: results_of(one) for one in (*tallies, *secret)}
+    values = {"tallies": tallies, "secret": secret, "results": results, "more": more}
+    return PageContent("elections.html", "Elections", values)
 
 
 async def show_one(reader: Reader, name: str) -> PageContent:
@@ -39,7 +41,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
             "election": status,
             "questions": list(secret_counts(status)),
             "closes": clock(status["closes_at"]),
-            "standings": list(standings_of(status)),
+            "results": results_of(status),
             "is_sample": is_sample(parse_address(status["organiser"])),
             "electorate": electorate_lines(status),
         }
@@ -50,7 +52,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     election = reader.ask("election", name)
     ends = {name: _end(election, name) for name in ("closes", "reveals")}
     values = {"tally": tally, "election": election, "ends": ends, "time_left": _time_left(reader, election)}
-    return PageContent("election.html", tally["question"], values)
+    return PageContent("election.html", tally["question"], values | {"result": results_of(tally)[0]})
 
 
 def _end(election: Mapping[str, Any], name: str) -> str:

@@ -4,6 +4,7 @@ from typing import Any
 
 from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
+from raclette.ledgers.poll.results import with_results
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.methods.explorers import PAGE_MAX, history_of
 from raclette.store.spreadsheets import history_csv, secret_tally_csv, tally_csv
@@ -34,8 +35,8 @@ async def tally(reader: Reader, name: str) -> PageContent:
     """Return an election's tally, with the horizon's note."""
     notes = [reader.horizon.note] if reader.horizon.note else []
     if (status := await reader.secret_election(name)) is not None:
-        return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(status, notes)))
+        return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(with_results(status), notes)))
     found = reader.ask("tally", name)
     if found is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
-    return PageContent("", download=(f"tally-{found['id']}.csv", tally_csv(found, notes)))
+    return PageContent("", download=(f"tally-{found['id']}.csv", tally_csv(with_results(found), notes)))

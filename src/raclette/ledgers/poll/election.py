@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX, TIME_MAX
 from raclette.ledgers.poll.lookalikes import look_of
+from raclette.ledgers.poll.results import result_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.spelling import name_meant, quoted
@@ -127,6 +128,7 @@ def commitment(chain_id: int, election: bytes, voter: bytes, choice: int, salt: 
 
 
 def winners(choices: Sequence[bytes], counts: Sequence[int]) -> list[str]:
-    """Return the choices with the most votes: several in a tie, none without votes."""
-    best = max(counts)
-    return [choice.decode() for choice, count in zip(choices, counts, strict=True) if count == best and best]
+    """Return the choices with the most votes, except abstentions: several in a tie, none without votes."""
+    question = {"question": "", "answers": [choice.decode() for choice in choices], "max": 1}
+    result = result_of(question, counts, sum(counts))
+    return result.winners + result.tied

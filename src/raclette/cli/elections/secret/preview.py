@@ -9,7 +9,7 @@ from raclette.cli import prompts
 from raclette.cli.elections.secret.voter import rule_of
 from raclette.cli.summaries import tell_summary
 from raclette.ledgers.poll.belenios.ballots import Question
-from raclette.ledgers.poll.secret.standings import abstention_note
+from raclette.ledgers.poll.results import abstention_note
 from raclette.wallet.secret_elections.members import Member
 
 Yes = Annotated[bool, typer.Option("--yes", help="With trustees: do not ask after the preview.")]

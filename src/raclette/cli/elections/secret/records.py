@@ -17,6 +17,8 @@ from raclette.cli.output import Json, fail, one_line_errors
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
+from raclette.ledgers.poll.results import with_results
+from raclette.ledgers.poll.secret.records import CANCELLED, VOID
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.store.files import write_file
 from raclette.store.text_files import read_bytes
@@ -51,16 +53,35 @@ def _verdict() -> Iterator[None]:
         raise
 
 
+def _checked_parts(audit: Audit) -> Iterator[str]:
+    """Name the parts of the election that exist, and that the audit has checked."""
+
+    def counted(number: int, noun: str) -> str:
+        return f"{number} {noun}{'s' * (number != 1)}"
+
+    status = audit.board.status
+    is_uncounted = status["phase"] in (VOID, CANCELLED)
+    yield "the ceremony" if status["election"] else "the announcement"
+    if status["voted"]:
+        kind = "counted ballot" if status["result"] else "uncounted ballot" if is_uncounted else "ballot"
+        yield counted(status["voted"], kind)
+        yield "their sum"
+    if (replaced := status["ballots"] - status["voted"]) and not audit.lacks:
+        yield counted(replaced, "replaced ballot")
+    if audit.board.decryptions:
+        yield counted(len(audit.board.decryptions), "decryption")
+    if not is_uncounted:
+        yield "the result" if status["result"] else "no result yet"
+
+
 def _described(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[str, Any], str]:
     """Return an audit's JSON and its line. `lacks_proof` is for a record without the validators' proof."""
     status = audit.board.status
-    parts = ["the ceremony", f"{status['voted'] if audit.lacks else status['ballots']} ballots", "their sum"]
-    parts += [f"{len(audit.board.decryptions)} decryptions", "the result" if status["result"] else "no result yet"]
     verdict, lacks = "verified in part" if audit.lacks else "verified", audit.lacks
     if lacks_proof:
         verdict, lacks = "checked only in part", _UNPROVEN
-    line = f"{status['id']} is {verdict} at block {status['height']}: {', '.join(parts)}"
-    return status | {"complete": lacks is None, "lacks": lacks}, line
+    line = f"{status['id']} is {verdict} at block {status['height']}: {', '.join(_checked_parts(audit))}"
+    return with_results(status) | {"complete": lacks is None, "lacks": lacks}, line
 
 
 def _archive_of(audit: Audit) -> bytes:

@@ -10,9 +10,9 @@ from raclette.chain.presets import is_sample
 from raclette.cli.output import console, print_json, print_pairs, print_table, readable
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.verified import warn
+from raclette.ledgers.poll.results import Result, results_of
 from raclette.ledgers.poll.secret.electorate import electorate_lines
 from raclette.ledgers.poll.secret.records import CANCELLED, CEREMONY, CLOSED, VOID, VOTING
-from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives.keys import parse_address
 from raclette.store.spreadsheets import secret_counts
 from raclette.store.times import format_time
@@ -87,12 +87,19 @@ def print_trustees(status: dict[str, Any]) -> None:
     print_table(title, ("trustee", "fingerprint", "rounds", "decrypted"), rows)
 
 
+def print_result(result: Result) -> None:
+    """Print a question's counts and shares, its verdict, and what the numbers count."""
+    numbers = ["weight" if result.unit == "weights" else "votes", "share"]
+    numbers += ["without abstentions"] * result.has_abstentions
+    rows = (line[: 1 + len(numbers)] for line in result.lines)
+    print_table(result.question, ("choice", *numbers), rows, numbers=numbers)
+    report({}, [*result.verdict, *result.notes], json=False)
+
+
 def print_status(status: dict[str, Any]) -> None:
     """Print questions, counts, trustees, turnout and the organiser's changes."""
-    numbers = ("votes", "share", "without abstentions")
-    for text, lines, ties in standings_of(status):
-        print_table(text, ("choice", *numbers), lines, numbers=numbers)
-        report({}, ties, json=False)
+    for result in results_of(status):
+        print_result(result)
     for text, rows in () if status["result"] else secret_counts(status):
         print_table(text, ("choice", "votes"), rows, numbers=("votes",))
     print_trustees(status)

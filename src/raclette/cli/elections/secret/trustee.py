@@ -24,6 +24,7 @@ from raclette.cli.output import Json, errors, one_line_errors, readable
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.cli.signing_commands import signs
 from raclette.ledgers.poll.belenios.ballots import Question
+from raclette.ledgers.poll.results import with_results
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import create_file
@@ -146,4 +147,8 @@ def decrypt(
     status = in_session(rpc, election, pin, work)
     if not json:
         print_status(status)
-    report(status if json else {}, ["the result is published: delete your secret" * bool(status["result"])], json)
+    report(
+        with_results(status) if json else {},
+        ["the result is published: delete your secret" * bool(status["result"])],
+        json,
+    )

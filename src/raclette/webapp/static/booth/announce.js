@@ -42,7 +42,8 @@ function questionEditor(id, remove, given) {
   const answers = labelled(t("Answers"), h("textarea", { name: `answers-${id}`, rows: 4 }, given?.answers.join("\n")), t("One on each line, 2 to 32."));
   const most = field(t("Most answers that a voter may choose"), { name: `most-${id}`, inputmode: "numeric", value: given?.max ?? 2 }), blank = tick(t("Allow a blank vote"), { name: `blank-${id}`, checked: given?.blank });
   const arrange = () => {
-    answers.hidden = blank.hidden = MOTION_KINDS.has(kind.value);
+    answers.hidden = MOTION_KINDS.has(kind.value);
+    blank.hidden = kind.value !== "one";
     most.hidden = kind.value !== "some";
   };
   if (given) kind.value = kindOf(given);
@@ -50,9 +51,9 @@ function questionEditor(id, remove, given) {
   const read = (values, place) => {
     const question = readText(values[`question-${id}`], t("Question {number}", { number: place }), 1, 256);
     if (MOTION_KINDS.has(kind.value)) return { question, answers: MOTION_KINDS.get(kind.value), min: 1, max: 1 };
-    const listed = readLines(values[`answers-${id}`], t("answers to question {number}", { number: place }), 2, 32), isBlank = Boolean(values[`blank-${id}`]);
+    const listed = readLines(values[`answers-${id}`], t("answers to question {number}", { number: place }), 2, 32);
     const max = most.hidden ? 1 : readNumber(values[`most-${id}`], t("The most answers to question {place}", { place }), listed.length);
-    return { question, answers: listed, min: most.hidden || isBlank ? 1 : 0, max, blank: isBlank };
+    return { question, answers: listed, min: 1, max, blank: !most.hidden || Boolean(values[`blank-${id}`]) };
   };
   const element = h("section.card.stack", h(".spread", h("h2"), textButton(t("Remove"), remove)),
     field(t("Question"), { name: `question-${id}`, value: given?.question, autocapitalize: "sentences" }), labelled(t("Kind"), kind), answers, most, blank);

@@ -1,7 +1,7 @@
-// The words of motions and abstentions. `ledgers/poll/secret/standings.py` has the same abstentions.
+// The words of motions and abstentions. `ledgers/poll/results.py` has the same abstentions.
 import { language, listOf, t } from "../lib/texts.js";
 
-/** @typedef {{answers: string[], max: number, blank?: boolean}} Question */
+/** @typedef {{answers: string[], min?: number, max: number, blank?: boolean}} Question */
 
 // The form offers the first word of each list.
 export const MOTIONS = {
@@ -46,6 +46,15 @@ const means = (answer, meaning) =>
  */
 export const abstentionsOf = ({ answers, max }) => answers.filter(answer => max === 1 && means(answer, "abstain"));
 
+/** @param {Question} question */
+export const allowsEmpty = ({ min, blank }) => Boolean(blank) || min === 0;
+
+/**
+ * Return whether a ballot can be empty without a trace in the counts.
+ * @param {Question} question
+ */
+export const hidesEmpty = ({ min, max, blank }) => min === 0 && max > 1 && !blank;
+
 /**
  * Return whether the answers are yes, no and an abstention, in any order.
  * @param {Question} question
@@ -61,8 +70,9 @@ export function isMotion(question) {
  * @param {Question} question
  */
 export function abstentionNote(question) {
+  if (hidesEmpty(question)) return t("Empty ballots are allowed, but not counted separately.");
   const named = abstentionsOf(question).map(answer => `"${answer}"`);
-  if (question.blank) named.push(t("a blank vote"));
+  if (allowsEmpty(question)) named.push(t("a blank vote"));
   return named.length
     ? t("Counted as an abstention: {answers}.", { answers: listOf(named) })
     : t("None of the answers counts as an abstention.");

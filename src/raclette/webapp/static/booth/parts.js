@@ -6,6 +6,7 @@ import { languageSwitch } from "../lib/languages.js";
 import { call } from "../lib/rpc.js";
 import { language, number, rich, t } from "../lib/texts.js";
 import { trouble } from "./polling.js";
+import { formatShare } from "./percentages.js";
 
 const PHASES = { ceremony: t("Being prepared"), voting: t("Open"), closed: t("Closed"), counted: t("Counted"), void: t("Void"), cancelled: t("Cancelled") };
 const rehearsal = h(".stack", { hidden: true });
@@ -93,12 +94,12 @@ export function readers({ threshold, trustees }) {
 }
 
 export const turnout = status => h(".stack.tight",
-  h(".spread.baseline", h("p", rich("{voted} of {voters} voted", { voted: h("b.figure", number(status.voted)), voters: number(status.voters) })), h("b", `${Math.floor(100 * status.voted / (status.voters || 1))} %`)),
+  h(".spread.baseline", h("p", rich("{voted} of {voters} voted", { voted: h("b.figure", number(status.voted)), voters: number(status.voters) })), h("b.share", isWeighted(status) ? t("{share} by heads", { share: formatShare(status.voted, status.voters) }) : formatShare(status.voted, status.voters))),
   h("progress", { max: status.voters || 1, value: status.voted, "aria-hidden": "true" }));
 
 /** Return the figures that show what the organiser has changed. */
 export const record = (status, electorateLines) => facts(
-  isWeighted(status) && [t("Weight that voted"), t("{part} of {total}", { part: number(status.voted_weight), total: number(status.weight) })],
+  isWeighted(status) && [t("Weight that voted"), `${t("{part} of {total}", { part: number(status.voted_weight), total: number(status.weight) })} (${formatShare(status.voted_weight, status.weight)})`],
   ...electorateLines,
   [t("Minimum of ballots"), number(status.minimum)], [t("Ballots cast again"), number(status.ballots - status.voted)],
   [t("Late voters"), number(status.late)], [t("Replaced links"), number(status.replaced)], [t("Removed voters"), number(status.removed ?? 0)],

@@ -1,17 +1,15 @@
 // An election's public page: result, questions, turnout, trustees, changes and receipts, from the last final block.
 import { banner, facts, field } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
-import { rich, t } from "../lib/texts.js";
+import { t } from "../lib/texts.js";
 import { audit } from "./audit.js";
 import { pagesAt } from "./chain.js";
 import { electorateLines, hasWeights, weightNote, withElectorate } from "./electorate.js";
-import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
+import { button, card, frame, heading, isUncounted, minorForm, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { PACE, poll, rereader, stageOf } from "./polling.js";
-import { asText, formatTable } from "../lib/csv.js";
-import { noteRows } from "../lib/horizon.js";
 import { Verdict, isReceipt, receiptList } from "./receipts.js";
 import { readRecord } from "./record.js";
-import { standingsOf } from "./standings.js";
+import { resultCsv, resultParts } from "./result-table.js";
 import { checkedStatus } from "./status.js";
 
 const CHANGES = {
@@ -20,21 +18,6 @@ const CHANGES = {
   restart: () => t("Key ceremony restarted"), close: () => t("Closed early"), decrypt: () => t("A trustee decrypted the total"), publish: () => t("Result published"),
   remove: count => t("{count} voter removed|{count} voters removed", { count }), extend: () => t("Voting extended"), cancel: () => t("Election cancelled"),
 };
-
-/** Return a question's [answer, count] pairs in the ballot's order, with blank votes last. */
-function countsOf({ answers, blank }, counts, blankLabel) {
-  const pairs = answers.map((answer, i) => [answer, counts[blank ? i + 1 : i]]);
-  return blank ? [...pairs, [blankLabel, counts[0]]] : pairs;
-}
-
-function resultTable(status) {
-  const totals = new Map(["phase", "voters", "voted", "weight", "voted_weight"].map(name => [name, status[name]]));
-  for (const part of ["opening", "added", "removed"]) {
-    for (const unit of ["voters", "weight"]) totals.set(`${part}_${unit}`, status.electorate[part][unit] ?? "");
-  }
-  return formatTable([["election", "question", "choice", "votes", ...totals.keys()], ...status.questions.flatMap((question, i) =>
-    countsOf(question, status.result[i], "(blank)").map(([choice, votes]) => [...[status.id, question.question, choice].map(asText), votes, ...totals.values()])), ...noteRows(4 + totals.size)]);
-}
 
 function changeRow(status, { place, kind, size, time, height }) {
   const correction = status.electorate?.corrections.find(one => one.place === place);
@@ -45,13 +28,7 @@ function changeRow(status, { place, kind, size, time, height }) {
 function questionCard(status, question, place) {
   const head = h("div", h("h2.text", question.question), h("small", ruleOf(question)));
   if (!status.result) return card(null, head, h("ul.entries", question.answers.map(answer => h("li", h("span.text", answer)))));
-  const { lines, ties, hasAbstentions } = standingsOf(question, status.result[place], status.voted_weight, t("Blank votes"));
-  const titles = [t("Answer"), isWeighted(status) ? t("Weight") : t("Vote|Votes", { count: status.voted }), t("Share"), hasAbstentions && rich("Without{lineBreak}abstentions", { lineBreak: h("br") })];
-  const line = ([answer, count, share, decidedShare]) => h("tr",
-    h("th", { scope: "row" }, h("span.text", answer), h("progress", { max: status.voted_weight, value: count, "aria-hidden": "true" })),
-    h("td", h("b", number(count))), h("td.muted", share), hasAbstentions && h("td.muted", decidedShare));
-  return card(null, head, ties.map(text => banner("warn", h("span.text", text))),
-    h("table.result", h("thead", h("tr", titles.map(text => text && h("th", { scope: "col" }, text)))), h("tbody", lines.map(line))));
+  return card(null, head, resultParts(status, place));
 }
 
 function recordForm(name) {
@@ -87,7 +64,7 @@ export function start(name) {
       fill(checked, banner("good", t("The key, all ballots, their sum and the result are correct.")));
     };
     return [top, fragment && verdict.element,
-      status.result && h(".buttons.screen", button(t("Print result"), () => print(), "file"), button(t("Save as CSV"), () => download(`${name}-result.csv`, resultTable(shown), "text/csv"), "save")),
+      status.result && h(".buttons.screen", button(t("Print result"), () => print(), "file"), button(t("Save as CSV"), () => download(`${name}-result.csv`, resultCsv(shown), "text/csv"), "save")),
       isUncounted(status) && voidNotice(status),
       status.phase === "ceremony" && banner("info", t("Voting begins when the trustees have made the key.")),
       status.phase === "closed" && banner("info", t("The result appears when {threshold} of the trustees have decrypted the total.", { threshold: status.threshold })),

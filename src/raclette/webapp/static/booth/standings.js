@@ -1,42 +1,108 @@
-// A question's counts as people read them, as in `ledgers/poll/secret/standings.py`.
-import { language, listOf, t } from "../lib/texts.js";
-import { abstentionsOf } from "./motions.js";
-
-const ONE_DECIMAL = { minimumFractionDigits: 1 };
+// The result of a question in an open, sealed or secret election, as in `ledgers/poll/results.py`.
+import { listOf, number, t } from "../lib/texts.js";
+import { abstentionNote, abstentionsOf, allowsEmpty, hidesEmpty } from "./motions.js";
 
 /**
- * @param {number} count
- * @param {number} total
+ * @typedef {import("./motions.js").Question} Question
+ * @typedef {{ballots?: number, replaced?: number, unrevealed?: number, final?: boolean}} Beside
+ * @typedef {{answer: string, votes: number, isBlank?: boolean}} Count
+ * @typedef {ReturnType<typeof resultOf>} Result
  */
-const share = (count, total) =>
-  total ? `${(Math.round((1000 * count) / total) / 10).toLocaleString(language.code, ONE_DECIMAL)} %` : "";
+
+/** @param {Count[]} counts */
+const sumOf = counts => counts.reduce((sum, { votes }) => sum + votes, 0);
+
+/** @param {Count[]} counts */
+const answersOf = counts => counts.map(({ answer }) => answer);
 
 /**
- * Return the `lines`, with the most votes first and abstentions last, and a sentence for each of the `ties`.
- * A line has the answer, its count, and its shares of all ballots and of those that do not abstain, by weight.
- * @param {{answers: string[], max: number, blank?: boolean}} question
- * @param {number[]} counts
- * @param {number} voted
- * @param {string} blankLabel
+ * Return the winners, the answers that share the last place, and a sentence for each tie.
+ * @param {Count[]} ranked
+ * @param {number} places
  */
-export function standingsOf({ answers, max, blank }, counts, voted, blankLabel) {
-  const counted = answers.map((answer, i) => ({ answer, count: counts[blank ? i + 1 : i] }));
-  const abstentions = abstentionsOf({ answers, max });
-  const abstaining = counted.filter(({ answer }) => abstentions.includes(answer));
-  if (blank) abstaining.push({ answer: blankLabel, count: counts[0] });
-  const ranked = counted.filter(one => !abstaining.includes(one));
-  ranked.sort((a, b) => b.count - a.count);
-  const decided = abstaining.reduce((rest, { count }) => rest - count, voted);
-  const lines = [
-    ...ranked.map(({ answer, count }) => [answer, count, share(count, voted), share(count, decided)]),
-    ...abstaining.map(({ answer, count }) => [answer, count, share(count, voted), ""]),
-  ];
-  const ties = ranked.slice(0, max).flatMap((first, i) => {
-    const tied = ranked.filter(({ count }) => count === first.count);
-    const names = listOf(tied.map(({ answer }) => answer));
-    return tied.length > 1 && tied[0] === first
+function outcomeOf(ranked, places) {
+  const unplaced = ranked[places]?.votes;
+  const isTied = unplaced !== undefined && ranked[places - 1].votes === unplaced;
+  const ties = ranked.slice(0, places).flatMap((first, i) => {
+    const equal = ranked.filter(({ votes }) => votes === first.votes);
+    const names = listOf(answersOf(equal));
+    return equal.length > 1 && equal[0] === first
       ? [t("Tie for place {number}: {names}.", { number: i + 1, names })]
       : [];
   });
-  return { lines, ties, hasAbstentions: decided < voted };
+  return {
+    winners: answersOf(ranked.filter(({ votes }) => votes > (unplaced ?? 0))),
+    tied: answersOf(ranked.filter(({ votes }) => isTied && votes === unplaced)),
+    ties,
+  };
+}
+
+/**
+ * Return a question's result, with the fields of Python's `Result`. Its `lines` have no shares.
+ * @param {Question} question
+ * @param {number[]} counts They begin with the blank votes if the question has them.
+ * @param {number} counted The weight of all counted ballots.
+ * @param {Beside} beside `ballots` is their number if voters have weights.
+ */
+export function resultOf(question, counts, counted, { ballots, replaced = 0, unrevealed = 0, final = true } = {}) {
+  const { answers, max: places, blank } = question;
+  const abstentions = abstentionsOf(question);
+  /** @type {Count[]} */
+  const all = answers.map((answer, i) => ({ answer, votes: counts[blank ? i + 1 : i] }));
+  const ranked = all.filter(({ answer }) => !abstentions.includes(answer)).sort((a, b) => b.votes - a.votes);
+  const undecided = all.filter(one => !ranked.includes(one));
+  const abstaining = sumOf(undecided);
+  const blanks = blank ? counts[0] : 0;
+  const empty = hidesEmpty(question) ? null : places === 1 ? counted - sumOf(all) : blanks;
+  const decided = empty === null ? null : counted - abstaining - empty;
+  if (empty !== null && allowsEmpty(question)) undecided.push({ answer: "(blank)", votes: empty, isBlank: true });
+  return {
+    question,
+    lines: [...ranked, ...undecided].map(one => ({ ...one, isDecided: ranked.includes(one) })),
+    places,
+    final,
+    ...outcomeOf(final && sumOf(ranked) ? ranked : [], places),
+    unit: ballots === undefined ? "heads" : "weights",
+    ballots: ballots ?? counted,
+    counted,
+    decided,
+    abstaining,
+    empty,
+    replaced,
+    unrevealed,
+    hasAbstentions: decided !== null && decided > 0 && decided < counted,
+  };
+}
+
+/**
+ * Return the sentence that names the winners; "" while the count can change, or if the `ties` say it all.
+ * @param {Result} result
+ */
+export function winnersNote({ winners, ties, places, final }) {
+  if (!winners.length) return final && !ties.length ? t("There is no winner.") : "";
+  const names = listOf(winners);
+  return places === 1 ? t("{names} has won.", { names }) : t("Most votes: {names}.", { names });
+}
+
+/**
+ * Return the sentences that give the unit, the kinds of ballots and the base of each share.
+ * @param {Result} result
+ */
+export function notesOf(result) {
+  const { question, unit, counted, decided, replaced, unrevealed } = result;
+  const [total, abstaining, empty] = [counted, result.abstaining, result.empty ?? 0].map(number);
+  const notes = [t("Counted ballots: {number}.", { number: number(result.ballots) })];
+  if (unit === "weights") notes.push(t("Counts and shares are by weight, which totals {total}.", { total }));
+  if (decided === null) notes.push(abstentionNote(question));
+  const kinds = { decided: number(decided ?? 0), abstaining, empty };
+  if (decided !== null && counted)
+    notes.push(t("Decided: {decided}; abstaining: {abstaining}; empty: {empty}.", kinds));
+  if (result.hasAbstentions)
+    notes.push(t("Shares are of {total}; without abstentions, of {decided}.", { total, ...kinds }));
+  else if (counted) notes.push(t("Shares are of {total}.", { total }));
+  if (replaced) notes.push(t("Replaced by a later ballot, and not counted: {number}.", { number: number(replaced) }));
+  const sealed = { number: number(unrevealed) };
+  if (unrevealed && result.final) notes.push(t("Never revealed, and not counted: {number}.", sealed));
+  else if (unrevealed) notes.push(t("Still sealed, and not counted: {number}.", sealed));
+  return notes;
 }

@@ -1,10 +1,12 @@
 // Elections: their tallies, and ballots for those that are not secret.
+import { formatShare } from "../booth/percentages.js";
+import { notesOf, resultOf } from "../booth/standings.js";
 import { vote } from "../lib/actions.js";
 import { banner, empty, form, row, sheet } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { call, query } from "../lib/rpc.js";
-import { rich, t } from "../lib/texts.js";
+import { number, rich, t } from "../lib/texts.js";
 import { fullTime } from "./home.js";
 import { prepareOwn, review } from "./sending.js";
 import { can, refresh, session, showsVotes } from "./session.js";
@@ -49,18 +51,22 @@ export function votesView() {
 
 function card(election) {
   const { id, question, choices, phase, secret, tally, ballot } = election;
-  const counts = new Map(Object.entries(tally.counts ?? {})), total = [...counts.values()].reduce((all, one) => all + one, 0);
-  const result = choice => h(".stack.tight",
-    h(".spread", h("span.option", { translate: "no" }, h("span.text", choice), ballot?.choice === choice && h("span.pill.good", icon("check"), t("Your vote")),
-      tally.winners?.includes(choice) && h("span.pill", tally.winners.length > 1 ? t("Tied") : t("Winner"))), h("b.number", counts.get(choice) ?? 0)),
-    h("progress", { max: total || 1, value: counts.get(choice) ?? 0, "aria-hidden": "true" }));
+  const counts = choices.map(choice => tally.counts[choice]), total = tally.cast - tally.unrevealed;
+  const result = resultOf({ answers: choices, max: 1 }, counts, total, { unrevealed: tally.unrevealed, final: tally.final });
+  const line = ({ answer, votes, isDecided }) => h(".stack.tight",
+    h(".spread", h("span.option", { translate: "no" }, h("span.text", answer), ballot?.choice === answer && h("span.pill.good", icon("check"), t("Your vote")),
+      result.winners.includes(answer) && h("span.pill", t("Winner")), result.tied.includes(answer) && h("span.pill", t("Tied"))), h("b.number", number(votes))),
+    h("progress", { max: total || 1, value: votes, "aria-hidden": "true" }),
+    total > 0 && h("small", formatShare(votes, total), isDecided && result.hasAbstentions && ` · ${t("{share} without abstentions", { share: formatShare(votes, result.decided) })}`));
+  const sealedNote = phase !== "revealing" ? t("This page casts only public ballots. Ask the organiser how to vote.")
+    : ballot?.standing === "committed" && [t("Reveal your vote now, or it does not count:"), " ", h("code", `raclette election reveal ${id}`)];
   const end = phase === "voting" && (election.closes_at ? t("until {time}", { time: fullTime(election.closes_at) }) : election.closes && t("until block {number}", { number: election.closes }));
   return h("section.card.stack",
     h(".spread", h("small", t("{voted} of {voters} voted", { voted: tally.cast, voters: tally.enrolled }), end && ` · ${end}`),
       h(phase === "voting" ? "span.pill.good" : "span.pill", PHASES[phase] ?? phase)),
-    h("h2.text", question), (!secret || tally.final) && choices.map(result),
+    h("h2.text", question), (!secret || tally.final) && [result.lines.map(line), h("small", notesOf(result).join(" "))],
     mayVote(election) && h("button.primary", { onclick: () => openBallot(election), "data-key": id }, t("Vote")),
-    !tally.final && (secret ? banner("info", t("This election is secret, and this page casts only public ballots. Ask its organiser how to vote."))
+    !tally.final && (secret ? banner("info", [t("Votes are sealed until they are revealed; then the chain shows for ever how each account has voted."), " ", sealedNote])
       : !ballot && banner("info", t("You are not on the list of voters. Give your name to the organiser."))));
 }
 
