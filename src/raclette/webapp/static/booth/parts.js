@@ -4,9 +4,8 @@ import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { languageSwitch } from "../lib/languages.js";
 import { call } from "../lib/rpc.js";
-import { language, number, rich, t } from "../lib/texts.js";
+import { formatShare, language, number, rich, t } from "../lib/texts.js";
 import { trouble } from "./polling.js";
-import { formatShare } from "./percentages.js";
 
 const PHASES = { ceremony: t("Being prepared"), voting: t("Open"), closed: t("Closed"), counted: t("Counted"), void: t("Void"), cancelled: t("Cancelled") };
 const rehearsal = h(".stack", { hidden: true });

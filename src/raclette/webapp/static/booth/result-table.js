@@ -3,8 +3,7 @@ import { banner } from "../lib/components.js";
 import { asText, formatTable } from "../lib/csv.js";
 import { h } from "../lib/dom.js";
 import { noteRows } from "../lib/horizon.js";
-import { number, rich, t } from "../lib/texts.js";
-import { formatShare } from "./percentages.js";
+import { formatShare, number, rich, t } from "../lib/texts.js";
 import { notesOf, resultOf, winnersNote } from "./standings.js";
 
 /**

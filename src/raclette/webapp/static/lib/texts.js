@@ -68,6 +68,25 @@ export const number = value => language.numbers.format(value);
 export const listOf = (items, type) => new Intl.ListFormat(language.locale, { type }).format(items);
 
 /**
+ * Format a percentage with one decimal, or as many as keep it from a false 0, 50 or 100; "" without a total.
+ * `ledgers/poll/results.py` rounds alike.
+ * @param {number} count
+ * @param {number | null} total
+ * @param {string} locale
+ */
+export function formatShare(count, total, locale = language.code) {
+  if (!total) return "";
+  for (let decimals = 1; ; decimals++) {
+    const scale = 10n ** BigInt(decimals);
+    const [part, whole] = [100n * scale * BigInt(count), BigInt(total)];
+    const rounded = (2n * part + whole) / (2n * whole);
+    if (rounded % (50n * scale) || rounded * whole === part) {
+      return `${(Number(rounded) / Number(scale)).toLocaleString(locale, { minimumFractionDigits: decimals })} %`;
+    }
+  }
+}
+
+/**
  * Format a time in the page's language, and as the browser's region does if that has this language.
  * @param {number} seconds
  * @param {Intl.DateTimeFormatOptions} style

@@ -13,7 +13,7 @@ import { messages } from "./unread.js";
  * @param {Promise<Module>} loading
  * @param {(module: Module, element: HTMLElement) => () => void} start Fills the element, and returns its update.
  */
-function lazyView(title, loading, start) {
+export function lazyView(title, loading, start) {
   const view = { title, element: h(".stack"), update: () => {} };
   /** @param {Module} module */
   const show = module => {
