@@ -3,6 +3,7 @@
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
 from raclette.node import wire
+from raclette.node.consensus import thin_relay
 from raclette.node.consensus.consensus_relay import ConsensusRelay
 from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.host import Lane
@@ -48,5 +49,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(TransactionHandler, "_clear_doubts", _drop_promises_too), checker="ledger-pool"),
     _bug("R95", "pbft", "TERM-29", "a message of an earlier term is not answered with the handover",
          _NO_ANSWER, checker="borders-of-terms"),
+    _bug("R96", "pbft", "REP-11", "a thin relay omits the primary, so liars can make a backup give it up",
+         Swap(thin_relay, "awaited_leaders", lambda engine: ()), checker="thin-relay"),
 )
 # fmt: on

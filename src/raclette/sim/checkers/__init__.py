@@ -43,6 +43,7 @@ from raclette.sim.checkers.snapshots import Snapshots
 from raclette.sim.checkers.storage import Storage
 from raclette.sim.checkers.sync_requests import SyncRequests
 from raclette.sim.checkers.terms import TermsKept
+from raclette.sim.checkers.thin_relays import ThinRelays
 from raclette.sim.checkers.true_signatures import TrueSignatures, TrueSignaturesOfLiars
 from raclette.sim.checkers.trust import Trust
 from raclette.sim.liars import front_run
@@ -80,6 +81,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         *([Pause(subject)] if must_alternate(subject.config) else []),
         *([RunningQuorum(subject)] if subject.config.changes else []),
         *([LinkReports(view_of)] if subject.config.core else []),
+        *([ThinRelays(view_of)] if any(setting.name == "flood_max" for setting in subject.config.settings) else []),
         LeftBehind(subject),
         MemoryBounds(subject),
         SyncRequests(view_of),
