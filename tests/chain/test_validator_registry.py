@@ -10,6 +10,7 @@ from raclette.chain.validator_registry import (
     MEMBERS_MAX,
     ROLL_ADDRESS,
     ROLL_KEY,
+    Roll,
     ValidatorRegistry,
     encode_roll,
     read_roll,
@@ -128,3 +129,16 @@ def test_within_a_block_a_node_that_one_account_gives_up_is_free_for_another() -
     assert [roll.change(*step) for step in steps] == [False, False, True, True, True, False, False]
     roll.write(state)
     assert read_roll(state) == ((one, bob),)
+
+
+def test_roll_of_another_state_has_its_stakes_and_shares_unchanged_members() -> None:
+    def stake(account: bytes, state: dict) -> int:
+        return state.get(account, 0)
+
+    first = {ROLL_KEY: encode_roll([(b"m", b"ann"), (b"n", b"bob")]), b"ann": 1, b"bob": 2}
+    before = Roll().in_state(first, stake)
+    after = before.in_state(first | {b"bob": 3}, stake)
+    assert after.members == ((b"m", b"ann", 1), (b"n", b"bob", 3))
+    assert after.members[0] is before.members[0]
+    assert after.in_state(first | {ROLL_KEY: encode_roll([(b"o", b"bob")])}, stake).members == ((b"o", b"bob", 2),)
+    assert after.in_state({}, stake).members == ()

@@ -65,6 +65,21 @@ def read_roll(state: StateReader) -> tuple[tuple[bytes, bytes], ...]:
     return tuple((rlp.as_bytes(node), rlp.as_bytes(account)) for node, account in pairs)
 
 
+class Roll(NamedTuple):
+    """The registry's record in some state, and its members with their stakes there."""
+
+    record: bytes | None = None
+    members: tuple[Member, ...] = ()
+
+    def in_state(self, state: StateReader, stake: Callable[[bytes, StateReader], int]) -> "Roll":
+        """Return the roll of another state. It shares the unchanged members, which most are after one block."""
+        record, members = state.get(ROLL_KEY), self.members
+        if record != self.record:
+            members = tuple(Member(node, account, 0) for node, account in read_roll(state))
+        stakes = ((member, stake(member.account, state)) for member in members)
+        return Roll(record, tuple(one if one.stake == held else one._replace(stake=held) for one, held in stakes))
+
+
 def encode_roll(entries: Iterable[tuple[bytes, bytes]]) -> bytes | None:
     """Encode the state record; None for an empty registry."""
     ordered = sorted(entries)
