@@ -8,7 +8,7 @@ from raclette.cli.laboratory.scenarios import ScenarioRequest, fan_out_keys
 from raclette.lab.scenario import resolve, to_config
 from raclette.lab.testbed.skipped import applied, not_done, tracker_policy
 from raclette.sim.config import SimConfig
-from raclette.sim.graph_of_run import graph_of
+from raclette.sim.graph_of_run import graph_of, size_notes
 from raclette.sim.topology import fanned_out, full_mesh
 from raclette.sim.validator_changes import ValidatorChange
 
@@ -54,3 +54,10 @@ def test_fan_out_option_gives_simulator_and_tracker_the_same_number() -> None:
     assert applied(config, emulates=True) != applied(replace(config, degree=4), emulates=True)
     assert not_done(config) == not_done(config, "fanout:3") == []
     assert [skipped.what for skipped in not_done(config, "all")] == ["topology fanout"]
+
+
+def test_large_ballot_in_a_full_mesh_names_the_topology_that_helps() -> None:
+    large = SimConfig("ballot", nodes=40)
+    assert "--set topology.kind=regular" in size_notes(large)[0]
+    for other in ({"nodes": 8}, {"topology": "regular"}, {"protocol": "senate"}, {"protocol": "nakamoto"}):
+        assert size_notes(replace(large, **other)) == []

@@ -1,10 +1,26 @@
 """The links of a simulated run, which may depend on who votes in it."""
 
-from raclette.protocols import declaration_of
+from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.config import SimConfig, planned_terms
 from raclette.sim.models import internet_2019
 from raclette.sim.topology import FANOUT, Graph, fanned_out, make_topology
 from raclette.sim.voting_power import voting_power
+
+# Nodes in a full mesh above which flooded votes take most of a run's time.
+FLOODING_NODES_MAX = 20
+
+
+def size_notes(config: SimConfig) -> list[str]:
+    """Return advice for a run whose messages grow with the cube of its nodes, since every vote goes by gossip."""
+    protocol = find_protocol(config.protocol)
+    if not (protocol.seals and protocol.enrolls and config.topology in ("full", FANOUT)):
+        return []
+    if config.nodes - config.observers <= FLOODING_NODES_MAX:
+        return []
+    return [
+        f"{config.protocol} floods every vote, so in a full mesh its messages grow with the cube of the "
+        f"{config.nodes} nodes; with a scenario and `--set topology.kind=regular` they grow with the square"
+    ]
 
 
 def graph_of(config: SimConfig) -> Graph:

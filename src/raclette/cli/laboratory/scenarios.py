@@ -191,6 +191,15 @@ class ScenarioRequest:
             return []
         return cautions(to_config(resolve(self.scenario, self.scenario.seeds[0]), self.file.folder))
 
+    def size_notes(self) -> list[str]:
+        """Return how a slow run of many whole nodes becomes faster."""
+        from raclette.lab.scenario import resolve, to_config
+        from raclette.sim.graph_of_run import size_notes
+
+        if self.scenario.fidelity != "full":
+            return []
+        return size_notes(to_config(resolve(self.scenario, self.scenario.seeds[0]), self.file.folder))
+
     def replay(self, seed: int, command: str = "sim", options: Sequence[str] = ()) -> str:
         """Return the command that runs only this seed, with extra `options`."""
         return self._command(["--seed", str(seed), *options], command)
@@ -209,6 +218,8 @@ class ScenarioRequest:
 def run_order(order: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
     """Run every seed, then print and write the results. Exits with VERDICT_FAILED on a violation."""
     folder = place_for_report(order, out)
+    if not json:
+        tell(order.size_notes())
     outcomes, whole = _run_seeds(order, jobs, record=folder is not None)
     tell_outcomes(order, outcomes, json=json, folder=folder, whole=whole)
 

@@ -204,10 +204,11 @@ def sim(
     refuse(said & _WITH_FILE, "needs a scenario file: see `raclette scenarios`")
 
     from raclette.sim.config import cautions
+    from raclette.sim.graph_of_run import size_notes
 
     config = _plain(protocol, ledger, nodes, seed, network, seconds, transactions, faults, put or [])
     if not json:
-        tell(cautions(config))
+        tell([*cautions(config), *size_notes(config)])
     screen = screen_for(f"{protocol}-{seed}", page, explore=explore)
     _single(
         config, RunOutputs(log, diagram, window, screen, traced, kinds), command=typed(context), json=json, watch=watch
