@@ -1,8 +1,10 @@
 """Tests of a node's list of removed transactions, and of the commands that report it. The engine is scripted."""
 
 from collections.abc import Iterator
+from html import unescape
 from itertools import count
 
+import httpx
 import pytest
 from rpc_world import FakeBackend
 from wallet.test_false_answers import falsify
@@ -13,6 +15,7 @@ from raclette.chain.indexing import Index
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import MempoolLimits
 from raclette.exams.ledger.equivalence import Plan
+from raclette.explorer.site import Explorer
 from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
 from raclette.node.pool import removed_transactions
 from raclette.node.pool.removed_transactions import PREFIX
@@ -61,7 +64,7 @@ class Forks(FakeBackend):
 @pytest.fixture
 def forks(request, shell: Shell, people: Wallet) -> Iterator[Forks]:
     backend = Forks(getattr(request, "param", "bank"))
-    for world in serve(backend=backend):
+    for world in serve(backend=backend, site=Explorer()):
         shell.env["RACLETTE_RPC"] = world.url
         backend.methods = world.server._methods.methods
         yield backend
@@ -104,6 +107,30 @@ def test_commands_follow_a_payment_that_loses_its_funding_and_returns(shell: She
     forks.subject.finalize(paid.hash, b"")
     assert shell(*asked, "--json").json["depth"] is None
     assert "depth" not in shell("wallet", "history", "erin").out
+
+
+@pytest.mark.parametrize("forks", ["bank", "coins", "evm"], indirect=True)
+def test_explorer_shows_the_status_and_reason_of_chain_tx(shell: Shell, forks: Forks) -> None:
+    def status(transaction) -> str:
+        found = shell("chain", "tx", transaction.hash.hex(), "--json").json
+        url = f"{shell.env['RACLETTE_RPC']}/explorer/search?q={found['hash']}"
+        page = unescape(httpx.get(url, follow_redirects=True, trust_env=False).raise_for_status().text)
+        assert f">{found['status'].replace('included', 'success')}</span>" in page.partition("</h1>")[0]
+        assert (found["reason"] or "") in page
+        return found["status"] + " with a reason" * bool(found["reason"])
+
+    shell("wallet", "new", "erin")
+    wages, rival = sign(shell, forks, "erin", "9"), sign(shell, forks, "bob", "1")
+    funded = forks.extend(forks.root, wages)
+    rent = sign(shell, forks, "bob", "7", "--from", "erin")
+    orphan = forks.extend(funded, rent)
+    assert status(rent) == "included"
+    assert "orphaned" not in shell("chain", "block", orphan.hash.hex()).out
+    forks.extend(funded)
+    assert status(rent) == "pending with a reason"
+    assert shell("chain", "block", orphan.hash.hex(), "--json").json["orphaned"] is True
+    forks.extend(forks.root, rival)
+    assert status(rent) == "removed with a reason"
 
 
 def test_inbox_reports_a_message_that_waits_again_and_is_then_replaced(shell: Shell, forks: Forks) -> None:

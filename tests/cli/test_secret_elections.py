@@ -160,6 +160,11 @@ def test_commands_run_a_weighted_election(chain: Shell, monkeypatch: pytest.Monk
     assert done(chain, "election", "add-voters", "board", *LISTED, "-v", "Eve <eve@x.org>")["new"] == 1
     people = done(chain, "election", "turnout", "board")["people"]
     assert [one["voted"] for one in people] == [True, True, False, True, False]
+    Path("board-links/voters-2.csv").rename("set-aside.csv")
+    partial = done(chain, "election", "turnout", "board")
+    assert [(one["voted"], one["weight"] > 0) for one in partial["people"] if not one["name"]] == [(True, True)]
+    assert sum(one["weight"] for one in partial["people"]) == partial["weight"]
+    Path("set-aside.csv").rename("board-links/voters-2.csv")
     assert "has not closed" in chain.refusal(REFUSED, "election", "decrypt", "board", "--secret=tea")
 
     assert done(chain, "election", "close", "board") == done(chain, "election", "close", "board")

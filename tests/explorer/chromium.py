@@ -33,6 +33,34 @@ _CUT_OFF = """[...document.querySelectorAll("body *:not(.skip, .unseen, svg *, i
     const hides = getComputedStyle(element).overflowX !== "visible" && element.scrollWidth > element.clientWidth + 1;
     return box.width && (hides || box.left < 0 || box.right > around.getBoundingClientRect().right + 1);
 }).map(element => element.outerHTML.slice(0, 150))"""
+# Pairs of visible texts that are drawn over each other. A fixed or sticky bar may cover what scrolls beneath it.
+_OVERLAPS = """(() => {
+    const root = document.querySelector("dialog[open]") ?? document.body;
+    const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT), range = document.createRange(), lines = [];
+    while (texts.nextNode()) {
+        const node = texts.currentNode, element = node.parentElement;
+        const isShown = element.checkVisibility({opacityProperty: true, visibilityProperty: true});
+        if (!node.data.trim() || !isShown || element.closest("svg, .unseen, .skip")) continue;
+        range.selectNodeContents(node);
+        for (let {left, right, top, bottom} of range.getClientRects()) {
+            let layer = null;
+            for (let around = element; around !== root && !layer; around = around.parentElement) {
+                const style = getComputedStyle(around), box = around.getBoundingClientRect();
+                if (style.overflowX !== "visible") {
+                    [left, right] = [Math.max(left, box.left), Math.min(right, box.right)];
+                    [top, bottom] = [Math.max(top, box.top), Math.min(bottom, box.bottom)];
+                }
+                if (["fixed", "sticky"].includes(style.position)) layer = around;
+            }
+            if (right - left > 1 && bottom - top > 1) lines.push({node, layer, left, right, top, bottom});
+        }
+    }
+    const meet = (a, b) => a.node !== b.node && a.layer === b.layer
+        && Math.min(a.right, b.right) - Math.max(a.left, b.left) > 1
+        && Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > Math.min(a.bottom - a.top, b.bottom - b.top) / 2;
+    return lines.flatMap((a, at) => lines.slice(at + 1).filter(b => meet(a, b))
+        .map(b => `overlap: ${a.node.data.trim().slice(0, 60)} | ${b.node.data.trim().slice(0, 60)}`));
+})()"""
 
 
 class Page:
@@ -112,6 +140,10 @@ class Page:
     def cut_off(self) -> list[str]:
         """Return the start of each element that does not fit the screen's width."""
         return self.ask(_CUT_OFF)
+
+    def overlaps(self) -> list[str]:
+        """Return the start of each two texts that cover each other."""
+        return self.ask(_OVERLAPS)
 
     def violations(self) -> list[str]:
         """Return axe-core's serious and critical findings."""

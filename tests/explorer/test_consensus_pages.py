@@ -169,6 +169,17 @@ def test_mined_block_shows_its_reversal_risk():
     assert "Hashes for a block" in visitor.read("consensus")
 
 
+@pytest.mark.slow
+def test_work_that_secures_a_block_is_the_sum_of_the_difficulties(monkeypatch):
+    visitor = run("nakamoto", blocks=6, duration=SECOND, parameters={"difficulty_rule": "ema", "half_life_s": 20})
+    view = visitor._context.view
+    work = [view.canonical(number).difficulty for number in range(2, view.head.number + 1)]
+    assert len(set(work)) > 1
+    assert f"some {sum(work):,} hashes" in visitor.read("block/2")
+    monkeypatch.setattr("raclette.explorer.finality_reasons.WORK_BLOCKS_MAX", 3)
+    assert f"more than {sum(work[:3]):,} hashes" in visitor.read("block/2")
+
+
 def test_the_chance_to_undo_a_block_is_that_of_the_paper():
     """Nakamoto 2008, section 11: its table for a tenth and for three tenths of the hash power."""
     published = {

@@ -1,4 +1,4 @@
-"""Tests of every kind of explorer page in Chromium: nothing cut off, no serious finding of axe-core, copy buttons."""
+"""Tests of every kind of explorer page in Chromium: no text cut off or covered, axe-core, copy buttons."""
 
 import pytest
 from chromium import Page
@@ -26,7 +26,8 @@ def findings(browser, pages, screens, *, with_axe):
         browser.ask(OPEN_ALL)
         for screen in screens:
             browser.emulate(*screen)
-            found[name, screen] = browser.cut_off() + (browser.violations() if with_axe(name, screen) else [])
+            found[name, screen] = browser.cut_off() + browser.overlaps()
+            found[name, screen] += browser.violations() if with_axe(name, screen) else []
     assert not browser.errors
     return {where: problems for where, problems in found.items() if problems}
 
@@ -60,6 +61,9 @@ def test_layout_checks_find_planted_faults(browser):
     browser.ask("""document.body.innerHTML = '<p style="width:400px">wide</p><button></button>'""")
     assert browser.cut_off() == ['<p style="width:400px">wide</p>']
     assert any(found.startswith("button-name") for found in browser.violations())
+    assert browser.overlaps() == []
+    browser.ask("""document.body.innerHTML = '<b>1,001</b><i style="margin-left:-1em">50 %</i>'""")
+    assert browser.overlaps() == ["overlap: 1,001 | 50 %"]
 
 
 @pytest.mark.slow

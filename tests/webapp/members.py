@@ -231,6 +231,8 @@ class Member(Page):
         self.enter({"To": to, "Amount": amount, "Message": message})
 
     def is_too_wide(self):
+        """Return whether the page needs horizontal scrolling. Fail if one of its texts covers another."""
+        assert self.overlaps() == []
         return bool(self.ask(_TOO_WIDE))
 
     def save_screen(self, name):

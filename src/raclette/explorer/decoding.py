@@ -34,7 +34,7 @@ class Event(NamedTuple):
 
 
 class Call(NamedTuple):
-    """One call of a call tree. `depth` is 0 for the outermost."""
+    """One call of a call tree. `depth` is 0 for the outermost; a call around one that `is_undone` has failed."""
 
     depth: int
     kind: str
@@ -45,6 +45,7 @@ class Call(NamedTuple):
     function: str
     values: list[NamedValue]
     error: str
+    is_undone: bool = False
 
 
 class Change(NamedTuple):
@@ -80,7 +81,7 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
     """Flatten the output of geth's callTracer in call order; also return the number of omitted calls."""
     found: list[Call] = []
     left_out = 0
-    for depth, call in _flat(tree, 0):
+    for depth, is_undone, call in _flat(tree):
         if len(found) == CALLS_MAX:
             left_out += 1
             continue
@@ -103,18 +104,19 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
                 asked.entry.name if asked else f"0x{data[:4].hex()}" if data and "CREATE" not in call["type"] else "",
                 values_of(asked) if asked else [],
                 f"{error}: {reason}" if reason else error,
+                is_undone,
             )
         )
     return found, left_out
 
 
-def _flat(tree: Mapping[str, Any], depth: int) -> Iterator[tuple[int, Mapping[str, Any]]]:
-    """Yield (depth, call) without recursion, since calls may nest a thousand deep."""
-    waiting = [(depth, tree)]
+def _flat(tree: Mapping[str, Any]) -> Iterator[tuple[int, bool, Mapping[str, Any]]]:
+    """Yield (depth, whether an outer call failed, call) without recursion, since calls may nest a thousand deep."""
+    waiting = [(0, False, tree)]
     while waiting:
-        depth, call = waiting.pop()
-        yield depth, call
-        waiting += ((depth + 1, inner) for inner in reversed(call.get("calls", ())))
+        depth, is_undone, call = waiting.pop()
+        yield depth, is_undone, call
+        waiting += ((depth + 1, is_undone or "error" in call, inner) for inner in reversed(call.get("calls", ())))
 
 
 def read_changes(told: Mapping[str, Any]) -> list[Change]:

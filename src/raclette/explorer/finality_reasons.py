@@ -11,6 +11,8 @@ from raclette.rpc.block_votes import Election, election_of
 
 # Most descendants searched for signers where there are no terms: certificates of earlier committees name none.
 ABOVE_MAX = 64
+# Most blocks whose work is added up for a page: about 20 milliseconds.
+WORK_BLOCKS_MAX = 2_000
 # Attacker shares of the hash power, in per cent, for which a page shows the chance of success.
 SHARES = (10, 25, 40)
 
@@ -38,11 +40,15 @@ class Signed(NamedTuple):
 
 
 class Confirmations(NamedTuple):
-    """The work on top of a block, and (attacker share in per cent, probability of reverting the block)."""
+    """The `blocks` on top of a block, and (attacker share in per cent, probability of reverting the block).
+
+    `work` is the hashes of the block and of these; it `is_partial` if they are too many to add up.
+    """
 
     blocks: int
     work: int
     odds: list[tuple[int, float]]
+    is_partial: bool = False
 
 
 def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | Election | None:
@@ -100,9 +106,10 @@ def name_voters(
 
 def _buried(reader: Reader, header: Header) -> Confirmations:
     blocks = reader.view.head.number - header.number
-    return Confirmations(
-        blocks, (blocks + 1) * reader.view.head.difficulty, [(q, catches_up(q / 100, blocks + 1)) for q in SHARES]
-    )
+    counted = map(reader.view.canonical, range(header.number, header.number + min(blocks + 1, WORK_BLOCKS_MAX)))
+    work = sum(one.difficulty for one in counted if one is not None)
+    odds = [(share, catches_up(share / 100, blocks + 1)) for share in SHARES]
+    return Confirmations(blocks, work, odds, is_partial=blocks >= WORK_BLOCKS_MAX)
 
 
 def catches_up(share: float, confirmations: int) -> float:

@@ -9,13 +9,13 @@ from typing import Any, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
-from raclette.chain.ledger import StateReader, Transaction, optional_members
+from raclette.chain.ledger import StateReader, optional_members
 from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.known_contracts import ArtifactIndex, KnownContract
 from raclette.explorer.protocol_texts import DEV, declared_by
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.explorer.tokens import Token, Tokens
-from raclette.explorer.transaction_outcomes import Outcome
+from raclette.explorer.transaction_outcomes import Outcome, weight_of
 from raclette.explorer.visitors import Visitors
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
@@ -27,7 +27,6 @@ from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.ledgers.traits import PAYMENTS
 from raclette.live.transport.limits import NAME_BYTES_MAX
 from raclette.node.horizon import Horizon
-from raclette.node.view import Located
 from raclette.primitives.account_names import Meaning, PeerNames, Source, claimants_in, meanings_in, ranked
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Misuse, RacletteError
@@ -98,7 +97,7 @@ class ReaderCaches:
     def __init__(self, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
         """Start empty. `names` are local account names, which override the chain's directory."""
         self.sizes = Sizes()
-        self.outcomes: ResultCache[tuple[Outcome, ...]] = ResultCache(OUTCOMES_MAX, lambda found: 1 + len(found))
+        self.outcomes: ResultCache[tuple[Outcome, ...]] = ResultCache(OUTCOMES_MAX, weight_of)
         self.stopwatch = Stopwatch()
         self.artifacts, self.names = artifacts, names
         self.visitors = Visitors()
@@ -167,12 +166,6 @@ class Reader:
     def is_canonical(self, header: Header) -> bool:
         """Return whether the block is on the head's branch."""
         return self.view.canonical(header.number) == header
-
-    # Transactions
-
-    def find_transaction(self, digest: bytes) -> Located | Transaction | None:
-        """Find a transaction in the chain or in the mempool."""
-        return self.view.locate(digest) or self.view.pooled(digest)
 
     # Accounts
 

@@ -181,6 +181,8 @@ def clock(stamp: int) -> str:
 
 def span(seconds: float) -> str:
     """Format a duration in its largest unit."""
+    if 0 < seconds < 0.1:
+        return "under 0.1 seconds"
     size, unit = next((each for each in _SPANS if seconds >= each[0]), _SPANS[-1])
     number = int(seconds // size) if seconds >= 1 or not seconds else round(seconds, 1)
     return f"{number} {unit}{'' if number == 1 else 's'}"

@@ -1,11 +1,21 @@
 """Summaries of transactions that need the chain: the called contract's ABI and unit, or the treasury."""
 
+from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.explorer.reader import Reader
 from raclette.explorer.tokens import STANDARD
 from raclette.explorer.transaction_outcomes import Outcome
-from raclette.explorer.transaction_summaries import Story, as_attempt, is_move, tell, tell_treasury
+from raclette.explorer.transaction_summaries import (
+    AccountRef,
+    Quoted,
+    Story,
+    Tokens,
+    as_attempt,
+    is_move,
+    tell,
+    tell_treasury,
+)
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.ledgers.evm.abi import Decoded
 
@@ -27,8 +37,24 @@ async def story_of(reader: Reader, transaction: Transaction, outcome: Outcome | 
     token = await reader.token(detail.to) if asked and is_move(asked) else None
     story = tell_treasury(transaction) if is_for_reserve(reader, transaction) else tell(transaction, asked, token)
     if outcome and outcome.succeeded:
-        return story
+        is_told_as_move = any(isinstance(part, Tokens) for part in story)
+        return _as_logged(story, transaction, asked, outcome) if asked and is_told_as_move else story
     return as_attempt(story, "tried to" if outcome else "submitted a transaction to")
+
+
+def _as_logged(story: Story, transaction: Transaction, asked: Decoded, outcome: Outcome) -> Story:
+    """Give a token call's summary the amount of the token's events: a call can succeed and move less, or nothing."""
+    function, contract = asked.entry.name, transaction.detail.to
+    *accounts, named = asked.values
+    first = {"mint": ZERO_ADDRESS, "transferFrom": accounts[0]}.get(function, transaction.sender)
+    event = "Approval" if function == "approve" else "Transfer"
+    amounts = [one.amount for one in outcome.events if one[:-1] == (contract, event, first, accounts[-1])]
+    if not amounts:
+        missing = f"; no {event.lower()} to the named account was logged"
+        return story[0], " called ", Quoted(function), " of ", AccountRef(contract), missing
+    logged = amounts[-1] if function == "approve" else sum(amounts)
+    told = tuple(part._replace(amount=logged) if isinstance(part, Tokens) else part for part in story)
+    return told if logged == named else (*told, "; the call named ", *(one for one in story if isinstance(one, Tokens)))
 
 
 def is_for_reserve(reader: Reader, transaction: Transaction) -> bool:

@@ -241,7 +241,7 @@ def _tell_action(data: bytes, sender: bytes) -> Story:
         case Vote(name, choice):
             return " voted for ", Choice(_text(name), choice), " in ", Quoted(_text(name))
         case Commit(name):
-            return " cast a secret vote in ", Quoted(_text(name))
+            return " cast a sealed vote in ", Quoted(_text(name))
         case Reveal(name, choice):
             return " revealed a vote for ", Choice(_text(name), choice), " in ", Quoted(_text(name))
         case secret.Invite(name, voters):

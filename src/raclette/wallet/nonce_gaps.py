@@ -7,19 +7,14 @@ from typing import Any
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.status_reasons import say_gap
 
 
 async def gap_before(client: RpcClient, pooled: Mapping[str, Any]) -> str | None:
     """Say which nonce keeps a pooled transaction, in JSON-RPC's format, out of blocks; None if none does."""
     if "input" not in pooled:
         return None
-    unused = await _first_unused(client, pooled["from"])
-    if int(pooled["nonce"], 16) <= unused:
-        return None
-    return (
-        f"it waits for an earlier transaction of the sender, with nonce {unused}, which the node lacks; "
-        "the sender's next transaction takes that nonce"
-    )
+    return say_gap(int(pooled["nonce"], 16), await _first_unused(client, pooled["from"]))
 
 
 async def released_by_next(client: RpcClient, sender: bytes) -> list[str]:

@@ -16,14 +16,10 @@ from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.rpc_errors import RpcError, refusing_malformed
+from raclette.wallet.status_reasons import say_removal
 from raclette.wallet.verification import read_bytes
 
 _OF_ACCOUNT = "raclette_removalsOf"
-_OBSTACLES = {
-    None: "it is not in the node's mempool",
-    "insufficient-funds": "the sender lacks the funds on this branch",
-    "unknown-output": "its coins are spent or do not exist on this branch",
-}
 
 
 class Heights(NamedTuple):
@@ -56,14 +52,7 @@ def show_depth(depth: int | None) -> str:
 
 async def explain(client: RpcClient, removal: Mapping[str, Any]) -> str:
     """Say what became of a removed transaction, and whether it can still be executed."""
-    cause, reason = f"its block {removal['block']:,} was replaced by another branch", removal["reason"]
-    if removal["pending"]:
-        gap = await gap_before(client, removal["transaction"])
-        return f"{cause}; {gap or 'it waits for a new block'}"
-    if reason == "nonce-too-low":
-        return f"{cause}, where another transaction of the sender has used its nonce"
-    obstacle = _OBSTACLES.get(reason, f"the ledger now refuses it ({reason})")
-    return f"{cause}, and {obstacle}; it can still be executed if that changes"
+    return say_removal(removal, await gap_before(client, removal["transaction"]) if removal["pending"] else None)
 
 
 async def removal_of(client: RpcClient, transaction_hash: str) -> dict[str, Any] | None:

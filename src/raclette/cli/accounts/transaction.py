@@ -27,6 +27,7 @@ from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.operations import capabilities_in
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
+from raclette.wallet.status_reasons import UNRECORDED
 
 # For examples: the first transaction of Ethereum.
 EXAMPLE_HASH = "0x5c504ed432cb51138bcf09aa5e8a410dd4a1e204ef84bfed1be16dfba1b22060"
@@ -110,7 +111,7 @@ async def _look_up(client: RpcClient, wanted: str) -> dict[str, Any]:
     if receipt["status"] == "0x1":
         return found | {"status": "final" if is_final else "included"}
     has_traces = offered is not None and CONTRACTS in offered
-    reason = await _traced_reason(client, wanted) if has_traces else "rejected by the ledger, which records no reason"
+    reason = await _traced_reason(client, wanted) if has_traces else UNRECORDED
     return found | {"status": "failed", "contract": None, "reason": reason}
 
 

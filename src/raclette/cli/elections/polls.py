@@ -317,9 +317,9 @@ def tally(
         return
     (result,) = results_of(found)
     results.print_result(result)
-    shown = ("phase", "height", "enrolled", "cast", "unrevealed", "final")
+    shown = ("phase", "height", "enrolled", "cast", "unrevealed")
     winners = ", ".join(found["winners"]) + " (tie)" * bool(result.tied)
-    print_pairs("", {key: found[key] for key in shown} | {"winners": winners or None})
+    print_pairs("", {key: found[key] for key in shown} | {"voting over": found["final"], "winners": winners or None})
     if ending is not None:
         console.print(str(ending), markup=False, soft_wrap=True)
     reader.print_block()

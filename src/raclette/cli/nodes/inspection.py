@@ -125,7 +125,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
         "term": term_in_figures(found["term"]) if found.get("term") else "",
         "role": ROLES.get(found["term"]["role"], "") if found.get("term") else "",
         "peers": f"{found['peers']:,}",
-        "mempool": f"{pool['pending'] + pool['queued']:,} pending",
+        "mempool": f"{pool['pending']:,} pending" + (f", {pool['queued']:,} queued" if pool["queued"] else ""),
         "backup": _backup_age(host["backup"]) if host.get("backup") else "",
         "rate": f"{rate:,.1f} transactions a second",
     }
@@ -283,9 +283,13 @@ def block(
     rpc: Rpc = DEFAULT_RPC,
     json: bool = Json,
 ) -> None:
-    """Show a block."""
+    """Show a block. One that is named by its hash and is not on the node's chain is marked as orphaned."""
     method, reference = _reference(which)
     found = ask(rpc, method, reference, False)
+    if found is not None and method == "eth_getBlockByHash":
+        chosen = ask(rpc, "eth_getBlockByNumber", found["number"], False)
+        if chosen is None or chosen["hash"] != found["hash"]:
+            found = {"orphaned": True, **found}
     if json:
         print_json(found)
     elif found is not None:

@@ -2,6 +2,7 @@
 
 from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
+from raclette.explorer.transaction_status import find_transaction
 from raclette.primitives.account_names import Meaning
 from raclette.primitives.spelling import bare
 
@@ -15,7 +16,7 @@ async def show(reader: Reader) -> PageContent:
     if digits.isascii() and digits.isdecimal() and len(digits) < 20:
         return PageContent("", moved=f"block/{int(digits)}")
     if (digest := as_bytes(typed, 32)) is not None:
-        kind = "tx" if reader.find_transaction(digest) else "block"
+        kind = "tx" if find_transaction(reader, digest) else "block"
         if kind == "block" and reader.view.header(digest) is None:
             raise NotFound(f"This node knows no block and no transaction {typed}.")
         return PageContent("", moved=f"{kind}/0x{digest.hex()}")

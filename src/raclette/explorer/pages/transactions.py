@@ -14,6 +14,7 @@ from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_rows import ROWS_A_PAGE, latest_rows, make_row
+from raclette.explorer.transaction_status import find_transaction
 from raclette.explorer.transaction_stories import call_of
 from raclette.explorer.transaction_summaries import is_letter, letter_bytes
 from raclette.ledgers.coins.script import owner_of
@@ -24,6 +25,8 @@ from raclette.rpc.lookup import has_contracts
 from raclette.rpc.methods.traces import trace_transaction
 from raclette.rpc.render import gas_used
 from raclette.rpc.traces.options import read_tracer
+from raclette.wallet.pruned_nodes import unless_pruned
+from raclette.wallet.status_reasons import UNRECORDED
 
 # Most blocks searched for one page of the list.
 BLOCKS_SEEN_MAX = 1_000
@@ -79,17 +82,16 @@ async def show_many(reader: Reader) -> PageContent:
 
 
 async def show_one(reader: Reader, name: str) -> PageContent:
-    """Show an included or pending transaction."""
+    """Show an included, pending or removed transaction."""
     digest = as_bytes(name, 32)
-    found = None if digest is None else reader.find_transaction(digest)
+    found = None if digest is None else find_transaction(reader, digest)
     if found is None:
-        raise NotFound(f"This node knows no transaction {name[:80]}.")
-    where = found if isinstance(found, Located) else None
-    transaction = found.transaction if isinstance(found, Located) else found
+        raise NotFound(f"This node knows no transaction {name[:80]}{unless_pruned(reader.view.first)}.")
+    transaction, where = found.transaction, found.where
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
     outcome = None if where is None else await _outcome(reader, where, transaction)
     asked = None if detail is None else await call_of(reader, detail)
-    ran = None if outcome is None else Outcome(outcome["succeeded"], outcome["gas"])
+    ran = None if outcome is None else outcome["ran"]
     values = {
         "transaction": transaction,
         "detail": detail,
@@ -100,6 +102,8 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "asked": None if asked is None else CalledFunction(asked.entry.name, values_of(asked)),
         "letter": letter_bytes(transaction) if is_letter(transaction) else None,
         "where": where,
+        "known": found,
+        "unrecorded": UNRECORDED,
         "is_final": where is not None and where.header.number <= reader.view.finalized.number,
         "outcome": outcome,
         "inside": await _inside(reader, transaction, outcome),
@@ -127,7 +131,7 @@ async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> 
     price = detail.price(where.header.base_fee) if isinstance(detail, EthereumTransaction) else 0
     events = [await read_event(reader, log) for log in receipt.logs[:EVENTS_SHOWN]]
     return {
-        "succeeded": receipt.succeeded,
+        "ran": Outcome.at(receipts, where.index),
         "gas": gas,
         "is_early": receipt.cumulative_gas - gas <= QUICK_GAS_BEFORE,
         "price": price,

@@ -421,7 +421,11 @@ def close(
 @examples("raclette election turnout board", "raclette election turnout board --csv turnout.csv")
 @one_line_errors
 def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json, csv: Csv = None) -> None:
-    """List who has voted, from the organiser's links. `raclette election tally` shows the numbers without them."""
+    """List who has voted, from the organiser's links. `raclette election tally` shows the numbers without them.
+
+    The weights add up to the election's: a valid link that the folder lacks has a row without a name, and a person
+    without a valid link has the weight 0.
+    """
     files = Desk(election, links, None, rpc, None).files(VOTER)
 
     async def work(client: RpcClient) -> tuple[dict[str, dict[str, Any]], dict[str, Any]]:
@@ -431,10 +435,14 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     roll, status = at_node(rpc, work)
     columns, rows = ("name", "email", "weight", "voted"), []
     for history in files.by_person().values():
-        voter = next((roll[account] for account in map(account_of, history) if account in roll), None)
-        rows.append((*history[-1].member[:3], voter and voter["ballots"] > 0))
-    if unknown := len(roll) - sum(row[-1] is not None for row in rows):
-        warn(f"enrolled links that are not in {files.folder}: {unknown}")
+        voter = next((roll.pop(account) for account in map(account_of, history) if account in roll), None)
+        name, email, weight = history[-1].member[:3]
+        rows.append((name, email, weight if voter else 0, voter and voter["ballots"] > 0))
+    if unlinked := sum(row[-1] is None for row in rows):
+        warn(f"people whose link was removed, replaced elsewhere or never enrolled, listed with weight 0: {unlinked}")
+    if roll:
+        warn(f"enrolled links that are not in {files.folder}, listed without a name: {len(roll)}")
+    rows += [("", "", voter["weight"], voter["ballots"] > 0) for voter in roll.values()]
     if csv is not None:
         write_file(csv, to_csv([columns, *rows], notes=lag_notes()), 0o600)
     if json:

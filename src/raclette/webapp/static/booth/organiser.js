@@ -187,8 +187,8 @@ export function manage(name, key) {
     search.hidden = roster.length <= ROWS;
     fill(invitations,
       !roster.length && !(unknown && isOpen(status)) && empty("file", t("No voters here"), isOpen(status) ? t("Add them from a spreadsheet. Each gets a personal link.") : t("This browser has no list.")),
-      unknown > 0 && isOpen(status) && banner("info", [t("This browser lacks the names of {count} voter.|This browser lacks the names of {count} voters.", { count: unknown }),
-        " ", t("To bring them back, add their mail-merge file.")]),
+      unknown > 0 && (isOpen(status) || roster.length > 0) && banner("info", [t("This browser lacks the names of {count} voter.|This browser lacks the names of {count} voters.", { count: unknown }),
+        " ", isOpen(status) && t("To bring them back, add their mail-merge file.")]),
       waiting > 0 && isOpen(status) && banner("warn", t("Saved here, but not valid yet: {count} link.|Saved here, but not valid yet: {count} links.", { count: waiting }), textButton(t("Finish"), finish)),
       h(".buttons", isOpen(status) && [h(linked.length ? "button.secondary" : "button.primary", { "data-key": "add", onclick: () => openVoterList(key, status, refresh, enrolled) }, t("Add voters")),
         linked.length > 0 && h("button.primary", { "data-key": "invite", onclick: openInvitations }, t("Get invitations"))],

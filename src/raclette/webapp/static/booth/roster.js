@@ -88,10 +88,14 @@ export function mailMerge(status, base, voters, enrolled, pin) {
   })]);
 }
 
-/** Return who has voted, as a table without links. */
+/** Return who has voted, as a table without links. A valid link that none of the `voters` has gets a row without a name. */
 export function turnoutTable(voters, enrolled) {
-  return formatTable([["name", "email", "weight", "voted"], ...voters.map(voter => {
-    const { weight, ballots } = enrolled.get(validLink(voter, enrolled).account);
-    return [voter.name, voter.email, weight, ballots ? "yes" : "no"];
-  }), ...noteRows(4)]);
+  const holders = new Map();
+  for (const voter of voters) holders.set(validLink(voter, enrolled).account, voter);
+  const rows = [["name", "email", "weight", "voted"]];
+  for (const account of new Set([...holders.keys(), ...enrolled.keys()])) {
+    const { name = "", email = "" } = holders.get(account) ?? {}, { weight, ballots } = enrolled.get(account);
+    rows.push([name, email, weight, ballots ? "yes" : "no"]);
+  }
+  return formatTable([...rows, ...noteRows(4)]);
 }
