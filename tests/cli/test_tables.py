@@ -16,6 +16,8 @@ from raclette.deploy.host_lists import ListedHost, hosts_in
 from raclette.lab.scenario import scenario_from
 from raclette.lab.scenario.latency_files import latencies_in
 from raclette.live.open_database import load_genesis
+from raclette.primitives.amounts import format_amount
+from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.tables import Reading
@@ -227,6 +229,37 @@ def test_hosts_are_the_listed_machines_with_their_logins(text: str, hosts: list[
 def test_unclear_table_is_refused_with_the_cause(parse: Callable[[str], object], text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         parse(text)
+
+
+def balances(delimiter: str, *cells: str, header: str = "balance (coins)", decimals: int | None = None) -> list[str]:
+    rows = [("address", header), *zip((A, B, C), cells, strict=False)]
+    text = "".join(f'{owner}{delimiter}"{cell}"\n' for owner, cell in rows)
+    found = accounts_listed(text, currency=None if decimals is None else Currency("Taler", "T", decimals))
+    return [format_amount(int(entry["balance"])) for _, entry in found.items] + found.summary[-1:]
+
+
+@pytest.mark.parametrize("delimiter", ",;\t")
+def test_amount_with_two_readings_is_refused_unless_its_column_or_currency_has_one(delimiter: str) -> None:
+    for cell, both in (("12.500", "12.5 or 12500"), ("1,125 coins", "1.1250 or 1125"), ("12.000", "12 or 12000")):
+        for decimals in (None, 2, 3):
+            with pytest.raises(ConfigError, match=f"line 3: .*accepted: {both},"):
+                balances(delimiter, "150", cell, decimals=decimals)
+    with pytest.raises(ConfigError, match=r"12\.5 or 12500"):
+        balances(delimiter, "12.500", "1,25")
+    assert balances(delimiter, "12.500", "2.5") == ["12.5", "2.5", "total of 2 rows: 15 coins"]
+    assert balances(delimiter, "0.500", "1234.500")[:2] == ["0.5", "1234.5"]
+    assert balances(delimiter, "12.500", "1.000", decimals=3) == ["12.5", "1", "total of 2 rows: 13.500 T"]
+
+
+@pytest.mark.parametrize("header", ["balance (Taler)", "balance (T)", "balance", "balance (coins)"])
+def test_table_of_a_currency_names_it_or_no_unit(header: str) -> None:
+    assert balances(",", "2.50", "1 T", "3 Taler", header=header, decimals=2)[:3] == ["2.5", "1", "3"]
+
+
+def test_three_decimals_stay_accepted_in_number_cells_and_latencies(tmp_path: Path) -> None:
+    ((_, entry),) = read_table(saved(tmp_path, [["address", "coins"], [A, 1.125]], "xlsx"), accounts_listed).items
+    assert format_amount(int(entry["balance"])) == "1.125"
+    assert latencies_in("from,to,latency (ms)\nx,x,12.500\n").items == [("x", "x", 12_500_000)]
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,9 @@ T = TypeVar("T")
 
 # Items, columns or line numbers that a summary lists.
 _SHOWN_MAX = 3
+# A number with a point or comma, and one where that may also separate thousands; each may have a unit.
+_WITH_MARK = re.compile(r"\+?\d*(?P<mark>[.,])(?P<part>\d+)[^\d.,]*")
+_TWO_READINGS = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<part>\d{3})[^\d.,]*")
 _NAMES_SHOWN_MAX = 12
 # Rows among which the header is searched.
 _HEAD_ROWS = 12
@@ -67,6 +70,8 @@ class Table:
     delimiter: str
     notes: list[str]
     used: set[int] = field(default_factory=set)
+    # By column, the decimal marks that its amounts prove.
+    _marks: dict[int, set[str]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def names(self) -> list[str]:
@@ -118,11 +123,35 @@ class Table:
 
     def number(self, row: Row, column: int, unit: str) -> str:
         """Return a cell's number with its own unit, else with `unit`. Raises TextError if either is ambiguous."""
+        if self.delimiter == ";":
+            self._require_one_reading(row, column, ())
+        return self._with_unit(row, column, unit)
+
+    def amount(self, row: Row, column: int, unit: str, decimals: int | None = None) -> str:
+        """Return money as `number` does, but refuse 12.500 between any separators unless its column explains it.
+
+        Another cell explains it if its mark can only be a decimal one. So do three decimals in all cells, if these are
+        the `decimals` of the currency.
+        """
+        if column not in self._marks:
+            cells = [one.at(column) for one in self.rows]
+            found = [one for one in map(_WITH_MARK.fullmatch, cells) if one is not None]
+            is_regular = len(found) == len(cells) and all(len(one["part"]) == decimals for one in found)
+            self._marks[column] = {one["mark"] for one in found if is_regular or not _TWO_READINGS.fullmatch(one[0])}
+        self._require_one_reading(row, column, self._marks[column])
+        return self._with_unit(row, column, unit)
+
+    def _require_one_reading(self, row: Row, column: int, decimal_marks: Collection[str]) -> None:
+        text = self.cell(row, column)
+        if (found := _TWO_READINGS.fullmatch(text)) and found["mark"] not in decimal_marks:
+            whole, part = found["whole"], found["part"]
+            fraction = f"{whole}.{part.rstrip('0') if part.endswith('0') else f'{part}0'}".removesuffix(".")
+            said = f"{quoted(text)} may have a decimal or a thousands point"
+            raise TextError(f"{said}; accepted: {fraction} or {whole}{part}, whichever is meant", row.line)
+
+    def _with_unit(self, row: Row, column: int, unit: str) -> str:
         text = self.cell(row, column)
         if self.delimiter == ";":  # as spreadsheets write it where decimals follow a comma
-            if re.fullmatch(r"[1-9]\d{0,2}[.,]\d{3}[^\d.,]*", text):
-                said = f"{quoted(text)} may have a decimal or a thousands point; remove it or add a 0"
-                raise TextError(said, row.line)
             text = re.sub(r"^(\d+),(\d+[^\d.,]*)$", r"\1.\2", text)
         if text[-1].isalpha():
             return text

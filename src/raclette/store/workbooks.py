@@ -156,5 +156,7 @@ def _text_of(cell: Any, source: Any) -> str:
     if isinstance(value, datetime):
         return value.isoformat(" ", "seconds").removesuffix(" 00:00:00")
     if isinstance(value, (int, float)) and not isinstance(value, bool):
-        return format(Decimal(f"{value:.15g}"), "f") if abs(value) < _EXACT_END else f"{value:.14e}"
+        text = format(Decimal(f"{value:.15g}"), "f") if abs(value) < _EXACT_END else f"{value:.14e}"
+        # A number cell has one reading, but its three decimals would look like thousands.
+        return f"{text}0" if abs(value) >= 1 and len(text.partition(".")[2]) == 3 else text
     return " ".join(unescape(str(value)).split())

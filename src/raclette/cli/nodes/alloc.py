@@ -23,6 +23,7 @@ from raclette.ledgers.coins.records import output_in
 from raclette.ledgers.coins.script import lock_to, owner_of
 from raclette.ledgers.traits import OUTPUTS, STAMPS, has_own_entries
 from raclette.live.transport.genesis_source import GENESIS_BYTES_MAX
+from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError, StoreDamaged
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.tables import listing
@@ -54,14 +55,20 @@ def alloc(
         console.out(json_module.dumps(found, indent=1), highlight=False)
 
 
-def read_alloc(path: Path, ledger: str, cap: int | None, parameters: Mapping[str, Any] | None = None) -> dict[str, Any]:
+def read_alloc(
+    path: Path,
+    ledger: str,
+    cap: int | None,
+    parameters: Mapping[str, Any] | None = None,
+    currency: Currency | None = None,
+) -> dict[str, Any]:
     """Read the file or data folder of `--alloc` for this ledger, and print its summary. Raises ConfigError."""
     if path.is_dir():
         state, notes = _exported(path, None, None)
         found = accounts_of(state, cap)
         tell_summary([f"{path}: {found.summary[0]}", *(f"  {line}" for line in (*found.summary[1:], *notes))])
     else:
-        found = read_table(path, partial(accounts_listed, cap=cap))
+        found = read_table(path, partial(accounts_listed, cap=cap, currency=currency))
         tell_summary(found.summary)
     accounts = dict(found.items)
     contracts = [owner for owner, entry in accounts.items() if "code" in entry or "storage" in entry]

@@ -222,7 +222,8 @@ def network(
         founding,
     )
     if alloc is not None:
-        plan = replace(plan, alloc=read_alloc(alloc, ledger, alloc_cap and alloc_cap * ETHER, plan.ledger_parameters))
+        cap, own = alloc_cap and alloc_cap * ETHER, founding and founding.settings.currency
+        plan = replace(plan, alloc=read_alloc(alloc, ledger, cap, plan.ledger_parameters, own))
     newcomer = Machine("0.0.0.0", plan.peer_port, plan.rpc_port)
     add_files = partial(
         write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts, newcomer=newcomer
