@@ -39,6 +39,7 @@ from raclette.chain.trie.bulk import nodes_of_rows, root_of_nodes, root_of_state
 from raclette.engine.effects import ARCHIVE
 from raclette.exams.store import batch_of
 from raclette.live import backup
+from raclette.live.faucet.grants import Grant, GrantBook
 from raclette.live.folder_metadata import BACKUP_FILE, last_backup
 from raclette.live.open_database import FILE_KEY, open_origin
 from raclette.live.replaced_backups import Extent, loses_history
@@ -97,7 +98,8 @@ def refused(shell: Shell, code: int = 3) -> str:
 
 def test_restore_reads_format_1_and_says_what_is_forgotten(shell: Shell) -> None:
     found = shell(*RESTORE, "--json").json
-    assert (found["head"], found["final"], found["proven"], len(found["warnings"])) == (3, 3, 3, 2)
+    assert (found["head"], found["final"], found["proven"], len(found["warnings"])) == (3, 3, 3, 3)
+    assert "has no faucet's grants" in found["warnings"][2]
     assert "transfers by contracts" in found["warnings"][1]
     assert shell("db", "check", "new", "--json").json["chain_verified"]
     assert "has forgotten how" in shell("db", "restore", "chain.backup", "third").err
@@ -107,13 +109,27 @@ def test_backup_has_the_chain_and_its_format_but_no_votes_or_key(shell: Shell, m
     monkeypatch.setattr(row_file, "FRAME_BYTES", 100)
     put({(Table.META, FORMAT_KEY): (3).to_bytes(4), (Table.CONSENSUS, terms.TERMS_BEGUN): b"\x01"})
     chain = rows_of("data")
-    put({(table, b"faucet/vote"): b"own" for table in (Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.META)})
+    put({(table, b"other/vote"): b"own" for table in (Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.META)})
     assert shell("db", "backup", "data", "chain.backup", "--json").json["database_format"] == 3
     assert Path("chain.backup").stat().st_mode & 0o777 == 0o600
     assert shell(*RESTORE).code == 0
     restored, salt = rows_of("new"), (Table.META, b"node/record-lost")
     assert restored.pop(salt) != chain.pop(salt)
     assert restored == chain
+
+
+def test_restored_faucet_has_its_grants(shell: Shell) -> None:
+    grant = Grant(5, PLAIN, 25, "192.0.2.0/24", b"signed")
+    put({(Table.META, b"faucet/" + bytes(32)): grant.encode()})
+    assert shell("db", "backup", "data", "chain.backup", "--json").json["grants"] == 1
+    assert "faucet" not in shell("db", "restore", "chain.backup", "second").err
+    with closing(open_existing("second/db")[0]) as store:
+        assert GrantBook(store).get(bytes(32)) == grant
+    rewrite({(Table.META, b"faucet/" + bytes(32)): b"damaged"})
+    assert "forged, or made from a damaged database" in refused(shell)
+    rewrite({(Table.META, b"faucet/" + bytes(32)): None})
+    Path("node.toml").write_text('[faucet]\nkey_file = "faucet.key"\n')
+    assert "has a faucet, but the backup has no grants" in shell(*RESTORE).err
 
 
 def test_only_records_without_promises_are_in_backups() -> None:

@@ -20,12 +20,13 @@ from raclette.chain.archive import (
     Archive,
     read_kept,
 )
+from raclette.chain.state import end_of
 from raclette.live.database_swap import finish_swap
 from raclette.live.folder_metadata import note_backup
 from raclette.live.open_database import FILE_KEY
 from raclette.live.replaced_backups import check_replaced
 from raclette.live.server_copies import begin_series
-from raclette.node.backup_rows import belongs
+from raclette.node.backup_rows import GRANTS, belongs
 from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.primitives.errors import StoreRefused
@@ -72,6 +73,8 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
             "head": head.number,
             "final": final.number,
             "final_hash": f"0x{final.hash.hex()}",
+            # Backups of releases up to 0.22 lack this key, and the rows that it counts.
+            "grants": sum(1 for _ in store.scan(Table.META, GRANTS, end_of(GRANTS))),
         }
         kept = write_row_file(file, store, manifest, _rows(store, progress))
     note_backup(database)

@@ -9,9 +9,11 @@ from raclette.store.contract import Table
 
 # The real host's rows on genesis (`live/open_database.py`).
 _OF_GENESIS = b"live/genesis-file", b"live/genesis-header"
+# The grants of the real host's faucet (`live/faucet/grants.py`), whose payments the chain has.
+GRANTS = b"faucet/"
 # The key prefixes that a backup has of these tables; see `belongs` for the others.
 _PARTS: dict[Table, tuple[bytes, ...]] = {
-    Table.META: (b"store/", b"chain/", TREE_PREFIX, *_OF_GENESIS, REACHED_KEY, WEIGHT_KEY),
+    Table.META: (b"store/", b"chain/", TREE_PREFIX, *_OF_GENESIS, REACHED_KEY, WEIGHT_KEY, GRANTS),
     Table.OUTBOX: (),
     Table.PEERS: (),
 }

@@ -29,6 +29,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.traits import CONTRACTS
 from raclette.live.backup import KIND, explained, load_rows, restoring, write_backup, write_row_file
+from raclette.live.faucet.grants import GrantBook
 from raclette.live.resets import stored_resets, write_reset
 from raclette.node.database_check import CheckedChain, examine
 from raclette.node.snapshot import Moment
@@ -48,6 +49,7 @@ FORGOTTEN = (
     "and does not sign. When it runs, `raclette status` names the command that gives it its vote back. "
     "See `raclette docs backup-and-upgrade`."
 )
+_PAYS_AGAIN = "A faucet of this node would pay earlier requests again, and its limits begin anew."
 
 
 @examples("raclette db backup ~/.raclette/alice alice.backup", "raclette db backup data chain.backup --json")
@@ -108,13 +110,18 @@ def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int
                 f"{file}: has database format {needed!r:.20}; this version reads up to {FORMAT_VERSION}: "
                 "install a newer one"
             )
-        with restoring(data_dir, settings_nearby(data_dir / "db").storage.options()) as store:
+        settings = settings_nearby(data_dir / "db")
+        with restoring(data_dir, settings.storage.options()) as store:
             bar = progress.add_task("reading bytes", total=file.stat().st_size)
             rows = load_rows(reader, store, lambda done: progress.update(bar, completed=done))
             progress.remove_task(bar)
             subject = _verified(file, store, genesis, rows, jobs, progress)
             found, resets = _describe(subject), _new_resets(file, subject, data_dir)
             found["warnings"] += _omitted_resets(subject, data_dir)
+            if "grants" not in reader.manifest:
+                found["warnings"].append(f"A backup of release 0.22 or earlier has no faucet's grants. {_PAYS_AGAIN}")
+            elif settings.faucet.key_file is not None and not len(GrantBook(store)):
+                found["warnings"].append(f"This node has a faucet, but the backup has no grants. {_PAYS_AGAIN}")
     for reset in resets:
         written = write_reset(data_dir, subject.chain.genesis.hash, reset)
         found["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
@@ -181,6 +188,7 @@ def _verified(
         open_chain = partial(open_checked, genesis=_genesis_of(file, store, given))
         plan = plan_check(store, open_chain, rows, jobs, progress)
         subject = open_chain(store)
+        GrantBook(store)  # a damaged grant would keep the node from starting
         _refuse_later_rules(file, subject)
         with closing(examine(subject, plan=plan)) as problems:
             problem = next(problems, None)

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
+from raclette.node.backup_rows import GRANTS
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import sha256
@@ -13,7 +14,6 @@ from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 from raclette.primitives.units import HOUR, MINUTE
 from raclette.store.contract import Batch, Store, Table
 
-_PREFIX = b"faucet/"
 DAY = 24 * HOUR
 # How long a grant is remembered: what an address had before that is forgotten, and so is its request.
 REMEMBERED = 30 * DAY
@@ -83,9 +83,9 @@ class GrantBook:
         """Load the stored grants. Raises StoreDamaged."""
         self._store = store
         found = []
-        for key, value in store.scan(Table.META, _PREFIX, _PREFIX + b"\xff" * 33):
+        for key, value in store.scan(Table.META, GRANTS, GRANTS + b"\xff" * 33):
             try:
-                found.append((key.removeprefix(_PREFIX), Grant.decode(value)))
+                found.append((key.removeprefix(GRANTS), Grant.decode(value)))
             except DecodeError as error:
                 raise StoreDamaged(f"table meta, key {key.hex()}: {error}") from error
         # Oldest first.
@@ -114,17 +114,17 @@ class GrantBook:
             by_size = sorted(self._grants, key=lambda one: (self._grants[one].amount, self._grants[one].at, one))
             for least in by_size[: 1 + GRANTS_MAX // LEAVING_PART]:
                 self._remove(least)
-                batch.delete(Table.META, _PREFIX + least)
+                batch.delete(Table.META, GRANTS + least)
         self._grants[request] = grant
         self._count(grant, 1)
-        batch.put(Table.META, _PREFIX + request, grant.encode())
+        batch.put(Table.META, GRANTS + request, grant.encode())
         self._store.write(batch)
 
     def forget(self, request: bytes) -> None:
         """Remove a grant that was not paid."""
         self._remove(request)
         batch = Batch()
-        batch.delete(Table.META, _PREFIX + request)
+        batch.delete(Table.META, GRANTS + request)
         self._store.write(batch)
 
     def bound(self, now: int) -> None:
@@ -137,7 +137,7 @@ class GrantBook:
         batch = Batch()
         for old in list(takewhile(lambda key: self._grants[key].at < time, self._grants)):
             self._remove(old)
-            batch.delete(Table.META, _PREFIX + old)
+            batch.delete(Table.META, GRANTS + old)
         if batch.operations:
             self._store.write(batch)
 
