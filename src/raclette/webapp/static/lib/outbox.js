@@ -31,6 +31,8 @@ import { signTransaction } from "./transactions.js";
  * @property {import("./consent.js").Consent} [consent]
  * @property {boolean} [isUnsent] Removed by the tab that first sends the bytes: see `hasNeverLeft`.
  * @property {boolean} [replacesUnseen] Whether it is a ballot that would replace one which its voter had not seen.
+ * @property {boolean} [isBehindGap] Whether the node lacks a transaction with an earlier nonce, as after a fork.
+ * @property {boolean} [fillsGap] Whether its sender has cancelled it after reading what filling that gap releases.
  * @property {State} [state]
  * @property {number} [block]
  * @property {string} [problem]
@@ -177,7 +179,7 @@ export function cancel(record) {
     storage.save(cancellationKey(record), state);
   }
   if (state === "cancelled") storage.remove(keyOf(record));
-  else update(record, { state });
+  else update(record, { state, fillsGap: record.isBehindGap });
   return state;
 }
 
@@ -194,14 +196,17 @@ export function discard(record) {
 }
 
 /**
- * Submit an empty payment to the sender with the nonce of a cancelled record. A repeated call is harmless.
+ * Submit an empty payment to the sender with the nonce of a cancelled record, or first with a missing earlier one.
+ * A repeated call is harmless.
  * @param {Key} key
  * @param {Outgoing} record
  */
-export async function useUpNonce(key, { nonce, genesisHash }) {
+export async function useUpNonce(key, record) {
   const chain = await chainInfo();
-  if (chain.horizon?.behind) return; // the record stays "cancelling"
-  if (chain.genesisHash !== genesisHash || (await nonceAt(key.address, "latest")) !== nonce) return;
+  if (chain.horizon?.behind || chain.genesisHash !== record.genesisHash) return; // the record stays "cancelling"
+  const fills = record.isBehindGap && record.fillsGap;
+  const nonce = await nonceAt(key.address, fills ? "pending" : "latest");
+  if (fills ? nonce >= record.nonce : nonce !== record.nonce) return;
   try {
     const { raw } = await sign(key, {
       chainId: chain.chainId,
@@ -239,7 +244,7 @@ export async function settle(record) {
     const changes = await lookUp(record);
     found = { ...record, ...changes };
     if (SETTLED.includes(found.state ?? "")) storage.remove(keyOf(record));
-    else if (found.state !== record.state) update(record, changes);
+    else if (found.state !== record.state || found.isBehindGap !== record.isBehindGap) update(record, changes);
   } catch {
     // The next call tries again.
   }
@@ -273,7 +278,10 @@ async function lookUp(record, refusal) {
   }
   if (used <= record.nonce) {
     const isPooled = Boolean(await asked.pooled);
-    if (!refusal || isPooled) return submit(record, chain.time, isPooled);
+    if (!refusal || isPooled) {
+      const isBehindGap = used < record.nonce && (await nonceAt(record.from, "pending")) < record.nonce;
+      return { isBehindGap: isBehindGap || undefined, ...(await submit(record, chain.time, isPooled)) };
+    }
     discard(record); // or another tab would send what this one calls refused
     return refusal;
   }

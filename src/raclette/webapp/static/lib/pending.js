@@ -21,8 +21,19 @@ const KEEP_OPEN = t(
   "Keep this page open. If the connection is lost or the page reloads, it keeps trying for five minutes, and then asks you. It never sends twice.",
 );
 
+/** @type {(act: Act) => boolean} */
+const asksToFill = ({ record, cancel }) => Boolean(cancel && record.isBehindGap && !record.fillsGap);
+
 /** @param {Act} act */
-function sentenceOf({ record: { state, consent, replacesUnseen }, title }) {
+function sentenceOf(act) {
+  const { state, consent, replacesUnseen } = act.record;
+  const { title } = act;
+  if (asksToFill(act)) {
+    return t(
+      "{title} waits behind an earlier transaction that the chain has lost. Cancel fills that gap with empty payments, which releases this and every later waiting transaction: they may then go through.",
+      { title },
+    );
+  }
   if (state === "cancelling") {
     return t(
       "{title} is being cancelled. It may have reached the node, so it can still go through: wait before you pay in another way. On a chain with fees, cancelling costs one.",
@@ -50,12 +61,12 @@ export function choicesOf(act) {
   /** @type {(label: string, onclick?: () => unknown) => unknown} */
   const button = (label, onclick) => onclick && h("button.link", { onclick, "data-key": `${label} ${hash}` }, label);
   const cancel = button(t("Cancel"), act.cancel);
-  if (state !== "held") return state === "waiting" && cancel;
+  if (state !== "held") return (state === "waiting" || asksToFill(act)) && cancel;
   return h(".stack.tight", button(t("Send now"), act.send), button(t("Discard"), act.discard), cancel);
 }
 
 /** @param {Act} act */
-const isStopped = ({ record }) => record.state === "held" || record.state === "cancelling";
+const isStopped = act => ["held", "cancelling"].includes(act.record.state ?? "") || asksToFill(act);
 
 /**
  * Return an act's state as a banner, to stand beside other content.

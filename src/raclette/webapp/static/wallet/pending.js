@@ -65,7 +65,8 @@ export const unsentBanners = addresses =>
 export function pendingBanners() {
   const { path, argument } = openedLink();
   /** @param {Outgoing} record */
-  const isBubble = ({ to, state }) => path === "chat" && argument === to && state === "waiting" && !session.outage;
+  const isBubble = ({ to, state, isBehindGap }) =>
+    path === "chat" && argument === to && state === "waiting" && !isBehindGap && !session.outage;
   return unsettled(session.key.address)
     .filter(record => ["waiting", "held", "cancelling"].includes(record.state ?? "") && !isBubble(record))
     .map(record => pendingBanner(actOf(record)));
