@@ -363,3 +363,10 @@ def test_a_ledger_without_accounts_has_no_faucet() -> None:
     town.ledger.name = "poll"
     with pytest.raises(ConfigError, match="no accounts to fund; accepted: bank, coins"):
         town.opened()
+
+
+def test_requests_that_look_equal_are_paid_once(town: Town) -> None:
+    faucet = town.opened()
+    for request in ("May\r", "May", " May"):
+        run(faucet.give(NEWCOMERS[0], ETHER, request=request))
+    assert town.balance(NEWCOMERS[0]) == ETHER

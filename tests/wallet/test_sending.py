@@ -174,6 +174,46 @@ def test_repeated_command_sends_once(command: str, named: tuple[str, ...], shell
     assert mine(prepared) == 0
 
 
+EQUAL_IDS = ("März 1", "März 1\r", " März 1\t", "\ufeffMärz\u00a01", "Ma\u0308rz 1", "Mä\u200b\u00adrz 1")
+
+
+@pytest.mark.parametrize("first", EQUAL_IDS)
+@pytest.mark.parametrize("is_old", [False, True], ids=["today", "0.22"])
+def test_ids_that_look_equal_pay_once(first: str, is_old: bool, shell: Shell, monkeypatch) -> None:
+    with node(shell, "bank", MiningBackend):
+        with monkeypatch.context() as patch:
+            if is_old:  # it named the record by the id as given
+                patch.setattr(send_records, "id_key", str)
+            sent = shell(*PAY, "--id", first, "--json").json
+        for spelling in EQUAL_IDS:
+            assert shell(*PAY, "--id", spelling, "--json").json == sent | {"sent_before": True, "id": spelling}
+        for other in ("märz 1", "März1", "März 1."):
+            assert "sent_before" not in shell(*PAY, "--id", other, "--json").json
+        assert paid(shell) == 20
+
+
+def test_two_records_of_0_22_whose_ids_look_equal_stay_apart(shell: Shell, monkeypatch) -> None:
+    rows = (("5wei", "a\r"), ("6wei", "a "))
+    with node(shell, "bank", MiningBackend):
+        with monkeypatch.context() as patch:
+            patch.setattr(send_records, "id_key", str)
+            assert [shell("send", SHOP, amount, "--id", name).code for amount, name in rows] == [0, 0]
+        assert all(shell("send", SHOP, amount, "--id", name, "--json").json["sent_before"] for amount, name in rows)
+        assert paid(shell) == 11
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins"])
+def test_refusal_of_a_used_id_says_what_it_has_paid(ledger: str, shell: Shell) -> None:
+    with node(shell, ledger) as world:
+        sent = shell("send", SHOP, "9", "--id", "rent", "--json").json["hash"]
+        other = ("send", SHOP, "8", "--id", "rent")
+        assert f"{sent}, which is pending and will pay 9 to {SHOP}" in shell.refusal(REFUSED, *other).lower()
+        mine(world)
+        assert f"{sent}, which has paid 9 to {SHOP} in block 1" in shell.refusal(REFUSED, *other).lower()
+    with node(shell, ledger):
+        assert f"{sent}, which this node lacks and which may have been paid" in shell.refusal(REFUSED, *other)
+
+
 @pytest.mark.parametrize("command", SIGNING)
 @pytest.mark.parametrize("is_executed", [False, True], ids=["pending", "executed"])
 def test_command_behind_a_repeating_proxy_sends_once(

@@ -33,7 +33,7 @@ from raclette.wallet.nonce_gaps import released_by_next
 from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
 from raclette.wallet.pins import Pins, parse_fingerprint
 from raclette.wallet.rpc_errors import RpcError, Unreachable
-from raclette.wallet.send_records import Record
+from raclette.wallet.send_records import IdTaken, Record
 from raclette.wallet.sending import Keeper, Step, request_of, send_once
 
 R = TypeVar("R")
@@ -101,6 +101,10 @@ class Sender:
                     may_be_new=not prompts.is_terminal(),
                     refuses_pending=asks,
                 )
+            except IdTaken as taken:
+                from raclette.wallet.used_ids import sent_before  # loads the treasury's modules
+
+                results = await sent_before(client, request, taken, len(steps))
             except (RpcError, Refused, Unreachable):
                 if len(steps) > 1 and (count := len(record.transactions)):
                     warn(f"{count} of {len(steps)} transactions are sent; the same command continues")

@@ -13,6 +13,8 @@ _UNSEEN = (
     "\u2028\u2029\u202f\u205f\u3000"
     "\u200b\u200c\u200d\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\ufeff"
 )
+# Invisible characters that are no control or format characters: the grapheme joiner, fillers and variation selectors.
+_BLANK = re.compile("[\u034f\u115f\u1160\u180b-\u180f\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]")
 # What names in a wallet and in a chain's directory are made of.
 NAME_LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789-"
 NAME_MAX = 32
@@ -97,6 +99,16 @@ def bare(text: str) -> str:
 def same_text(text: str) -> str:
     """Return the stripped NFC form, so that typed text equals that from PDFs and macOS file names."""
     return unicodedata.normalize("NFC", bare(text))
+
+
+def id_key(text: str) -> str:
+    """Return the form in which typed ids against repetition are compared: ids that look equal have the same.
+
+    Surrounding spaces, invisible characters, the kind of a space and Unicode forms do not count. Letter case does.
+    """
+    spaced = (" " if letter.isspace() else letter for letter in text)
+    seen = (one for one in spaced if unicodedata.category(one) not in ("Cc", "Cf") and not _BLANK.match(one))
+    return same_text("".join(seen))
 
 
 # Digits of the node id that a peer appends to its name if that is taken at the tracker.

@@ -99,7 +99,7 @@ async def send_once(
         if earlier is not None and await is_known(client, earlier):
             Keeper(record, step, again).keep(earlier)
     is_named = record.name is not None
-    found = {step: await _in_block(client, sent) for step, sent in record.transactions.items()}
+    found = {step: await in_block(client, sent) for step, sent in record.transactions.items()}
     if may_be_new and record.is_old and not is_named and len(found) == len(steps) and all(found.values()):
         record.drop(*found)
         found = {}
@@ -127,7 +127,7 @@ async def is_known(client: RpcClient, sent: Sent) -> bool:
     return await client.call("eth_getTransactionByHash", sent["hash"]) is not None
 
 
-async def _in_block(client: RpcClient, sent: dict[str, Any]) -> dict[str, Any] | None:
+async def in_block(client: RpcClient, sent: dict[str, Any]) -> dict[str, Any] | None:
     """Return the outcome of an earlier attempt's transaction, or None if the node's chain does not contain it."""
     receipt = await client.call("eth_getTransactionReceipt", sent["hash"])
     if receipt is None:
@@ -165,7 +165,7 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
                 raise Refused("outcome-unknown", said) from None
         else:
             return sent
-    found = await _in_block(client, sent)
+    found = await in_block(client, sent)
     if found is None and refuses_pending:
         raise AlreadyPending(sent["hash"])
     return found or sent
@@ -244,7 +244,7 @@ async def _settle(client: RpcClient, record: Record, results: dict[int, dict[str
                 results[step] = unconfirmed | {"waits": hung, "unanswered": True}
             return
         height = int(status["finalized"]["number"])
-        seen = {step: one if "block" in one else await _in_block(client, one) for step, one in results.items()}
+        seen = {step: one if "block" in one else await in_block(client, one) for step, one in results.items()}
     except (RpcError, Unreachable):
         height, seen = 0, {}
     final = {step for step, one in seen.items() if one is not None and one["block"] <= height}

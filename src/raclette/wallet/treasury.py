@@ -17,7 +17,7 @@ from raclette.ledgers.community.treasury.queries import PAGE
 from raclette.ledgers.traits import TREASURY
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Refused
-from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import operations
 from raclette.wallet.chain_facts import height_of
@@ -82,6 +82,14 @@ async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
     if not isinstance(found, dict) or found.get("address") != asked:
         raise FalseAnswer("the query member", f"it does not describe {asked}")
     return found
+
+
+async def successors_of(client: RpcClient, account: bytes) -> list[bytes]:
+    """Return the keys to which recoveries have moved an account, in order."""
+    found = [account]
+    while len(found) <= RECOVERIES_MAX and (successor := (await read_member(client, found[-1]))["successor"]):
+        found.append(parse_address(successor))
+    return found[1:]
 
 
 async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[str, str | None]:

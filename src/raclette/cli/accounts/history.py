@@ -69,6 +69,7 @@ def history(
         address = (await names_at(client, Wallet(wallet)).resolve(name)).address
         entries = await read_entries(client, address)
         if await currency_of(client) is not None:
+            await _warn_if_retired(client, address)
             entries = await _across_recoveries(client, entries)
         await _add_depths(client, entries)
         removed = [_note(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
@@ -96,7 +97,8 @@ def history(
         console.print("no transactions")
     else:
         units = at_node(rpc, lambda client: _units_in(client, entries))
-        rows = [_row(entry, currency, units, period.zone) for entry in reversed(entries)]
+        shown = [entry for entry in entries if entry["kind"] != "fee" or int(entry["amount"])] or entries
+        rows = [_row(entry, currency, units, period.zone) for entry in reversed(shown)]
         columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")
         print_rows(columns, rows, numbers=("block", "amount", "depth"))
 
@@ -118,6 +120,14 @@ def _note(notice: Notice) -> dict[str, Any]:
     removal = notice.removal
     entry = note_entry(notice.text, removal["block"], removal["time"])
     return entry | {"final": False, "depth": None, "removed": removal["transaction"]["hash"]}
+
+
+async def _warn_if_retired(client: RpcClient, address: bytes) -> None:
+    from raclette.wallet.treasury import successors_of
+
+    if later := await successors_of(client, address):
+        said = f"{checksum_address(address)} is retired, so this history ends at its recovery"
+        tell_summary([f"{said}; the whole history is that of {checksum_address(later[-1])}."])
 
 
 async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:

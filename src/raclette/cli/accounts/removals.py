@@ -5,19 +5,16 @@ from typing import Any, NamedTuple
 
 from raclette.cli.names import names_at
 from raclette.cli.summaries import tell_summary
-from raclette.ledgers.traits import OUTPUTS
 from raclette.primitives.currency import show_money
-from raclette.primitives.errors import DecodeError, Refused
-from raclette.primitives.keys import checksum_address, parse_address
-from raclette.wallet import operations
+from raclette.primitives.keys import checksum_address
 from raclette.wallet.chain_facts import height_of, status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.nonce_gaps import gap_before
-from raclette.wallet.rpc_errors import RpcError, refusing_malformed
+from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.signed_payments import payments_in
 from raclette.wallet.status_reasons import say_removal
-from raclette.wallet.verification import read_bytes
 
 _OF_ACCOUNT = "raclette_removalsOf"
 
@@ -77,7 +74,7 @@ async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[
     for removal in answer["removals"]:
         payments = [
             f"{await label(payer)} to {await label(payee)}, {show_money(wei, currency)}"
-            for payer, payee, wei in await _payments(client, removal["transaction"])
+            for payer, payee, wei in await payments_in(client, removal["transaction"], _OF_ACCOUNT)
             if address in (payer, payee)
         ]
         what = removal["transaction"]["hash"] + (f" ({'; '.join(payments)})" if payments else "")
@@ -95,19 +92,3 @@ async def _ask(client: RpcClient, method: str, subject: str) -> dict[str, Any] |
             tell_summary([f"This node does not report payments that a fork has removed: {cause}."])
         return None
     return answer
-
-
-async def _payments(client: RpcClient, sent: Mapping[str, Any]) -> list[tuple[bytes, bytes, int]]:
-    """Return payer, payee and wei of each payment that a transaction's signature covers, without change."""
-    from raclette.ledgers.coins.script import owner_of
-    from raclette.ledgers.coins.transaction import decode_spend
-
-    if "input" in sent:
-        wei = int(sent["value"], 16)
-        return [(parse_address(sent["from"]), parse_address(sent["to"]), wei)] if sent["to"] and wei else []
-    if OUTPUTS not in await operations.capabilities_of(client):
-        return []
-    with refusing_malformed(_OF_ACCOUNT, DecodeError, Refused):
-        spend = decode_spend(read_bytes(sent["raw"]), await operations.chain_id(client), names=True)
-    paid = ((owner_of(output.lock), output.amount) for output in spend.outputs if output.amount)
-    return [(spend.owner, payee, wei) for payee, wei in paid if payee != spend.owner]

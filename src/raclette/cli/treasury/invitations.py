@@ -27,6 +27,7 @@ from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address, is_like_address, parse_address
 from raclette.primitives.spelling import bare, did_you_mean
+from raclette.store.spreadsheets import Amount
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.invitations import (
@@ -150,7 +151,7 @@ async def _described(client: RpcClient, tickets: Sequence[Ticket], *, has_links:
 
 
 def _cells(one: dict[str, Any], currency: Currency) -> tuple[object, ...]:
-    terms = (currency.number(int(one["amount"])), moment(one["until"])) if one["until"] else (None, None)
+    terms = (Amount(currency.number(int(one["amount"]))), moment(one["until"])) if one["until"] else (None, None)
     return one["for"], one["status"], *terms, one["name"] or one["member"], one["ticket"], one["link"]
 
 

@@ -17,6 +17,7 @@ from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.spelling import id_key
 from raclette.primitives.units import ETHER, SECOND
 from raclette.store.unique_signer import UniqueSigner
 
@@ -102,7 +103,9 @@ class Faucet:
             raise Refused("faucet-request", f"a request's name has at most {REQUEST_LENGTH_MAX} characters")
         async with self._one_at_a_time:
             self._book.forget_before(self._host.now() - REMEMBERED)
-            named = request_id(address, request)
+            named = request_id(address, request)  # as releases up to 0.22 have stored it
+            if self._book.get(named) is None:
+                named = request_id(address, id_key(request))
             known = self._book.get(named)
             if known is not None:
                 if known.amount != amount:

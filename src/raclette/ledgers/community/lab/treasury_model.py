@@ -316,13 +316,16 @@ class TreasuryRules(CommunityModel):
         if ticket not in self.invitations:
             return None
         (inviter, until, amount), member = self.invitations[ticket], self.successors.get(ticket)
+        present = ticket
+        while present in self.successors:
+            present = self.successors[present]
         return {
             "status": "used" if member else "open" if until and self.has("admin", inviter) else "withdrawn",
             "inviter": _text(inviter),
             "amount": str(amount),
             "until": until,
             "member": _text(member),
-            "name": member and self.registers.names.get(member),
+            "name": member and self.registers.names.get(present),
         }
 
     def records(self) -> Mapping[bytes, bytes | None]:

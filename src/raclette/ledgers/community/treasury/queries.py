@@ -75,6 +75,15 @@ def _name(account: bytes, state: StateReader) -> str | None:
     return None if entry is None else entry.name
 
 
+def _present(account: bytes, state: StateReader) -> bytes:
+    """Return the key that has a member's name after its recoveries; after more than a page of them, one without."""
+    for _ in range(PAGE):
+        if (successor := state.get(records.SUCCESSOR + account)) is None:
+            break
+        account = successor
+    return account
+
+
 def _status(account: bytes, state: StateReader) -> str:
     if is_listed(SEND, account, state) or is_listed(ADMIN, account, state):
         return "member"
@@ -131,5 +140,5 @@ def _invitation(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
         "amount": str(invitation.amount),
         "until": invitation.until,
         "member": member and checksum_address(member),
-        "name": member and _name(member, state),
+        "name": member and _name(_present(member, state), state),
     }

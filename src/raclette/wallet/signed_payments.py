@@ -1,0 +1,28 @@
+"""The payments that a signed transaction makes, whatever its ledger's format."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from raclette.ledgers.traits import OUTPUTS
+from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.keys import parse_address
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import refusing_malformed
+from raclette.wallet.verification import read_bytes
+
+
+async def payments_in(client: RpcClient, sent: Mapping[str, Any], method: str) -> list[tuple[bytes, bytes, int]]:
+    """Return payer, payee and wei of each payment of a transaction in an answer of `method`, without change."""
+    from raclette.ledgers.coins.script import owner_of
+    from raclette.ledgers.coins.transaction import decode_spend
+
+    if "input" in sent:
+        wei = int(sent["value"], 16)
+        return [(parse_address(sent["from"]), parse_address(sent["to"]), wei)] if sent["to"] and wei else []
+    if OUTPUTS not in await operations.capabilities_of(client):
+        return []
+    with refusing_malformed(method, DecodeError, Refused):
+        spend = decode_spend(read_bytes(sent["raw"]), await operations.chain_id(client), names=True)
+    paid = ((owner_of(output.lock), output.amount) for output in spend.outputs if output.amount)
+    return [(spend.owner, payee, wei) for payee, wei in paid if payee != spend.owner]
