@@ -326,6 +326,31 @@ def test_waiting_payment_is_cancelled_with_full_storage(browser, proxy, invitati
     eventually(lambda: "/outbox/" not in browser.ask("Object.keys(localStorage).join()"), "the outcome")
 
 
+def test_cancel_fills_the_missing_nonces_only_after_the_page_has_said_what_that_releases(
+    browser, proxy, invitation, name, shop
+):
+    """The node's answers make the page skip two nonces, as if a fork had removed two payments."""
+    join(browser, invitation, name)
+    proxy.changes["eth_getTransactionCount"] = lambda nonce: hex(int(nonce, 16) + 2)
+    browser.preview("sample-0", "7")
+    browser.sees("Balance after")
+    browser.use("Pay 7", "is on its way")
+    eventually(lambda: shop.call("txpool_status")["queued"] == "0x1", "the queued payment")
+    browser.use("Cancel", "is being cancelled")
+    proxy.blocked = {SEND}
+    browser.open("about:blank")
+    proxy.changes, proxy.blocked, proxy.sent = {}, set(), []
+    browser.visit(proxy.url, "waits behind an earlier transaction", "they may then go through")
+    check(browser, "behind-a-gap")
+    polls = proxy.asked.count("eth_getTransactionReceipt")
+    eventually(lambda: proxy.asked.count("eth_getTransactionReceipt") > polls + 1, "two further polls")
+    assert proxy.sent == []
+    browser.use("Cancel", "It went through before it could be cancelled", "Balance 13.00")
+    assert len(set(proxy.sent)) == 2
+    browser.preview("sample-1", "1")
+    browser.sees("Balance after")
+
+
 def test_two_reminders_leave_two_rows_of_activity_on_a_phones_first_screen(browser, invitation, name):
     join(browser, invitation, name)
     browser.call("Emulation.setDeviceMetricsOverride", width=390, height=750, deviceScaleFactor=1, mobile=True)
