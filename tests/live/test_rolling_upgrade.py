@@ -81,8 +81,10 @@ class Member:
     def start(self, kind: str = "node", *, earlier: bool) -> None:
         python = EARLIER_PYTHON if earlier else (sys.executable,)
         words = [*python, "-m", "raclette", kind, "--config", str(self.folder / f"{kind}.toml")]
+        # Upgraded nodes relay as among many validators, beside earlier ones that relay to all.
+        env = None if earlier else os.environ | {"RACLETTE_NODE__FLOOD_MAX": "0"}
         with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(words, stdout=log, stderr=log)
+            self.process = subprocess.Popen(words, stdout=log, stderr=log, env=env)
 
     def stop(self) -> None:
         if self.process is not None:
