@@ -73,3 +73,6 @@ def test_loop_of_the_manual_pays_each_row_once(town, shell, people):
     assert pay(f"{BOB},9,may-1\r\n{ALICE},4\r\n") != 0
     assert pay(f"{BOB},9,may-1\n{ALICE},4,may-2") == 0
     assert (balance(town, BOB), balance(town, ALICE)) == (59, 14)
+    # In each of these, the shell would read more than the id: further rows, an empty column, quotes.
+    for saved in (f"{BOB},9,may-1\r{ALICE},4,may-2\r", f"{BOB},9,may-1,\r\n", f'{BOB},9,"may-1"\n'):
+        assert (pay(saved), balance(town, BOB)) == (2, 59)
