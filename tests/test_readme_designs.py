@@ -7,11 +7,13 @@ import sys
 from pathlib import Path
 
 import pytest
+from cli.pages import ROOT, typed
 
 from raclette.system.files import default_cache
 
 pytestmark = pytest.mark.slow
-README = (Path(__file__).parents[1] / "README.md").read_text("utf-8")
+README = (ROOT / "README.md").read_text("utf-8")
+COMMANDS = list(typed(ROOT / "README.md"))
 COLUMNS, ROWS = 80, 24
 
 
@@ -124,7 +126,15 @@ def test_committees_come_before_the_metrics_and_fit_into_a_hundred_columns(termi
     assert max(map(len, point.splitlines())) <= 100
 
 
+def test_first_attack_prints_the_lines_that_readme_shows(terminal):
+    attack = next(line for line in COMMANDS if line.words[0] == "raclette")
+    assert "--seed" in attack.words
+    assert any(line.startswith("digest") for line in attack.output)
+    printed = terminal(attack.text)
+    assert attack.shows(printed), printed
+
+
 def test_effect_of_the_attack_stays_on_the_screen(terminal):
-    (command,) = re.findall(r"\$ (.+)  # .*a miner takes back confirmed payments", README)
+    (command,) = [line.text for line in COMMANDS if "--explore" in line.words]
     assert re.search(r"[1-9]\d* replaced an executed payment", last_screen(terminal(command)))
     assert terminal("raclette sim pbft-crash", rows=60).count("Node 0 lost power") == 1

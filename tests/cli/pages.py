@@ -2,6 +2,7 @@
 
 A command begins with "$ " in a code block. A remark after "  # " is ignored except for a duration ("about 3 minutes";
 default: a second or two) and an expected "exit code 1". A block whose first line is "# mine.toml" is that file.
+On the pages of PASTED, a command has no such comment: its remark is the paragraph before its block.
 The lines below a command are its whole output: a line "..." stands for omitted lines, and "…" for omitted text.
 """
 
@@ -17,6 +18,8 @@ from raclette.cli.design_options import with_own_options
 
 ROOT = Path(__file__).parents[2]
 PAGES = (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md")))
+# The pages whose commands a newcomer pastes into any shell. An interactive zsh passes a comment on as arguments.
+PASTED = (ROOT / "README.md", *sorted((ROOT / "docs/start").glob("*.md")))
 BLOCK = re.compile(r"^```.*\n((?:.*\n)*?)```$", re.MULTILINE)
 # Words at which a shell ends a simple command.
 OPERATORS = frozenset({"|", ">", ">>", "<", "&&"})
@@ -103,8 +106,11 @@ def typed(page: Path) -> Iterator[Line]:
     text = page.read_text(encoding="utf-8")
     for block in BLOCK.finditer(text):
         number = text.count("\n", 0, block.start(1)) + 1
+        paragraph = " ".join(text[: block.start()].rstrip().rpartition("\n\n")[2].split())
         for line in re.finditer(r"^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", block[1], re.MULTILINE):
-            command, _, remark = line[1].replace("\\\n", "").partition("  # ")
+            command, remark = line[1].replace("\\\n", ""), paragraph
+            if page not in PASTED:
+                command, _, remark = command.partition("  # ")
             place = f"{page.relative_to(ROOT)}:{number + block[1].count(chr(10), 0, line.start())}"
             yield Line(place, command.strip(), remark, tuple(line[2].splitlines()))
 

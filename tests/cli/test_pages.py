@@ -1,4 +1,4 @@
-"""Tests that the commands, names and links in the README and the pages under docs exist."""
+"""Tests that the commands, names and links in README and docs exist, and that a newcomer's commands suit zsh."""
 
 import re
 from itertools import takewhile
@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cli.pages import OPERATORS, PAGES, ROOT, Line, mentioned, parse, typed, write_files
+from cli.pages import OPERATORS, PAGES, PASTED, ROOT, Line, mentioned, parse, typed, write_files
 from cli.shell import Shell
 from raclette.cli.app import load
 from raclette.lab.experiments import find
@@ -95,3 +95,30 @@ def test_page_references_exist(page: Path, shell: Shell, tmp_path: Path, monkeyp
         if not target.exists() or (heading and heading not in headings(target)):
             wrong.append(f"{page.name}: no {link}")
     assert not (found := [each for each in wrong if each]), "\n".join(found)
+
+
+def is_misread_by_zsh(command: str) -> bool:
+    """Return whether a command has, outside quotes, a comment or a pattern, which zsh refuses if no file matches."""
+    unquoted = re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", "_", command)
+    return bool(re.search(r"(?:^|\s)#|[\[*?]", unquoted))
+
+
+@pytest.mark.parametrize("page", PASTED, ids=lambda page: page.stem)
+def test_commands_for_newcomers_can_be_pasted_into_zsh(page: Path) -> None:
+    lines = (*typed(page), *mentioned(page))
+    assert [f"{line.place}: {line.text}" for line in lines if is_misread_by_zsh(line.text)] == []
+
+
+@pytest.mark.parametrize(
+    ("command", "is_misread"),
+    [
+        ("make demo    # about 2 minutes", True),
+        ("make demo #quick", True),
+        ("pip install .[lab]", True),
+        ("pip install '.[lab]'", False),
+        ('raclette send bob 1 --message "invoice #7?"', False),
+        ("raclette docs install#extras", False),
+    ],
+)
+def test_zsh_check_finds_comments_and_patterns_outside_quotes(command: str, is_misread: bool) -> None:
+    assert is_misread_by_zsh(command) == is_misread
