@@ -86,7 +86,7 @@ def test_payments_behind_gaps_do_not_starve_a_proposer_with_room_for_one() -> No
 
 
 def drop_replacements(handler, replaced):
-    handler._promises.settle([new.hash for _, new in replaced])
+    handler.promises.settle([new.hash for _, new in replaced])
 
 
 def forget_later_terms(instance, records, own=Instance._own):

@@ -208,6 +208,11 @@ class Mempool:
         entry = self._entry(transaction_hash)
         return self._held.get(transaction_hash) if entry is None else entry.transaction
 
+    def in_order(self, hashes: Iterable[bytes]) -> list[bytes]:
+        """Return those of the hashes that are pooled and not held, in order of arrival."""
+        entries = sorted(filter(None, map(self._entry, hashes)), key=lambda entry: entry.arrival)
+        return [entry.transaction.hash for entry in entries]
+
     def raws(self, hashes: Iterable[bytes]) -> list[bytes]:
         """Return the raw bytes of those of `hashes` that are in the pool."""
         return [found.raw for found in map(self.get, hashes) if found is not None]
@@ -414,6 +419,10 @@ class Mempool:
             self._replaced += 1
         self._waiting.insert(transaction, standing, now, fee)
         return None if replaced is None else replaced.transaction
+
+    def append(self, transaction: Transaction, now: int) -> None:
+        """Add a transaction without a nonce, whose short id is free, without any check or limit."""
+        self._waiting.insert(transaction, Standing(None, 0, 0), now, transaction.fee)
 
     def _check_lane(
         self, transaction: Transaction, nonce: int, standing: Standing, fee: int

@@ -76,3 +76,17 @@ class Answer:
         """Return the answer for a rejected block: RETRY if it is early or its parent is unknown."""
         passing = isinstance(fault, NotYet | UnknownParent)
         return cls(Status.RETRY if passing else Status.INVALID, str(fault), block_hash)
+
+
+class Undecided(Answer):
+    """The RETRY of `outcome`: the value may still get into a block. The RETRY of a submission has not taken it."""
+
+    __slots__ = ()
+
+    @classmethod
+    def of(cls, item: bytes) -> "Undecided":
+        """Return the answer for the transaction with this hash."""
+        return cls(Status.RETRY, "waits for a block", item)
+
+    def __repr__(self) -> str:
+        return repr(Answer(self.status, self.reason, self.hash))

@@ -20,7 +20,7 @@ from raclette.library.fates import Fates
 from raclette.library.genesis import find_genesis, make_genesis, make_ledger
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
-from raclette.library.library_node import EntryNode, explaining_edited_rule, open_library_node
+from raclette.library.library_node import check_again, explaining_edited_rule, open_library_node
 from raclette.library.values import Record, Valid, as_repeat, encode_value
 from raclette.node.config import NodeConfig, node_config
 from raclette.node.host import Fired, HostEffect, NodeStarted, NonceFound
@@ -258,8 +258,7 @@ class Blockchain:
                 self._search(self._seal)
             elif not self._fire_next():
                 break
-        if isinstance(self._node, EntryNode):  # an impure rule may refuse what it has accepted
-            self._carry(self._node.check_again(self._clock()))
+        self._carry(check_again(self._node, self._clock()))  # an impure rule may refuse what it has accepted
         return None
 
     def add_block(self, block: chain_block.Block | None, certificate: bytes = b"") -> Answer:

@@ -1,4 +1,7 @@
-"""Handling of entries in a library's node. Unlike a payment (REP-5), an entry that becomes invalid is given up."""
+"""Handling of entries in a library's node. Unlike a payment (REP-5), an entry that becomes invalid is given up.
+
+An entry is *promised* if it is in the store, so that a restart restores it and the node sends it again.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -7,7 +10,8 @@ from raclette.chain.ledger import Transaction
 from raclette.gossip.events import Topic
 from raclette.library.entry_pool import REPEATED_MAX, EntryPool
 from raclette.library.fates import Fates
-from raclette.node.pool.transactions import TransactionHandler
+from raclette.node.node import Node
+from raclette.node.pool.transactions import SWEEP, TransactionHandler
 from raclette.primitives.errors import Refused
 
 # Promised entries that are sent again after a block. A peer may have refused them for lack of an earlier record.
@@ -17,13 +21,24 @@ RESENT_MAX = 16
 class EntryHandler(TransactionHandler):
     """The handler of an `EntryPool`. Each entry that it has promised is in the pool, in the same order."""
 
-    _mempool: EntryPool
-    fates: Fates
-    _has_new_records = False
+    def __init__(self, node: Node, pool: EntryPool, fates: Fates) -> None:
+        parts = node.store, node.decode, node.out, node.links, node.penalties, node.gossip, node.blocks
+        super().__init__(node.chain, pool, *parts, node.sync.is_behind)
+        self._node, self._pool, self._fates = node, pool, fates
+        self._has_new_records = False
+        # Entries that a proposer has skipped since the last sweep.
+        self._skipped: set[bytes] = set()
 
     def received(self, peer: bytes, transactions: Sequence[Transaction]) -> None:
         """Admit a peer's entries, except own ones that the program knows to be lost."""
-        super().received(peer, [one for one in transactions if not self.fates.is_lost(one.hash)])
+        super().received(peer, [one for one in transactions if not self._fates.is_lost(one.hash)])
+        self._fates.revive(one for one in transactions if one.hash in self._pool)
+
+    def submit_many(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
+        """Submit the program's entries in order; return each one's refusal or None."""
+        refusals = super().submit_many(transactions)
+        self._fates.revive(one for one in transactions if one.hash in self._pool)
+        return refusals
 
     def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
         """Follow the head, and store the order in which a restart restores the entries."""
@@ -31,57 +46,62 @@ class EntryHandler(TransactionHandler):
         self._has_new_records |= bool(returned or included)
         if returned:
             back = {transaction.hash for transaction in returned}
-            promised = [one for one, _ in self._mempool.waiting() if one.hash in back or one.hash in self._promises]
-            self._promises.keep_all(promised, self._age)
+            promised = [one for one, _ in self._pool.waiting() if one.hash in back or one.hash in self.promises]
+            self.promises.keep_all(promised, self.age)
 
     def end_turn(self) -> None:
         """Drop the entries that have become invalid; after new records, send the first ones again."""
-        if self._mempool.needs_check:
-            self._mempool.check()
-        if self._has_new_records and len(self._links):
-            first = islice(self._mempool.waiting(), RESENT_MAX)
-            self._publish_again([one.hash for one, _ in first if one.hash in self._promises])
+        if self._pool.needs_check:
+            self._pool.check()
+        if self._has_new_records and len(self._node.links):
+            first = islice(self._pool.waiting(), RESENT_MAX)
+            self.publish_again([one.hash for one, _ in first if one.hash in self.promises])
         self._has_new_records = False
+
+    def doubt(self, refused: Sequence[tuple[Transaction, str]]) -> None:
+        """Note the entries that a proposer has skipped, for the next sweep."""
+        self._skipped.update(one.hash for one, _ in refused if one.hash in self._pool)
+
+    def fired(self, name: str) -> None:
+        """Handle a timer. Before a sweep, run the rule again if a proposer has skipped an entry."""
+        if name == SWEEP:
+            if any(item in self._pool for item in self._skipped):
+                self._pool.check_again()
+            self._skipped.clear()
+            self._pool.check()
+        super().fired(name)
 
     def give_up(self, transaction: Transaction, refusal: Refused) -> None:
         """Stop trying to mine an entry."""
-        self._mempool.discard(transaction.hash)
-        self._promises.settle([transaction.hash])
-        self._gossip.lacks(Topic.TRANSACTIONS, [transaction.hash])  # its author may repeat it
-        if self._chain.locate(transaction.hash) is None:
-            super()._dropped(transaction, refusal.reason)
-            self.fates.dropped(transaction, refusal)
+        self._pool.discard(transaction.hash)
+        self.promises.settle([transaction.hash])
+        self._node.gossip.lacks(Topic.TRANSACTIONS, [transaction.hash])  # its author may repeat it
+        if self._node.chain.locate(transaction.hash) is None:
+            super().dropped(transaction, refusal.reason)
+            self._fates.dropped(transaction, refusal)
 
-    def _dropped(self, transaction: Transaction, reason: str) -> None:
+    def dropped(self, transaction: Transaction, reason: str) -> None:
+        """Give up an entry that the node has dropped for its age or its author's permissions."""
         self.give_up(transaction, Refused(reason, "the mempool has dropped it"))
 
-    def _accepted(
-        self, taken: Sequence[Transaction], replaced: Sequence[tuple[Transaction, Transaction]], origin: bytes | None
-    ) -> int:
-        self.fates.revive(taken)
-        return super()._accepted(taken, replaced, origin)
-
-    def _left_behind(self) -> Iterator[bytes]:
+    def left_behind(self) -> Iterator[bytes]:
         """Yield nothing: side branches hold the entries that were given up."""
         return iter(())
 
-    def _clear_doubts(self) -> None:
-        if any(item in self._mempool for item in self._doubtful):
-            self._mempool.check_again()
-        self._doubtful.clear()
-        self._mempool.check()
-
-    def _take_back(self, raw: bytes) -> Transaction:
-        transaction = self._decode(raw)
-        self._mempool.restore(transaction, self._age)
+    def take_back(self, raw: bytes) -> Transaction | None:
+        """Append a promised entry to the pool, unchecked."""
+        transaction = self._node.decode(raw)
+        self._pool.restore(transaction, self.age)
         return transaction
 
-    def _publish_again(self, ids: Sequence[bytes]) -> None:
-        super()._publish_again(self._mempool.in_order(ids)[:REPEATED_MAX])
+    def publish_again(self, ids: Sequence[bytes]) -> None:
+        """Send the first of these entries again, in their order."""
+        super().publish_again(self._pool.in_order(ids)[:REPEATED_MAX])
 
-    def _sizes(self, ids: Sequence[bytes]) -> Sequence[int]:
+    def sizes(self, ids: Sequence[bytes]) -> Sequence[int]:
         """Return zeros, so that all entries are pushed: a peer needs them in their order."""
         return [0] * len(ids)
 
-    def _payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
-        return super()._payloads(self._mempool.in_order(ids))
+    def payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
+        """Return the frames of these entries, in their order."""
+        return super().payloads(self._pool.in_order(ids))

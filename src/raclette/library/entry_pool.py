@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 
 from raclette.chain.header import Header
-from raclette.chain.ledger import Standing, StateReader, Transaction
+from raclette.chain.ledger import StateReader, Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
 from raclette.chain.next_block_fees import next_context
 from raclette.chain.state import Changes, StateJournal, keys_over
@@ -58,11 +58,6 @@ class EntryPool(Mempool):
         # Whether entries have become unchecked since the last `check`.
         self.needs_check = False
 
-    def in_order(self, hashes: Iterable[bytes]) -> list[bytes]:
-        """Return those of the hashes that are pooled, in the pool's order."""
-        entries = sorted(filter(None, map(self._entry, hashes)), key=lambda entry: entry.arrival)
-        return [entry.transaction.hash for entry in entries]
-
     def waiting_since(self, is_due: Callable[[int], bool]) -> list[bytes]:
         """Return the first of the entries that are due for another announcement."""
         return super().waiting_since(is_due)[:REPEATED_MAX]
@@ -89,7 +84,7 @@ class EntryPool(Mempool):
     def restore(self, transaction: Transaction, now: int) -> None:
         """Append an entry that was accepted before, unchecked. No limit applies, since later ones may depend on it."""
         if self.by_short_id(transaction.hash[:SHORT_ID_BYTES]) is None:
-            self._waiting.insert(transaction, Standing(None, 0, 0), now, transaction.fee)
+            self.append(transaction, now)
             self._unchecked[transaction.hash] = transaction
             self.needs_check = True
 
@@ -114,10 +109,10 @@ class EntryPool(Mempool):
             self.needs_check = bool(self._unchecked)
             return []
         if back := [transaction for transaction in returned if transaction.hash not in mined]:
-            later = list(self._entries.values())
-            for entry in later:
-                self._waiting.remove(entry)
-            for transaction in (*back, *(entry.transaction for entry in later)):
+            later = [transaction for transaction, _ in self.waiting()]
+            for transaction in later:
+                super().discard(transaction.hash)
+            for transaction in (*back, *later):
                 self.restore(transaction, now)
         self._forget_verdicts()
         return back
@@ -168,8 +163,8 @@ class EntryPool(Mempool):
 
     def _execute(self, transaction: Transaction) -> bool:
         """Apply an entry to the pending state; return False if it is invalid, or the turn has no steps left."""
-        journal, context = StateJournal(self._pending_state()), next_context(self._ledger, self._node.chain.head)
-        if not self._ledger.execute(context, [transaction], journal, strict=False).included:
+        journal, context = StateJournal(self._pending_state()), next_context(self._node.ledger, self._node.chain.head)
+        if not self._node.ledger.execute(context, [transaction], journal, strict=False).included:
             return False
         changes = self._checked[transaction.hash] = journal.changes()
         self._changes |= changes

@@ -1,15 +1,10 @@
 """What has become of a program's values. All of the library's answers about an accepted value come from here.
 
-    pending     in the mempool
-    mined       in a block of the head's branch
-    delivered   mined, and another peer has had that block in its chain; that peer mines it again after a fork
-    contested   dropped here, while a linked peer may still be mining it; the program is not told yet
-    lost        dropped, and reported; only a new `add_data` or another branch can store it
-
 A contested value is lost once all linked peers report a head that forbids it, or after `CONTEST_MAX`.
 """
 
 from collections.abc import Iterable, Iterator
+from enum import Enum, auto
 from itertools import chain
 
 from raclette.chain.chain import Reorganisation
@@ -17,10 +12,11 @@ from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.ledger import Transaction
 from raclette.ledgers.data import Data, Entry
 from raclette.library import validation
-from raclette.library.answer import Answer, Status
+from raclette.library.answer import Answer, Status, Undecided
 from raclette.library.lost_values import LostValues
 from raclette.library.values import read_record
 from raclette.live.logs import Logger
+from raclette.node.extension import OWNER
 from raclette.node.node import Node
 from raclette.node.pool.promised_transactions import PROMISES_MAX
 from raclette.primitives.errors import Refused
@@ -29,12 +25,26 @@ from raclette.store.contract import Store
 
 _log = Logger("peer")
 
-TIMER_OWNER = "fates"
-# The reason of every undecided answer.
-PENDING = "waits for a block"
 # Longer than linked peers need to end a tie (NAK-53), and all that a peer gains by withholding its status.
 CONTEST_MAX = 5 * SECOND
 _SHOWN_LETTERS = 80
+
+
+class Fate(Enum):
+    """What has become of a value, as far as one peer knows."""
+
+    # In the mempool.
+    PENDING = auto()
+    # In a block of the head's branch.
+    MINED = auto()
+    # Mined, and another peer has had that block in its chain; that peer mines it again after a fork.
+    DELIVERED = auto()
+    # Dropped here, while a linked peer may still be mining it; the program is not told yet.
+    CONTESTED = auto()
+    # Dropped and reported; only a new `add_data` or another branch can store it.
+    LOST = auto()
+    # None of these: this peer has not seen the value, or has dropped another program's.
+    UNKNOWN = auto()
 
 
 class Fates:
@@ -53,33 +63,44 @@ class Fates:
         self._submitted: dict[bytes, bytes] = {}
         # Another peer has had the head's branch up to this height.
         self._delivered = 0
+        self.has_linked = False
+
+    def follow(self, node: Node) -> None:
+        """Follow the node of the next run."""
+        self.node = node
 
     # Answers
+
+    def fate(self, item: bytes) -> Fate:
+        """Return what has become of the transaction with this hash."""
+        if (place := self.node.chain.locate(item) if item else None) is not None:
+            return Fate.DELIVERED if place[0].number <= self._delivered else Fate.MINED
+        if item in self.node.mempool:
+            return Fate.PENDING
+        if item in self._contested:
+            return Fate.CONTESTED
+        return Fate.LOST if item in self._lost.reasons else Fate.UNKNOWN
 
     def outcome(self, answer: Answer) -> Answer:
         """Return the present answer for the transaction or block of an earlier one."""
         node, item = self.node, bytes(answer.hash)
-        if item and (node.chain.locate(item) is not None or (answer and node.chain.header(item) is not None)):
+        fate, is_refusal = self.fate(item), not answer and not isinstance(answer, Undecided)
+        if fate in (Fate.MINED, Fate.DELIVERED) or (item and answer and node.chain.header(item) is not None):
             return Answer(Status.ACCEPTED, "", item)
-        if item not in node.mempool and item not in self._contested:
-            if not answer and answer.reason != PENDING:
-                return answer
-            if item in self._lost.reasons:
-                return Answer(Status.INVALID, self._lost.reasons[item], item)
+        if fate in (Fate.LOST, Fate.UNKNOWN) and is_refusal:
+            return answer
+        if fate is Fate.LOST:
+            return Answer(Status.INVALID, self._lost.reasons[item], item)
         if node.ledger.name != Data.name and item in self._submitted:
             # The node retries a payment for hours (REP-5), so only the head tells that it is impossible now.
             objection = validation.objection_after_head(node, self._submitted[item])
             if objection is not None and objection.status is Status.INVALID:
                 return objection
-        return Answer(Status.RETRY, PENDING, item)
-
-    def is_contested(self, item: bytes) -> bool:
-        """Return whether the verdict on a dropped value waits for the linked peers."""
-        return item in self._contested
+        return Undecided.of(item)
 
     def is_lost(self, item: bytes) -> bool:
         """Return whether the program may have been told that the value is lost."""
-        return item in self._lost.reasons and item not in self._contested
+        return item in self._lost.reasons and self.fate(item) is Fate.LOST
 
     def is_settled(self) -> bool:
         """Return whether all of the program's values are delivered or lost."""
@@ -133,10 +154,11 @@ class Fates:
         for block in moved.removed:
             self._delivered = min(self._delivered, block.header.number - 1)
         for status in self.node.links.told():
-            self.peer_has(status.head_hash)
+            self.peer_has(b"", status.head_hash)
 
-    def peer_has(self, head: bytes) -> None:
+    def peer_has(self, peer: bytes, head: bytes, *, is_first: bool = False) -> None:
         """Note the head that a peer has reported."""
+        self.has_linked = True
         header = self.node.chain.header(head)
         if header is not None and header.number > self._delivered and self.node.chain.is_canonical(header):
             self._delivered = header.number
@@ -156,7 +178,7 @@ class Fates:
             self._report([item for item, (one, _) in self._contested.items() if self._head_forbids(one)])
         if self._contested:
             _, first_end = next(iter(self._contested.values()))
-            node.out.set_timer(TIMER_OWNER, "contest", first_end - node.out.now)
+            node.out.set_timer(OWNER, "contest", first_end - node.out.now)
 
     def end_contests(self) -> None:
         """Report all contested values as lost, since the node has stopped."""

@@ -1,4 +1,4 @@
-"""The node of `Peer` and `Blockchain`: the ordinary one, which also keeps the program's `Fates` up to date."""
+"""The node of `Peer` and `Blockchain`: the ordinary one, with an extension that keeps the program's `Fates`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,77 +8,82 @@ from raclette.engine.contract import optional_members
 from raclette.ledgers.data import Data
 from raclette.library.entry_handler import EntryHandler
 from raclette.library.entry_pool import EntryPool
-from raclette.library.fates import TIMER_OWNER, Fates
+from raclette.library.fates import Fates
 from raclette.node import wire
 from raclette.node.config import NodeConfig
-from raclette.node.host import HostEffect, Lane
+from raclette.node.extension import OWNER, Extension
+from raclette.node.host import Fired, HostEffect, Lane
 from raclette.node.node import Node
 from raclette.primitives.errors import InvalidBlock, StoreDamaged, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Store
 
+_CHECK = "check"
 
-class LibraryNode(Node):
-    """A node with any ledger."""
 
-    def __init__(self, config: NodeConfig, store: Store, fates: Fates) -> None:
-        super().__init__(config, store)
-        self.fates, fates.node = fates, self
-        self.has_linked = False
+class FollowsFates(Extension):
+    """The extension for any ledger."""
 
-    def report_head(self, now: int) -> tuple[HostEffect, ...]:
-        """Send the status at once. Before a link is closed, it tells the peer which of its values have arrived."""
-        self.out.begin(now)
-        self.out.transmit(self.links.all(), Lane.CONSENSUS, wire.encode_status(self.sync.own_status()), "status")
-        return self.out.take()
+    def __init__(self, fates: Fates) -> None:
+        self.fates = fates
 
-    def _adopted(self, moved: Reorganisation) -> None:
-        super()._adopted(moved)
+    def head_moved(self, moved: Reorganisation) -> None:
+        """Tell the fates of a new head."""
         self.fates.head_moved(moved)
 
-    def _status(self, peer: bytes, said: wire.Status) -> None:
-        is_first = self.links.status(peer) is None
-        super()._status(peer, said)
-        self.has_linked = True
-        self.fates.peer_has(said.head_hash)
-        if is_first and optional_members(self.engine).breaks_ties:
-            self.sync.fetch_rivals()  # `connect` waits for the end of a tie
+    def status_heard(self, peer: bytes, said: wire.Status, *, is_first: bool) -> None:
+        """Tell the fates which blocks a peer has."""
+        self.fates.peer_has(peer, said.head_hash, is_first=is_first)
+        node = self.fates.node
+        if is_first and optional_members(node.engine).breaks_ties:
+            node.sync.fetch_rivals()  # `connect` waits for the end of a tie
 
 
-class EntryNode(LibraryNode):
-    """A node with the ledger `data`."""
+class KeepsEntries(FollowsFates):
+    """The extension for the ledger `data`, whose entries depend on the pending ones."""
 
-    mempool: EntryPool
-    transactions: EntryHandler
-    _handler_type = EntryHandler
+    def make_mempool(self, node: Node, random: Random) -> EntryPool:
+        """Return a pool that keeps its entries in a valid order."""
+        self._pool = EntryPool(node, random, lambda transaction, refusal: self._handler.give_up(transaction, refusal))
+        return self._pool
 
-    def __init__(self, config: NodeConfig, store: Store, fates: Fates) -> None:
-        super().__init__(config, store, fates)
-        self.transactions.fates = fates
-        self._timers[TIMER_OWNER] = lambda name: None  # the end of each turn judges the contests
+    def make_handler(self, node: Node) -> EntryHandler:
+        """Return a handler that gives up invalid entries."""
+        self._handler = EntryHandler(node, self._pool, self.fates)
+        return self._handler
 
-    def check_again(self, now: int) -> tuple[HostEffect, ...]:
-        """Run the rule on the pending entries again."""
-        self.out.begin(now)
-        self.mempool.check_again()
-        return self._end_turn()
+    def fired(self, name: str) -> None:
+        """Run the rule on the pending entries again, if asked to. A contest's timer only causes a turn."""
+        if name == _CHECK:
+            self._pool.check_again()
 
-    def _make_mempool(self, random: Random) -> EntryPool:
-        return EntryPool(self, random, lambda transaction, refusal: self.transactions.give_up(transaction, refusal))
-
-    def _drain_inbox(self) -> None:
-        super()._drain_inbox()
-        # Blocks that are still to be fetched may hold an entry, or what it needs.
-        if not self.sync.highest():
-            self.transactions.end_turn()
-            self.fates.judge()
+    def end_turn(self) -> bool:
+        """Drop the invalid entries, and judge the contests."""
+        if self.fates.node.sync.highest():  # blocks that are still to be fetched may hold an entry, or what it needs
+            return False
+        self._handler.end_turn()
+        self.fates.judge()
+        return False
 
 
-def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> LibraryNode:
+def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:
     """Open a node, and replay its newest blocks. Raises ConfigError, StoreRefused, StoreDamaged."""
-    node = (EntryNode if config.genesis.ledger == Data.name else LibraryNode)(config, store, fates)
+    node = Node(config, store, (KeepsEntries if config.genesis.ledger == Data.name else FollowsFates)(fates))
+    fates.follow(node)
     node.chain.state(node.chain.head.hash)
     return node
+
+
+def report_head(node: Node, now: int) -> tuple[HostEffect, ...]:
+    """Send the status at once. Before a link is closed, it tells the peer which of its values have arrived."""
+    node.out.begin(now)
+    node.out.transmit(node.links.all(), Lane.CONSENSUS, wire.encode_status(node.sync.own_status()), "status")
+    return node.out.take()
+
+
+def check_again(node: Node, now: int) -> tuple[HostEffect, ...]:
+    """Run the rule on the pending entries again; nothing on other ledgers."""
+    return node.handle(Fired(now, f"{OWNER}/{_CHECK}"))
 
 
 @contextmanager

@@ -19,11 +19,11 @@ from raclette.chain.header import Header
 from raclette.ledgers import traits_of
 from raclette.ledgers.data import sign_entry
 from raclette.library import reading, validation
-from raclette.library.answer import Answer, Status
+from raclette.library.answer import Answer, Status, Undecided
 from raclette.library.background_loop import CALL_SECONDS_MAX, NotConnected, NotRunning
 from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
-from raclette.library.fates import CONTEST_MAX, PENDING
+from raclette.library.fates import CONTEST_MAX, Fate
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
@@ -266,7 +266,7 @@ class Peer:
         if not (self._waits if wait is None else wait) or not answer:
             return answer
         outcome = self._await_outcome(answer, timeout)
-        return outcome if outcome.reason != PENDING else self._live.read(lambda: self._live.fates.outcome(answer))
+        return self._live.read(lambda: self._live.fates.outcome(answer)) if isinstance(outcome, Undecided) else outcome
 
     def submit(self, raw: bytes) -> Answer:
         """Submit a raw transaction of the ledger."""
@@ -372,12 +372,12 @@ class Peer:
         return bool(self._await_outcome(answer, timeout))
 
     def _await_outcome(self, answer: Answer, timeout: float) -> Answer:
-        outcome = Answer(Status.RETRY, PENDING, answer.hash)
+        outcome: Answer = Undecided.of(answer.hash)
 
         def is_decided() -> bool:
             nonlocal outcome
             outcome = self.outcome(answer)
-            return outcome.reason != PENDING
+            return not isinstance(outcome, Undecided)
 
         self.wait_until(is_decided, timeout=timeout)
         return outcome
@@ -392,7 +392,9 @@ class Peer:
         if not _is_polling.get():
             # Twice the contest's length, so that its timer fires first.
             while_contested = 2 * CONTEST_MAX / SECOND
-            self.wait_until(lambda: not read(lambda: fates.is_contested(answer.hash)), timeout=while_contested)
+            self.wait_until(
+                lambda: read(lambda: fates.fate(answer.hash)) is not Fate.CONTESTED, timeout=while_contested
+            )
         return read(lambda: fates.outcome(answer))
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:

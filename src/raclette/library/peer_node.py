@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from raclette.library.background_loop import Background, NotRunning
 from raclette.library.fates import Fates
-from raclette.library.library_node import explaining_edited_rule, open_library_node
+from raclette.library.library_node import explaining_edited_rule, open_library_node, report_head
 from raclette.library.peer_links import PeerLinks
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.miner.driver import Miner
@@ -109,14 +109,14 @@ class PeerNode:
             self._is_stopped = True
             self.background.close(self._ending.aclose)
             self.fates.end_contests()
-            self._links.has_connected |= self.node.has_linked
+            self._links.has_connected |= self.fates.has_linked
             if self._links.has_connected:
                 self.fates.warn_of_undelivered()
 
     def report_head(self) -> None:
         """Tell the linked peers which blocks this one has. Call it on the node's thread, before links are closed."""
         if self.host.failure is None:
-            self.host.take(self.node.report_head(self.host.now()))
+            self.host.take(report_head(self.node, self.host.now()))
 
     def _deliver(self, timeout: float) -> None:
         """Wait up to `timeout` seconds while the program's values may still reach another peer."""

@@ -23,7 +23,7 @@ def _repeat_to_validators(self: SyncHandler) -> None:
 def _drop_promises_too(self: TransactionHandler) -> None:
     pooled = [item for item in self._doubtful if item in self._mempool]
     _clear_doubts(self)
-    self._promises.settle(item for item in pooled if item not in self._mempool)
+    self.promises.settle(item for item in pooled if item not in self._mempool)
 
 
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, checker: str = "") -> Mutant:

@@ -80,11 +80,11 @@ class _OnlyDuePromises(PromisedTransactions):
 
 
 def _sweep_waits_for_links(handler: TransactionHandler, name: str) -> None:
-    handler._promises.__class__ = _OnlyDuePromises
+    handler.promises.__class__ = _OnlyDuePromises
     try:
         _transactions_fired(handler, name)
     finally:
-        handler._promises.__class__ = PromisedTransactions
+        handler.promises.__class__ = PromisedTransactions
 
 
 def _apply_first_subject(sender: bytes, change: permissions.Change, state: StateWriter) -> bool:
