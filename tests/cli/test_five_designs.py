@@ -208,6 +208,7 @@ def test_options_of_design_d_stand_for_those_of_the_help() -> None:
     words = ["--fan-out", "10", "--chain=genic", "--chain-id", "7"]
     assert with_own_options(("up",), words) == ["--neighbours=fanout:10", "--start=genic", "--chain-id", "7"]
     assert with_own_options(("join",), ["--discovery", "babylon1"]) == ["babylon1:7044"]
+    assert with_own_options(("lab", "testbed"), words[:2]) == ["--fan-out=10"]
 
 
 @pytest.mark.parametrize("option", ["--chain", "--discovery=here", "--ignore-promoter"])

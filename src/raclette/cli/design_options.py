@@ -6,7 +6,7 @@ from raclette.primitives.errors import Misuse
 # For each command, the word that replaces an option and its value.
 _SPELLINGS: dict[Words, dict[str, str]] = {
     ("up",): {"--fan-out": "--neighbours=fanout:{}", "--chain": "--start={}", "--output_dir": "--folder={}"},
-    ("lab", "testbed"): {"--output_dir": "--out={}"},
+    ("lab", "testbed"): {"--fan-out": "--fan-out={}", "--output_dir": "--out={}"},
     ("join",): {"--discovery": "{}"},
 }
 _OPTIONS = frozenset({"--inst", "--ignore-promoter"}.union(*_SPELLINGS.values()))
