@@ -30,7 +30,7 @@ function sentenceOf(act) {
   const { title } = act;
   if (asksToFill(act)) {
     return t(
-      "{title} waits behind an earlier transaction that the chain has lost. Cancel fills that gap with empty payments, which releases this and every later waiting transaction: they may then go through.",
+      "{title} waits behind an earlier transaction that the chain has lost. Cancel fills that gap with empty payments, which releases every waiting transaction of this account: they may then go through.",
       { title },
     );
   }
