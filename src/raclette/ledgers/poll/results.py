@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 # As in `webapp/static/booth/motions.js`.
 ABSTENTIONS = {
     "English": ["Abstain", "Abstention", "I abstain"],
-    "German": ["Enthaltung", "Stimmenthaltung", "Ich enthalte mich"],
+    "German": ["Enthaltung", "Stimmenthaltung", "Enthalten", "Ich enthalte mich"],
     "French": ["Abstention", "Je m'abstiens"],
     "Spanish": ["Abstención", "Me abstengo"],
 }

@@ -13,7 +13,7 @@ export const MOTIONS = {
   German: {
     yes: ["Ja", "Dafür", "Zustimmung"],
     no: ["Nein", "Dagegen", "Ablehnung"],
-    abstain: ["Enthaltung", "Stimmenthaltung", "Ich enthalte mich"],
+    abstain: ["Enthaltung", "Stimmenthaltung", "Enthalten", "Ich enthalte mich"],
   },
   French: { yes: ["Oui", "Pour"], no: ["Non", "Contre"], abstain: ["Abstention", "Je m'abstiens"] },
   Spanish: { yes: ["Sí", "A favor"], no: ["No", "En contra"], abstain: ["Abstención", "Me abstengo"] },
