@@ -10,8 +10,9 @@ import pytest
 from system_features import needs_proc
 
 from raclette.cli.laboratory.load_command import show
+from raclette.deploy.cpu_readings import total, used_per
 from raclette.system import usage
-from raclette.system.usage import cpu_seconds_of, peak_memory, total, used_per
+from raclette.system.usage import cpu_seconds_of, peak_memory
 
 
 @pytest.mark.parametrize(("system", "reported"), [("linux", 2_048), ("darwin", 2 << 20)])

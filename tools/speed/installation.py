@@ -18,8 +18,9 @@ from typing import Any
 
 from raclette.cli.laboratory.load import ACCOUNTS
 from raclette.cli.output import USAGE
+from raclette.deploy.cpu_readings import total
 from raclette.primitives.errors import RacletteError
-from raclette.system.usage import cpu_seconds_of, total
+from raclette.system.usage import cpu_seconds_of
 from raclette.wallet.client import RpcClient
 
 COMMAND_S = 1_200

@@ -75,14 +75,3 @@ def cpu_seconds_of(pid: int) -> float | None:
         with suppress(psutil.Error):
             return float(sum(psutil.Process(pid).cpu_times()[:2]))
     return None
-
-
-def total(*seconds: float | None) -> float | None:
-    """Return the sum, or None if a part was not measured."""
-    known = [part for part in seconds if part is not None]
-    return sum(known) if len(known) == len(seconds) else None
-
-
-def used_per(units: float, before: float | None, after: float | None) -> float | None:
-    """Return the difference of two readings divided by `units`, or None if one was not measured."""
-    return None if before is None or after is None else (after - before) / units

@@ -21,9 +21,10 @@ from typing import Any
 
 from raclette.cli.laboratory.load import WARM_UP_S, percentiles
 from raclette.cli.output import errors
+from raclette.deploy.cpu_readings import total, used_per
 from raclette.deploy.ports import free_port
 from raclette.primitives.errors import RacletteError
-from raclette.system.usage import cpu_seconds_of, total, used_per
+from raclette.system.usage import cpu_seconds_of
 
 MEMBERS, HOST = 3, "127.0.0.1"
 START_S, ANSWER_S, LOOK_S = 60.0, 30.0, 0.05

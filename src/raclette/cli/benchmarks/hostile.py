@@ -14,9 +14,9 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json, print_table
+from raclette.deploy.cpu_readings import used_per
 from raclette.primitives.errors import ConfigError
 from raclette.system.interpreters import python_command
-from raclette.system.usage import used_per
 
 # Allowed payment latency: this multiple of the idle latency plus this many milliseconds.
 TIMES, MORE_MS = 5, 20

@@ -17,6 +17,7 @@ from typing import Any
 
 from raclette.cli.benchmarks.readers import READERS, Readers
 from raclette.cli.output import errors
+from raclette.deploy.cpu_readings import used_per
 from raclette.deploy.local_network import LOOK_INTERVAL_S, LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
@@ -24,7 +25,6 @@ from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import keccak256
-from raclette.system.usage import used_per
 from raclette.wallet.client import RpcClient, RpcSocket
 
 # Transactions handed over in one request.

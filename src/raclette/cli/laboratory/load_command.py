@@ -17,13 +17,13 @@ from raclette.chain.presets import SAMPLE_ACCOUNTS
 from raclette.cli.commands import examples
 from raclette.cli.laboratory.load import ClosedLoop, percentiles
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table
+from raclette.deploy.cpu_readings import used_per
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.ledgers import unknown_ledger
 from raclette.ledgers.samples import Demand, check_outputs, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
-from raclette.system.usage import used_per
 
 # Draws amounts, receivers and choices.
 SEED = 1
