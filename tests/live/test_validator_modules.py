@@ -15,8 +15,7 @@ from raclette.ledgers.bank.samples import sample_transfers
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "raclette"
 # What one person can read. Make room by taking code out of the validator, never by packing it.
-# The package `system` comes on top: half of it is for Windows, and never runs on a validator.
-LINES_MAX = 51_000
+LINES_MAX = 52_000
 # How far a figure in SECURITY.md may be from the count.
 ROUNDING = 250
 
@@ -121,7 +120,7 @@ def test_listed_modules_import_nothing_else_on_rare_paths():
 
 def test_validator_stays_small_enough_for_one_reader():
     assert sum(map(len, PARTS.values())) == len(LISTED), "a file is listed twice"
-    assert lines_of(file for file in LISTED if not file.startswith("system/")) < LINES_MAX
+    assert lines_of(LISTED) < LINES_MAX
 
 
 def test_security_page_states_the_lines_of_each_part():
