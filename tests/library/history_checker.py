@@ -2,9 +2,9 @@
 
 A history is a list of events: episodes of `history_network`, each of which ends at rest. It leaves out:
 
-- killed processes, the exit of a real process (`test_delivery`), lost packets, full mempools and expiry;
+- threads, `connect` and the exit of a real process (`test_delivery`), killed processes, full mempools and expiry;
 - other protocols, ledgers and releases, dishonest peers, and rules that are not pure;
-- forks that begin before the last rest, except a visitor's short one, and slow links on a chain without a rule;
+- forks that begin before the last rest, except a visitor's short one, and peers that are silent for seconds;
 - verdicts while several linked programs write, since the order of their mempools is unknown;
 - whether a missing value of an ended program had reached a peer, if a rival can have displaced it there;
 - attempts to mine a lost value that do not succeed before the history ends, and needless warnings.
@@ -15,9 +15,7 @@ from typing import Any, NamedTuple
 
 from history_rules import Kind
 
-# After this time `outcome` no longer waits for a silent peer (docs/reference/library-limits.md).
-SILENCE_S = 5
-LOST, UNDELIVERED = "was accepted, but has lost", "no other peer has confirmed"
+LOST, UNDELIVERED = "was accepted, but has lost", "leaves with values that"
 STALE = ("by its own chain", "may be incomplete")
 
 
@@ -103,13 +101,10 @@ def _delivery(history, kind):
 
 
 def _losses(history):
-    """Yield each value of which `outcome` said -1 while no peer can have been silent, with the later events."""
+    """Yield each value of which `outcome` said -1, with the later events."""
     for _, rest, later in _each(history, "rest"):
         yield from ((value, later) for value, outcome, _ in rest.answer.answers if outcome == -1)
-    for before, told, later in _each(history, "outcome"):
-        added = [event for event in _only(before, "add_data") if event.value == told.value]
-        if told.answer == -1 and told.ended - added[0].began < SILENCE_S:
-            yield told.value, later
+    yield from ((told.value, later) for _, told, later in _each(history, "outcome") if told.answer == -1)
 
 
 def _loss(history, kind):
@@ -167,6 +162,10 @@ def _order(history, kind):
     for before, read, later in _each(history, "get_data"):
         if _only(_since(before, "connect"), "fork", read.program):
             branch, final = read.answer[0], _only(later, "rest")[0].answer.values
-            returned = [value["id"] for value in final if value in branch]
-            if returned != [value["id"] for value in branch if value in final]:
-                yield 6, f"the values of {read.program}'s branch have changed their order: {returned}"
+            places = [final.index(value) for value in branch if value in final]
+            for at, place in enumerate(places):
+                # The old place of an overtaken value lies between its former neighbours.
+                last = min(places[at:])
+                first = max((one + 1 for one in places[:at] if one < last), default=0)
+                if last < place and all(kind.allows(final[place], final[:old]) for old in range(first, last + 1)):
+                    yield 6, f"{final[place]} of {read.program}'s branch was overtaken, but fits in its old place"

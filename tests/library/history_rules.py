@@ -1,6 +1,5 @@
 """The four kinds of rule in histories, and the values that programs draw for them."""
 
-import time
 from collections.abc import Callable
 from random import Random
 from types import SimpleNamespace
@@ -52,13 +51,6 @@ class Kind(NamedTuple):
         """Return the verdict that is due after the `earlier` values, without using the library."""
         past = _Past(SimpleNamespace(value=one) for one in earlier)
         return value not in earlier and (self.rule is None or self.rule(SimpleNamespace(value=value), past))
-
-    def valid(self, record, past):
-        """Apply the rule at a peer. Refusing `{"stall": seconds}` keeps the peer silent for that time."""
-        if "stall" in record.value:
-            time.sleep(record.value["stall"])
-            return False
-        return self.rule(record, past)
 
 
 KINDS = {

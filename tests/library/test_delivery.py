@@ -8,8 +8,10 @@ from types import SimpleNamespace
 import pytest
 from waiting import PATIENCE_S, eventually
 
-from raclette import Peer
+from raclette import Peer, Tracker
 from raclette.library import peer_links, peer_node
+from raclette.library.background_loop import CALL_SECONDS_MAX, Background
+from raclette.library.fates import Fate
 from raclette.node.sync_handler import SyncHandler
 
 pytestmark = pytest.mark.slow
@@ -131,3 +133,53 @@ def test_peer_warns_once_while_it_lacks_its_peers(server, use, capsys):
         use(ann)
         assert capsys.readouterr().err.count(NOT_SHARED) == 1
         ann.close(timeout=0)
+
+
+def test_close_waits_for_the_named_peer_although_another_has_left_with_the_values(server):
+    with Peer("ann", wait=True) as ann:
+        with Peer("bob", active=False) as bob:
+            bob.connect(*ann.address, timeout=PATIENCE_S)
+            assert bob.wait(ann.add_data("brie"))
+        assert all(server.add_data(number) for number in range(3))
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        ann.close(timeout=None)
+    assert "brie" in values(server)
+
+
+@pytest.mark.parametrize("is_dismissed", [False, True])
+def test_peer_warns_of_a_named_peer_that_lacks_a_value(server, is_dismissed, capsys):
+    with Peer("ann") as ann, Peer("bob", active=False) as bob:
+        host, port = bob.address
+        for other in (server, bob):
+            ann.connect(*other.address, timeout=PATIENCE_S)
+        if is_dismissed:
+            ann.disconnect("bob")
+        bob.close()
+        answer = ann.add_data("brie")
+        assert server.wait(answer, timeout=PATIENCE_S)
+        eventually(lambda: ann._live.read(lambda: ann._live.fates.fate(answer.hash)) is Fate.DELIVERED, "delivery")
+        ann.close(timeout=0)
+    assert (f"the peer at {host}:{port}, which `connect` has named" in capsys.readouterr().err) != is_dismissed
+
+
+def test_connect_waits_for_the_members_of_a_restarted_tracker(monkeypatch):
+    with Tracker("127.0.0.1", 0) as first, Peer("ann", tracker=first.address, wait=True) as ann:
+        ann.connect(timeout=PATIENCE_S)
+        assert ann.add_data("brie")
+        monkeypatch.setattr(peer_links, "REJOIN_SECONDS", PATIENCE_S)
+        with Peer("bob", tracker=(address := first.address)) as bob:
+            first.close()
+            with Tracker(*address):
+                bob.connect(timeout=PATIENCE_S)
+                assert bob.head == ann.head
+
+
+def test_connect_outlasts_a_turn_that_is_longer_than_its_timeout(server, monkeypatch):
+    """The thread gets as long as for any other call, since one turn may run a slow rule on whole blocks."""
+    limits, run = [], Background.run
+    with Peer("ann") as ann:
+        monkeypatch.setattr(
+            Background, "run", lambda self, work, *limit: limits.extend(limit) or run(self, work, *limit)
+        )
+        ann.connect(*server.address, timeout=PATIENCE_S)
+    assert limits[0] >= PATIENCE_S + CALL_SECONDS_MAX

@@ -1,4 +1,4 @@
-"""Tests of the library's guarantees on recorded histories, and of their checker."""
+"""Tests of the library's guarantees on simulated histories, and of their checker."""
 
 import pytest
 from further_seeds import further
@@ -7,24 +7,39 @@ from history_network import record
 from history_rules import KINDS
 
 
-def check(kind, seed, folder, episodes=()):
-    history = record(KINDS[kind], seed, folder, episodes)
+def check(kind, seed, episodes=()):
+    history = record(KINDS[kind], seed, episodes)
     print(*history, sep="\n")
     assert faults(history, KINDS[kind]) == []
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("kind", "episodes"), [("stock", "fork restart retry"), ("earlier", "burst slow_visit"), ("key", "race visit")]
+    ("kind", "episodes"),
+    [
+        ("stock", "fork restart retry"),
+        ("earlier", "burst losses visit"),
+        ("key", "race visit"),
+        ("key", "detour detour detour"),
+        ("stock", "absence absence"),
+        ("earlier", "absence"),
+        ("stock", "overtake"),
+    ],
 )
-def test_chosen_history_keeps_the_guarantees(kind, episodes, tmp_path):
-    check(kind, 7, tmp_path, episodes.split())
+def test_chosen_history_keeps_the_guarantees(kind, episodes):
+    check(kind, 7, episodes.split())
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, *further(*range(1, 200))])
-def test_drawn_history_keeps_the_guarantees(seed, tmp_path):
-    check(list(KINDS)[seed % len(KINDS)], seed, tmp_path)
+@pytest.mark.parametrize("seed", [*range(12), *further(*range(12, 2_000))])
+def test_drawn_history_keeps_the_guarantees(seed):
+    check(list(KINDS)[seed % len(KINDS)], seed)
+
+
+@pytest.mark.slow
+def test_history_repeats_from_its_seed():
+    first, again, other = (record(KINDS["stock"], seed) for seed in (3, 3, 4))
+    assert first == again != other
 
 
 VOTE, RIVAL, OTHER = {"id": 1, "key": 1}, {"id": 2, "key": 1}, {"id": 3, "key": 2}

@@ -48,4 +48,6 @@ def test_subclass_overrides_only_public_methods_that_exist(kind):
 def test_library_names_no_private_member_of_an_object_that_it_does_not_define():
     sources = [path.read_text(encoding="utf-8") for path in Path(raclette.library.__file__).parent.glob("*.py")]
     defined = set().union(*(private_names(source, of_self=True) for source in sources))
-    assert set().union(*(private_names(source, of_self=False) for source in sources)) <= defined
+    assert set().union(*(private_names(source, of_self=False) for source in sources)) <= defined | {
+        "_replace"
+    }  # of a named tuple

@@ -7,7 +7,8 @@ from itertools import count
 
 import pytest
 
-from raclette import Blockchain, MemoryStore, Peer
+from raclette import Block, Blockchain, MemoryStore, Peer, Tracker
+from raclette.library.peer import NotConnected
 from raclette.primitives.errors import Misuse, StoreRefused
 
 pytestmark = pytest.mark.slow
@@ -120,3 +121,43 @@ def test_blockchain_works_or_refuses_after_an_interrupt_at_any_call():
             assert chain.verify_chain()
             worked.append(moment)
     assert len(worked) > 10
+
+
+def test_constructors_of_the_design_get_advice():
+    with pytest.raises(TypeError, match=r'accepted: Peer\("ann"'):
+        Peer()
+    with pytest.raises(TypeError, match=r"accepted: chain.mine_block\(data\)"):
+        Block(1, "brie", bytes(32), 0)
+    with pytest.raises(TypeError, match=r"accepted: chain.mine_block\(data\)"):
+        Block(index=1, data="brie", prev_hash=bytes(32), nonce=0)
+
+
+def test_assigned_rule_is_kept_with_a_warning(capsys):
+    with Peer("ann", parameters=CHEAP) as peer:
+        for owner in (peer, Blockchain(parameters=CHEAP)):
+            assert not hasattr(owner, "data_crit")
+            owner.data_crit = callable
+            assert owner.data_crit is callable
+            assert f"{type(owner).__name__}(…, valid=rule)" in capsys.readouterr().err
+
+
+def test_peer_that_dials_a_tracker_is_told_how_to_join_it():
+    with Tracker("127.0.0.1", 0) as tracker, Peer("ann") as ann:
+        with pytest.raises(NotConnected, match=r"is a tracker, not a peer; accepted: Peer\(name, tracker="):
+            ann.connect(*tracker.address, timeout=20)
+        assert ann.add_data("brie", wait=True)
+
+
+def test_peer_may_dial_the_tracker_that_it_has_joined():
+    with Tracker("127.0.0.1", 0) as tracker, Peer("ann", tracker=tracker.address) as ann:
+        assert ann.connect(timeout=20) == ann.connect(*tracker.address, timeout=1)
+
+
+def test_peer_warns_of_the_pending_values_of_its_chain(capsys):
+    chain = Blockchain(parameters=CHEAP)
+    assert chain.add_data("brie")
+    Peer("ann", chain=chain).close()
+    assert "without its pending values: 1." in capsys.readouterr().err
+    assert chain.mine_block()
+    Peer("ann", chain=chain).close()
+    assert "pending values" not in capsys.readouterr().err

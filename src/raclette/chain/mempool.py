@@ -198,6 +198,10 @@ class Mempool:
         """Return the transactions whose time of arrival (ns, as given to `add`) `is_due`, in order of arrival."""
         return [entry.transaction.hash for entry in self._entries.values() if is_due(entry.since)]
 
+    def oldest(self) -> int | None:
+        """Return the time of arrival of the first transaction that is not held; None without one."""
+        return next((entry.since for entry in self._entries.values()), None)
+
     def hashes(self) -> Iterator[bytes]:
         """Yield the hashes of all transactions in order of arrival, held ones last."""
         yield from [entry.transaction.hash for entry in self._entries.values()]

@@ -41,8 +41,8 @@ class Background:
         self._loop.set_exception_handler(_report_loop_error)
         self._closed = False
         self._process = os.getpid()
-        # Held while work is handed over: the loop does not stop in between.
-        self._door = threading.Lock()
+        # Held while work is handed over: the loop does not stop in between. A signal's handler may enter it again.
+        self._door = threading.RLock()
         self._thread = threading.Thread(target=self._run, name=f"raclette-{name}", daemon=True)
         self._thread.start()
 

@@ -13,6 +13,16 @@ from raclette.library.values import read_record
 class Block(block.Block):
     """Header and transactions of a block, and what a program reads of them: `index`, `data`, `prev_hash`, `nonce`."""
 
+    def __init__(self, *parts: Any, **named: Any) -> None:
+        """Take a header and its transactions. Raises TypeError with advice for the fields of design C's block."""
+        try:
+            super().__init__(*parts, **named)
+        except TypeError:
+            raise TypeError(
+                "a Block is not made from index, data, prev_hash and nonce, since its header is signed or mined; "
+                "accepted: chain.mine_block(data), and then chain.add_block(block)"
+            ) from None
+
     @classmethod
     def of(cls, found: block.Block, decode: Callable[[bytes], Transaction]) -> "Block":
         """Wrap a chain's block; `decode` is the ledger's."""

@@ -16,6 +16,7 @@ from raclette.ledgers.data import sign_entry
 from raclette.library import miner, reading, validation
 from raclette.library.answer import Answer, Status
 from raclette.library.block import Block
+from raclette.library.design_advice import WithoutDataCrit
 from raclette.library.fates import Fates
 from raclette.library.genesis import find_genesis, make_genesis, make_ledger
 from raclette.library.hashes import Hash, read_hash
@@ -36,7 +37,7 @@ _WAITING = object()
 _ENGINE = "engine/"
 
 
-class Blockchain:
+class Blockchain(WithoutDataCrit):
     """A local chain to add data to, mine, verify, save and load.
 
     An `Answer` is true if the input was accepted; otherwise `reason` says why not.

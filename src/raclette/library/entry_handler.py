@@ -19,7 +19,7 @@ RESENT_MAX = 16
 
 
 class EntryHandler(TransactionHandler):
-    """The handler of an `EntryPool`. Each entry that it has promised is in the pool, in the same order."""
+    """The handler of an `EntryPool`. Each entry that it has promised is contested, or in the pool in the same order."""
 
     def __init__(self, node: Node, pool: EntryPool, fates: Fates) -> None:
         parts = node.store, node.decode, node.out, node.links, node.penalties, node.gossip, node.blocks
@@ -28,14 +28,25 @@ class EntryHandler(TransactionHandler):
         self._has_new_records = False
         # Entries that a proposer has skipped since the last sweep.
         self._skipped: set[bytes] = set()
+        # Peers' pending entries that are not promised, in order. Without a rule, no entry depends on another.
+        self._relayed_entries: dict[bytes, Transaction] = {}
+        self._has_rule = "rule" in node.config.genesis.ledger_parameters
 
     def received(self, peer: bytes, transactions: Sequence[Transaction]) -> None:
         """Admit a peer's entries, except own ones that the program knows to be lost."""
         super().received(peer, [one for one in transactions if not self._fates.is_lost(one.hash)])
-        self._fates.revive(one for one in transactions if one.hash in self._pool)
+        pooled = [one for one in transactions if one.hash in self._pool]
+        # A contested value is still promised, but in its former place.
+        self._relayed_entries |= {one.hash: one for one in pooled if self._has_rule and self._is_out_of_place(one)}
+        self._fates.revive(pooled)
+
+    def _is_out_of_place(self, transaction: Transaction) -> bool:
+        return transaction.hash not in self.promises or self._fates.is_contested(transaction.hash)
 
     def submit_many(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
-        """Submit the program's entries in order; return each one's refusal or None."""
+        """Submit the program's entries, and promise the pending ones before them, on which they may depend."""
+        earlier, self._relayed_entries = self._relayed_entries, {}
+        self.promises.keep_all(map(earlier.__getitem__, self._pool.in_order(earlier)), self.age)
         refusals = super().submit_many(transactions)
         self._fates.revive(one for one in transactions if one.hash in self._pool)
         return refusals
@@ -44,6 +55,8 @@ class EntryHandler(TransactionHandler):
         """Follow the head, and store the order in which a restart restores the entries."""
         super().head_moved(returned, included)
         self._has_new_records |= bool(returned or included)
+        for transaction in included if self._relayed_entries else ():
+            self._relayed_entries.pop(transaction.hash, None)
         if returned:
             back = {transaction.hash for transaction in returned}
             promised = [one for one, _ in self._pool.waiting() if one.hash in back or one.hash in self.promises]
@@ -68,17 +81,19 @@ class EntryHandler(TransactionHandler):
             if any(item in self._pool for item in self._skipped):
                 self._pool.check_again()
             self._skipped.clear()
+            self._relayed_entries = {item: one for item, one in self._relayed_entries.items() if item in self._pool}
             self._pool.check()
         super().fired(name)
 
     def give_up(self, transaction: Transaction, refusal: Refused) -> None:
         """Stop trying to mine an entry."""
         self._pool.discard(transaction.hash)
-        self.promises.settle([transaction.hash])
         self._node.gossip.lacks(Topic.TRANSACTIONS, [transaction.hash])  # its author may repeat it
         if self._node.chain.locate(transaction.hash) is None:
             super().dropped(transaction, refusal.reason)
             self._fates.dropped(transaction, refusal)
+        if not self._fates.is_contested(transaction.hash):
+            self.promises.settle([transaction.hash])
 
     def dropped(self, transaction: Transaction, reason: str) -> None:
         """Give up an entry that the node has dropped for its age or its author's permissions."""
@@ -89,8 +104,10 @@ class EntryHandler(TransactionHandler):
         return iter(())
 
     def take_back(self, raw: bytes) -> Transaction | None:
-        """Append a promised entry to the pool, unchecked."""
+        """Append a promised entry to the pool, unchecked, unless its contest is to decide that."""
         transaction = self._node.decode(raw)
+        if self._fates.is_contested(transaction.hash):
+            return None
         self._pool.restore(transaction, self.age)
         return transaction
 

@@ -1,24 +1,28 @@
 """What has become of a program's values. All of the library's answers about an accepted value come from here.
 
-A contested value is lost once all linked peers report a head that forbids it, or after `CONTEST_MAX`.
+A value that the node drops is contested, since a linked peer may hold it behind other entries. It is lost once all
+linked peers report a head that forbids it. Otherwise the node appends it again after `CONTEST_MAX`, if the rule allows
+that. If not, the value is lost, unless older entries are pending: then the contest begins anew after their blocks.
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from enum import Enum, auto
-from itertools import chain
 
 from raclette.chain.chain import Reorganisation
-from raclette.chain.header import ZERO_ADDRESS
+from raclette.chain.header import ZERO_ADDRESS, Header
 from raclette.chain.ledger import Transaction
 from raclette.ledgers.data import Data, Entry
 from raclette.library import validation
 from raclette.library.answer import Answer, Status, Undecided
+from raclette.library.deliveries import Deliveries
 from raclette.library.lost_values import LostValues
 from raclette.library.values import read_record
 from raclette.live.logs import Logger
 from raclette.node.extension import OWNER
 from raclette.node.node import Node
 from raclette.node.pool.promised_transactions import PROMISES_MAX
+from raclette.node.pool.transactions import TOO_OLD
 from raclette.primitives.errors import Refused
 from raclette.primitives.units import SECOND
 from raclette.store.contract import Store
@@ -27,6 +31,12 @@ _log = Logger("peer")
 
 # Longer than linked peers need to end a tie (NAK-53), and all that a peer gains by withholding its status.
 CONTEST_MAX = 5 * SECOND
+# The note by which a program's waits learn that a contest has ended, or now waits for a block.
+CONTESTS_CHANGED = "contests-ended"
+# Most blocks of other miners that are searched for undelivered values.
+OTHERS_BLOCKS_MAX = 1_000
+# An entry that arrives this soon after a value was dropped may stand before it at another peer.
+_IN_FLIGHT = 1 * SECOND
 _SHOWN_LETTERS = 80
 
 
@@ -37,7 +47,7 @@ class Fate(Enum):
     PENDING = auto()
     # In a block of the head's branch.
     MINED = auto()
-    # Mined, and another peer has had that block in its chain; that peer mines it again after a fork.
+    # Mined, and a linked peer, or without links a former one, has that block; that peer mines it again after a fork.
     DELIVERED = auto()
     # Dropped here, while a linked peer may still be mining it; the program is not told yet.
     CONTESTED = auto()
@@ -47,34 +57,52 @@ class Fate(Enum):
     UNKNOWN = auto()
 
 
+@dataclass
+class _Contest:
+    """A dropped value with the rule's refusal. `began` is on the mempool's clock, and `end` on the node's.
+
+    `end` is None while older entries wait for a block. A value that `is_restored` was dropped at the node's start.
+    """
+
+    transaction: Transaction
+    why: str
+    began: int
+    end: int | None
+    is_restored: bool
+
+
 class Fates:
     """The fates of one program's values. It outlasts a restart of `node`; call it on the node's thread."""
 
     node: Node
 
-    def __init__(self, name: str, author: bytes, store: Store) -> None:
+    def __init__(self, name: str, author: bytes, store: Store, deliveries: Deliveries | None = None) -> None:
         self._name, self._author = name, author
         self._lost = LostValues(store)
-        # Those of the lost values that are only contested so far, each with the end of its contest.
-        self._contested: dict[bytes, tuple[Transaction, int]] = {}
+        # The contested values stay promised, so that a restart tries them again.
+        self._contested: dict[bytes, _Contest] = {}
+        # Those that were appended again on the present head.
+        self._appended: set[bytes] = set()
         # The head against which the contested values were last checked.
         self._judged_at = b""
         # Recent raw transactions from `submit`, by hash, except the author's entries.
         self._submitted: dict[bytes, bytes] = {}
-        # Another peer has had the head's branch up to this height.
-        self._delivered = 0
+        self.deliveries = deliveries or Deliveries()
         self.has_linked = False
 
     def follow(self, node: Node) -> None:
-        """Follow the node of the next run."""
+        """Follow the node of the next run, which restores the contested values."""
         self.node = node
+        self._contested.clear()
+        self._appended.clear()
+        self._has_run = False
 
     # Answers
 
     def fate(self, item: bytes) -> Fate:
         """Return what has become of the transaction with this hash."""
         if (place := self.node.chain.locate(item) if item else None) is not None:
-            return Fate.DELIVERED if place[0].number <= self._delivered else Fate.MINED
+            return Fate.DELIVERED if place[0].number <= self.deliveries.of_any(self.node) else Fate.MINED
         if item in self.node.mempool:
             return Fate.PENDING
         if item in self._contested:
@@ -102,26 +130,58 @@ class Fates:
         """Return whether the program may have been told that the value is lost."""
         return item in self._lost.reasons and self.fate(item) is Fate.LOST
 
+    def is_contested(self, item: bytes) -> bool:
+        """Return whether the value's contest is open, even if the node has just taken the value in again."""
+        return item in self._contested
+
+    def awaits_peers(self, item: bytes) -> bool:
+        """Return whether a contested value's verdict is due within `CONTEST_MAX`, without a further block."""
+        return self.fate(item) is Fate.CONTESTED and self._contested[item].end is not None
+
+    def has_work(self) -> bool:
+        """Return whether a value needs a running node for its outcome."""
+        return bool(self._contested or len(self.node.mempool))
+
+    # Delivery
+
     def is_settled(self) -> bool:
-        """Return whether all of the program's values are delivered or lost."""
-        return not self._contested and next(self._undelivered(), None) is None
+        """Return whether each of the program's values is lost, or has reached a peer and all named ones."""
+        heights = (self._delivered(), *map(self.deliveries.of, self.deliveries.named.values()))
+        return next(self._own_above(min(heights)), None) is None
 
     def warn_of_undelivered(self) -> None:
-        """Log a warning if no other peer is known to have some of the program's values."""
-        if left := list(self._undelivered()):
+        """Log a warning if no other peer, or a named one, is not known to have some of the program's values."""
+        if left := list(self._own_above(self._delivered())):
             _log.warning("values-undelivered", name=self._name, count=len(left), value=_shown(left[0]))
+            return
+        for address, peer in self.deliveries.named.items():
+            if left := list(self._own_above(self.deliveries.of(peer))):
+                _log.warning("peer-lacks-values", name=self._name, peer=address, count=len(left), value=_shown(left[0]))
 
-    def _undelivered(self) -> Iterator[Transaction]:
-        pending = (transaction for transaction, _ in self.node.mempool.waiting())
-        return filter(self._is_own, chain(pending, self._mined_only_here()))
+    def _delivered(self) -> int:
+        """Return the height up to which another peer has the head's branch, as far as is known."""
+        node, height = self.node, self.deliveries.of_any(self.node)
+        # Without a link, the maker of a block counts too: it has had all blocks before it.
+        header: Header | None = None if len(node.links) else node.chain.head
+        while header is not None and header.number > height:
+            if not self._is_made_here(header):
+                return header.number
+            header = node.chain.header(header.parent_hash)
+        return height
 
-    def _mined_only_here(self) -> Iterator[Transaction]:
+    def _own_above(self, height: int) -> Iterator[Transaction]:
+        """Yield the program's values that are undecided, or in a block above this height."""
         node = self.node
-        block = node.chain.block(node.chain.head.hash)
-        # The maker of a block has had all blocks before it.
-        while block and block.number > self._delivered and block.header.beneficiary in (self._author, ZERO_ADDRESS):
-            yield from map(node.decode, block.transactions)
+        yield from filter(self._is_own, (transaction for transaction, _ in node.mempool.waiting()))
+        yield from (contest.transaction for contest in self._contested.values())
+        block, others = node.chain.block(node.chain.head.hash), 0
+        while block is not None and block.number > height and others < OTHERS_BLOCKS_MAX:
+            yield from filter(self._is_own, map(node.decode, block.transactions))
+            others += not self._is_made_here(block.header)
             block = node.chain.block(block.parent_hash)
+
+    def _is_made_here(self, header: Header) -> bool:
+        return header.beneficiary in (self._author, ZERO_ADDRESS)
 
     def _is_own(self, transaction: Transaction) -> bool:
         return transaction.sender == self._author or transaction.hash in self._submitted
@@ -136,11 +196,15 @@ class Fates:
                 del self._submitted[next(iter(self._submitted))]
 
     def dropped(self, transaction: Transaction, refusal: Refused) -> None:
-        """Note that the node has given up an entry."""
-        if self._is_own(transaction):
-            self._lost.add(transaction.hash, Answer.refused(refusal).reason)
-            self._contested[transaction.hash] = transaction, self.node.out.now + CONTEST_MAX
-            self._judged_at = b""
+        """Note that the node has given up an entry. One that is too old has no contest."""
+        if not self._is_own(transaction):
+            return
+        now, why = self.node.out.now, Answer.refused(refusal).reason
+        began = self.node.transactions.age
+        self._contested[transaction.hash] = _Contest(transaction, why, began, now + CONTEST_MAX, not self._has_run)
+        self._judged_at = b""
+        if refusal.reason == TOO_OLD:
+            self._lose(transaction.hash)
 
     def revive(self, transactions: Iterable[Transaction]) -> None:
         """Note that these transactions are pending or mined, even if they were dropped before."""
@@ -151,49 +215,72 @@ class Fates:
     def head_moved(self, moved: Reorganisation) -> None:
         """Follow the node's head."""
         self.revive(moved.included)
-        for block in moved.removed:
-            self._delivered = min(self._delivered, block.header.number - 1)
-        for status in self.node.links.told():
-            self.peer_has(b"", status.head_hash)
+        self._appended.clear()
+        if moved.removed:
+            self.deliveries.withdraw_above(min(block.header.number for block in moved.removed) - 1)
+        for peer, said in self.node.links.statuses.items():
+            if said is not None:
+                self.deliveries.confirm(self.node, peer, said.head_hash)
 
-    def peer_has(self, peer: bytes, head: bytes, *, is_first: bool = False) -> None:
+    def peer_has(self, peer: bytes, head: bytes, *, is_first: bool) -> None:
         """Note the head that a peer has reported."""
         self.has_linked = True
-        header = self.node.chain.header(head)
-        if header is not None and header.number > self._delivered and self.node.chain.is_canonical(header):
-            self._delivered = header.number
+        if is_first:
+            self.deliveries.greeted(self.node, peer)
+        self.deliveries.confirm(self.node, peer, head)
 
     # Contests
 
-    def judge(self) -> None:
-        """Report the contested values that are lost by now."""
+    def judge(self) -> bool:
+        """End the contests that are decided by now. Return whether a value is pending again."""
+        self._has_run = True
         if not self._contested:
-            return
-        node, head = self.node, self.node.chain.head.hash
-        self._report([item for item, (_, end) in self._contested.items() if end <= node.out.now or not len(node.links)])
+            return False
+        node, head, appended = self.node, self.node.chain.head.hash, len(self._appended)
         is_agreed = all(status is not None and status.head_hash == head for status in node.links.statuses.values())
         # A pending entry could make a value valid again in another peer's mempool.
-        if is_agreed and not len(node.mempool) and head != self._judged_at:
+        if len(node.links) and is_agreed and not len(node.mempool) and head != self._judged_at:
             self._judged_at = head
-            self._report([item for item, (one, _) in self._contested.items() if self._head_forbids(one)])
-        if self._contested:
-            _, first_end = next(iter(self._contested.values()))
-            node.out.set_timer(OWNER, "contest", first_end - node.out.now)
+            for item in [item for item, one in self._contested.items() if self._head_forbids(one.transaction)]:
+                self._lose(item)
+        for contest in list(self._contested.values()):
+            if contest.transaction.hash in self._contested:
+                self._follow_contest(contest)
+        if ends := [contest.end for contest in self._contested.values() if contest.end is not None]:
+            node.out.set_timer(OWNER, "contest", max(0, min(ends) - node.out.now))
+        return len(self._appended) > appended
 
-    def end_contests(self) -> None:
-        """Report all contested values as lost, since the node has stopped."""
-        self._report(list(self._contested))
+    def _follow_contest(self, contest: _Contest) -> None:
+        node = self.node
+        is_linked, oldest = len(node.links) > 0, node.mempool.oldest()
+        awaits_block = is_linked and oldest is not None and oldest <= contest.began + _IN_FLIGHT
+        if contest.end is None and not awaits_block:
+            contest.end = node.out.now + CONTEST_MAX
+        if contest.end is None or (node.out.now < contest.end and (is_linked or contest.is_restored)):
+            return
+        if not self._append(contest.transaction):
+            if awaits_block:
+                contest.end = None
+            else:
+                self._lose(contest.transaction.hash)
+        node.out.note(CONTESTS_CHANGED)
+
+    def _append(self, transaction: Transaction) -> bool:
+        """Submit a contested value again, at most once on each head; return whether the rule has allowed it."""
+        if transaction.hash in self._appended or self.node.transactions.submit_many((transaction,))[0] is not None:
+            return False
+        self._appended.add(transaction.hash)
+        return True
 
     def _head_forbids(self, transaction: Transaction) -> bool:
         return validation.objection_after_head(self.node, transaction.raw) is not None
 
-    def _report(self, lost: list[bytes]) -> None:
-        for item in lost:
-            transaction, _ = self._contested.pop(item)
-            why = self._lost.reasons.get(item, "")
-            _log.warning("value-lost", name=self._name, value=_shown(transaction), why=why)
-        if lost:
-            self.node.out.note("contests-ended", count=len(lost))
+    def _lose(self, item: bytes) -> None:
+        contest = self._contested.pop(item)
+        self._lost.add(item, contest.why)
+        self.node.transactions.promises.settle([item])
+        _log.warning("value-lost", name=self._name, value=_shown(contest.transaction), why=contest.why)
+        self.node.out.note(CONTESTS_CHANGED)
 
 
 def _shown(transaction: Transaction) -> str:

@@ -62,8 +62,7 @@ class KeepsEntries(FollowsFates):
         if self.fates.node.sync.highest():  # blocks that are still to be fetched may hold an entry, or what it needs
             return False
         self._handler.end_turn()
-        self.fates.judge()
-        return False
+        return self.fates.judge()
 
 
 def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:

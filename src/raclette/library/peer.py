@@ -5,6 +5,7 @@ the end of a `with` block or the program's exit delivers its values, disconnects
 """
 
 import atexit
+import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -23,7 +24,8 @@ from raclette.library.answer import Answer, Status, Undecided
 from raclette.library.background_loop import CALL_SECONDS_MAX, NotConnected, NotRunning
 from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
-from raclette.library.fates import CONTEST_MAX, Fate
+from raclette.library.design_advice import WithoutDataCrit
+from raclette.library.fates import CONTEST_MAX
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
@@ -73,7 +75,7 @@ def _explaining_folder() -> Iterator[None]:
         ) from None
 
 
-class Peer:
+class Peer(WithoutDataCrit):
     """A network participant that adds data, stores the chain and mines or votes. It starts when created.
 
     An `Answer` is true if the input was accepted; otherwise `reason` says why not.
@@ -81,7 +83,7 @@ class Peer:
 
     def __init__(
         self,
-        name: str,
+        name: str | None = None,
         *,
         valid: Valid | None = None,
         genesis: Genesis | None = None,
@@ -107,6 +109,8 @@ class Peer:
         Without `host` it listens on loopback, and on all interfaces once it joins a tracker that other machines can
         reach.
         """
+        if name is None:
+            raise TypeError('Peer() lacks its name; accepted: Peer("ann", valid=rule, tracker=(host, port))')
         try:
             self.name = check_name(name)
         except DecodeError as error:
@@ -157,17 +161,17 @@ class Peer:
             raise
         atexit.register(self._close_at_exit)
 
-    def close(self, *, timeout: float = DELIVERY_SECONDS) -> None:
+    def close(self, *, timeout: float | None = DELIVERY_SECONDS) -> None:
         """Deliver, disconnect, close the store and stop the thread. Idempotent.
 
-        A peer that has connected first waits up to `timeout` seconds, or until Ctrl-C, for another peer to have its
-        values in a block. It logs a warning if some remain.
+        A peer that has connected first waits up to `timeout` seconds (None: without limit), or until Ctrl-C, for its
+        values to be in a block at another peer, and at each that `connect` has named. It warns of those that are not.
         """
         if self._live.background.is_inherited:
             return
         self._live.background.check_thread()
         atexit.unregister(self._close_at_exit)
-        self._live.close(timeout)
+        self._live.close(math.inf if timeout is None else timeout)
 
     def _close_at_exit(self) -> None:
         with suppress(KeyboardInterrupt):
@@ -212,9 +216,9 @@ class Peer:
         if not host and not self._links.tracker_at and not self._links.is_offline:
             raise Misuse("connect: no address, and this peer has no tracker; accepted: host and port, or tracker=")
         link = partial(self._links.connect, host, port, key, timeout)
-        return self._live.run(lambda background: background.run(link(), timeout + CONNECT_SECONDS))
+        return self._live.run(lambda background: background.run(link(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)))
 
-    def disconnect(self, who: str | bytes | None = None, *, timeout: float = DELIVERY_SECONDS) -> int:
+    def disconnect(self, who: str | bytes | None = None, *, timeout: float | None = DELIVERY_SECONDS) -> int:
         """Disconnect a peer by name or node id, or all peers and the tracker; return the number of links cut.
 
         A named peer is refused until `connect` names it or joins the tracker anew. Without a name, the peer delivers as
@@ -222,7 +226,7 @@ class Peer:
         `add_data` resumes mining.
         """
         if who is None:
-            return self._live.go_offline(timeout)
+            return self._live.go_offline(math.inf if timeout is None else timeout)
         self._live.call(self._live.report_head, lambda: None)
         return self._live.call(lambda: self._links.disconnect(who), lambda: 0)
 
@@ -358,6 +362,8 @@ class Peer:
         if chain is None:
             return
         node, host = self._live.node, self._live.host
+        if pending := chain.view.mempool()["pending"]:
+            _log.warning("pending-not-copied", name=self.name, count=pending)
         blocks = ((block, chain.view.certificate(block.hash)) for block in chain.blocks[1:])
         if problem := validation.offer_chain(node, blocks, host.now, host.take):
             raise Misuse(f"chain: {problem}")
@@ -392,9 +398,7 @@ class Peer:
         if not _is_polling.get():
             # Twice the contest's length, so that its timer fires first.
             while_contested = 2 * CONTEST_MAX / SECOND
-            self.wait_until(
-                lambda: read(lambda: fates.fate(answer.hash)) is not Fate.CONTESTED, timeout=while_contested
-            )
+            self.wait_until(lambda: not read(lambda: fates.awaits_peers(answer.hash)), timeout=while_contested)
         return read(lambda: fates.outcome(answer))
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:

@@ -6,6 +6,7 @@ from contextlib import AsyncExitStack
 from typing import NamedTuple
 
 from raclette.library.background_loop import NotConnected
+from raclette.library.deliveries import Deliveries
 from raclette.library.hashes import Hash
 from raclette.library.identity import Identity
 from raclette.library.peer_lag import Lag, LagMonitor
@@ -29,6 +30,9 @@ _log = Logger("peer")
 DISCONNECT_BAN = 1_000_000 * HOUR
 # Longest wait for further peers that are being dialled, or have not told their height.
 GREETING_SECONDS = 3.0
+# Longest wait for a first peer at a tracker that lists none: members look for a restarted tracker every second.
+REJOIN_SECONDS = 3.0
+_IS_TRACKER = "is a tracker, not a peer; accepted: Peer(name, tracker=(host, port)), and then connect()"
 
 
 class Neighbour(NamedTuple):
@@ -66,6 +70,7 @@ class PeerLinks:
         self._disconnected: set[bytes] = set()
         # Peers that `connect` has named, which count as a node's configured ones.
         self._named: set[bytes] = set()
+        self.deliveries = Deliveries()
         self.monitor = LagMonitor()
         # Whether the peer has ever joined a tracker or had a link.
         self.has_connected = False
@@ -119,6 +124,10 @@ class PeerLinks:
         self.has_connected |= bool(host or self.tracker_at)
         self._has_caught_up = self._has_warned = False
         self._awaits_branch = True
+        # A tracker that has just started lists its members only once they have joined again.
+        rejoined = min(deadline, time.monotonic() + REJOIN_SECONDS) if self.tracker_at and not host else 0
+        while not any(self._node.links.statuses.values()) and time.monotonic() < rejoined:
+            await asyncio.sleep(POLL_SECONDS)
         while self._is_alone() and time.monotonic() < deadline:
             await asyncio.sleep(POLL_SECONDS)
         self._has_caught_up = False  # another thread's read may have stopped waiting meanwhile
@@ -219,10 +228,16 @@ class PeerLinks:
                 self._named.add(node_id)
                 self.transport.want(PeerAddress(node_id, host, port))
                 while (link := self.transport.live_link(node_id)) is None or link.hello is None:
+                    if node_id == self.transport.dialled_tracker and node_id != self._membership.tracker_id:
+                        self._named.discard(node_id)
+                        self.transport.unwant(node_id)
+                        raise NotConnected(f"{host}:{port} {_IS_TRACKER}")
                     if why := self.transport.permanent_refusal(before, node_id):
                         self.transport.unwant(node_id)
                         raise NotConnected(f"{host}:{port}: {why}")
                     await asyncio.sleep(POLL_SECONDS)
+                if link.hello.role is Role.NODE:
+                    self.deliveries.named[host_and_port(host, port)] = node_id
                 return link.hello.name
         except TimeoutError:
             why = ""
@@ -249,6 +264,8 @@ class PeerLinks:
         for peer in {*cut, *self._exchange.named(who), *([who] if isinstance(who, bytes) else [])}:
             self._ban(peer)
             self._disconnected.add(peer)
+        named = self.deliveries.named
+        self.deliveries.named = {address: peer for address, peer in named.items() if peer not in self._disconnected}
         return len(cut)
 
     def _ban(self, peer: bytes) -> None:

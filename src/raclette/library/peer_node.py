@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from raclette.library.background_loop import Background, NotRunning
-from raclette.library.fates import Fates
+from raclette.library.fates import CONTESTS_CHANGED, Fates
 from raclette.library.library_node import explaining_edited_rule, open_library_node, report_head
 from raclette.library.peer_links import PeerLinks
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
@@ -49,7 +49,7 @@ class PeerNode:
         self.address, self._takes_any_port = address, address[1] == 0
         self._news = threading.Condition()
         self._seen = 0  # heads and verdicts that have come
-        self.fates = Fates(name, config.beneficiary, store)
+        self.fates = Fates(name, config.beneficiary, store, links.deliveries)
         # Held to start or stop the node, and to read from a stopped one.
         self._switch = threading.RLock()
         self._is_stopped, self._is_closed = True, False
@@ -103,15 +103,18 @@ class PeerNode:
             ending.callback(self.report_head)
             self._ending = ending.pop_all()
 
-    def _stop(self) -> None:
-        """Stop the node and its threads, and warn of values that no other peer has. Call it with `_switch`."""
-        if not self._is_stopped:
-            self._is_stopped = True
-            self.background.close(self._ending.aclose)
-            self.fates.end_contests()
+    async def _end(self) -> None:
+        """Warn of values that peers lack, while the links still show who is there, and stop the node."""
+        async with self._ending:
             self._links.has_connected |= self.fates.has_linked
             if self._links.has_connected:
                 self.fates.warn_of_undelivered()
+
+    def _stop(self) -> None:
+        """Stop the node and its threads. Call it with `_switch`."""
+        if not self._is_stopped:
+            self._is_stopped = True
+            self.background.close(self._end)
 
     def report_head(self) -> None:
         """Tell the linked peers which blocks this one has. Call it on the node's thread, before links are closed."""
@@ -196,7 +199,7 @@ class PeerNode:
             try:
                 if condition():
                     return True
-                if self._is_stopped and self.read(lambda: len(self.node.mempool)):
+                if self._is_stopped and self.read(self.fates.has_work):
                     self.run(lambda _: None)  # after `disconnect()`, resume mining
             except NotRunning:
                 return False
@@ -215,7 +218,7 @@ class PeerNode:
         notices = self.host.subscribe(NewHead, Noted)
         self._tell()  # the node has started earlier, and may have mined meanwhile
         async for notice in notices:
-            if not isinstance(notice, Noted) or notice.what == "contests-ended":
+            if not isinstance(notice, Noted) or notice.what == CONTESTS_CHANGED:
                 self._tell()
 
     def _tell(self) -> None:

@@ -6,6 +6,7 @@ from collections import Counter
 from raclette.live.logs import Logger
 from raclette.live.peer_addresses import LOOPBACK, is_loopback, listen_host_of_member
 from raclette.live.sockets import EVERYWHERE
+from raclette.live.transport.contract import Role
 from raclette.live.transport.link import Link
 from raclette.live.transport.tls import context_for, node_id_of
 from raclette.live.transport.tls_transport import NOT_PERMITTED, TlsTransport
@@ -30,6 +31,8 @@ class PeerTransport(TlsTransport):
     # Whether the program has left the choice of the host to the peer.
     follows_tracker = False
     _moving: asyncio.Task[None] | None = None
+    # The id of the last tracker that this peer has dialled.
+    dialled_tracker = b""
 
     def renew_address(self, tracker: bytes) -> tuple[str, int]:
         """Listen on all interfaces if other machines can reach the tracker; return the address to announce."""
@@ -56,6 +59,8 @@ class PeerTransport(TlsTransport):
     def admit(self, link: Link) -> bool:
         if self.is_offline:
             raise PeerFault("banned")
+        if link.dialled is not None and link.hello is not None and link.hello.role is Role.TRACKER:
+            self.dialled_tracker = link.node_id
         return super().admit(link)
 
     def permanent_refusal(self, before: Counter[str], peer: bytes = b"") -> str:

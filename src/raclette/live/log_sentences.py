@@ -26,6 +26,12 @@ _SENTENCES = {
     "value-lost": "The value {value} of {name} was accepted, but has lost and is not tried again ({why}).",
     "values-undelivered": "{name} leaves with values that no other peer has confirmed: {count:,}, such as {value}. "
     "Connect again to deliver them; after `close`, only a folder keeps them.",
+    "rule-assigned": "Assigning data_crit has no effect, since the rule is part of the chain. Pass it at the start: "
+    "{kind}(…, valid=rule), where rule(record, past) returns True or False.",
+    "pending-not-copied": "{name} starts from the chain's blocks only, without its pending values: {count:,}. "
+    "Mine them first.",
+    "peer-lacks-values": "{name} leaves with values that the peer at {peer}, which `connect` has named, has not "
+    "confirmed: {count:,}, such as {value}. Another peer has them.",
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "for-study-only": "{why}",
     "unsafe-genesis": "{what}",
