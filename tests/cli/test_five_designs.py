@@ -30,7 +30,7 @@ from raclette.protocols import PROTOCOLS
 
 FILE = ROOT / "docs" / "project" / "five-designs.md"
 PAGE = FILE.read_text("utf-8")
-# Design C has tests of its own below, and tests/rooms runs "On several machines".
+# Design C has tests of its own below, and tests/rooms runs the commands of classroom.md.
 SECTIONS = {text.split()[0].rstrip("."): text for text in PAGE.split("\n## ")[1:]}
 SPAN = re.compile("`([^`]+)`")
 # The recipient, message and amount for the prompts of `send`, which asks again after a wrong amount.

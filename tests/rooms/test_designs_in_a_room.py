@@ -1,4 +1,4 @@
-"""The section "On several machines" of five-designs.md, on a server and three laptops that all have firewalls."""
+"""The commands of classroom.md, on a server and three laptops that all have firewalls."""
 
 import re
 from pathlib import Path
@@ -8,12 +8,13 @@ from room import soon
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
-PAGE = (Path(__file__).parents[2] / "docs" / "project" / "five-designs.md").read_text("utf-8")
-SECTION = PAGE.partition("\n## On several machines\n")[2].partition("\n## ")[0]
+DOCS = Path(__file__).parents[2] / "docs"
+PAGE = (DOCS / "project" / "five-designs.md").read_text("utf-8")
+CLASSROOM = (DOCS / "study" / "classroom.md").read_text("utf-8")
 # Design -> the commands for the server, and those for each laptop.
 ROWS = {
     design: [re.findall("`([^`]+)`", cell) for cell in cells]
-    for design, *cells in re.findall(r"^\| ([A-E]) \| (.*) \| (.*) \|$", SECTION, re.M)
+    for design, *cells in re.findall(r"^\| ([A-E]) \| (.*) \| (.*) \|$", CLASSROOM, re.M)
 }
 
 
@@ -41,7 +42,7 @@ def test_newcomers_join_get_money_and_pay_by_the_lines_that_up_prints(hosts, des
     banner = server.start(up).shows("their keys are public").shows("After a kill").text
     join, register, send = re.findall(r"^  (raclette .*)", banner.partition("On each laptop")[2], re.M)
     assert [join.replace(server.address, "SERVER")] == on_page
-    assert all(f"`{line}`" in SECTION for line in (register, send))
+    assert all(f"`{line}`" in CLASSROOM for line in (register, send))
     opened = {one for one in server.listeners() if not one.startswith("127.0.0.1:")}
     assert opened == {f"0.0.0.0:{port}" for port in range(7044, 7049)}
 
