@@ -15,19 +15,30 @@ def check(kind, seed, episodes=()):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("kind", "episodes"),
+    ("kind", "seed", "episodes"),
     [
-        ("stock", "fork restart retry"),
-        ("earlier", "burst losses visit"),
-        ("key", "race visit"),
-        ("key", "detour detour detour"),
-        ("stock", "absence absence"),
-        ("earlier", "absence"),
-        ("stock", "overtake"),
+        ("stock", 7, "fork restart retry"),
+        ("earlier", 7, "burst losses visit"),
+        ("key", 7, "race visit"),
+        ("key", 7, "detour detour detour"),
+        ("stock", 7, "absence absence"),
+        ("earlier", 7, "absence"),
+        ("stock", 7, "overtake"),
+        ("stock", 23, "overtake overtake"),
     ],
 )
-def test_chosen_history_keeps_the_guarantees(kind, episodes):
-    check(kind, 7, episodes.split())
+def test_chosen_history_keeps_the_guarantees(kind, seed, episodes):
+    check(kind, seed, episodes.split())
+
+
+@pytest.mark.slow
+def test_value_that_the_rule_refuses_only_in_its_old_place_is_mined_later():
+    history = record(KINDS["stock"], 7, ["fork"])
+    added = [
+        event.value for event in history if (event.program, event.what, event.answer) == ("peer001", "add_data", 1)
+    ]
+    stored = [value for value in history[-1].answer.values if value in added]
+    assert stored != added == sorted(stored, key=added.index)
 
 
 @pytest.mark.slow

@@ -39,7 +39,7 @@ def test_library_runs_the_ordinary_node():
 
 @pytest.mark.parametrize("kind", OWN)
 def test_subclass_overrides_only_public_methods_that_exist(kind):
-    base = kind.__mro__[-2]
+    base = [one for one in kind.__mro__ if one.__module__.startswith("raclette")][-1]
     theirs, ours = (private_names(inspect.getsource(one), of_self=True) for one in (base, kind))
     assert theirs & ours == set()
     assert {name for name in vars(kind) if not name.startswith("_") and not hasattr(base, name)} == OWN[kind]

@@ -21,7 +21,7 @@ from raclette.store.contract import Store
 _CHECK = "check"
 
 
-class FollowsFates(Extension):
+class FollowsFates(Extension[Node]):
     """The extension for any ledger."""
 
     def __init__(self, fates: Fates) -> None:

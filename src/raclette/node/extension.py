@@ -1,6 +1,6 @@
 """The interface by which the library adds to a node. With `Mempool` and `TransactionHandler`, it is the whole joint."""
 
-from typing import TYPE_CHECKING
+from typing import Generic, TypeVar
 
 from raclette.chain.chain import Reorganisation
 from raclette.chain.mempool import Mempool
@@ -8,20 +8,20 @@ from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.wire import Status
 from raclette.primitives.randomness import Random
 
-if TYPE_CHECKING:
-    from raclette.node.node import Node
+# The class `Node`, which imports this module.
+N = TypeVar("N")
 
 # The owner of an extension's timers.
 OWNER = "extension"
 
 
-class Extension:
+class Extension(Generic[N]):
     """Calls from a node, which by default do nothing. An extension uses only the node's public members."""
 
-    def make_mempool(self, node: "Node", random: Random) -> Mempool | None:
+    def make_mempool(self, node: N, random: Random) -> Mempool | None:
         """Return a mempool instead of the usual one. The node has only its ledger and settings so far."""
 
-    def make_handler(self, node: "Node") -> TransactionHandler | None:
+    def make_handler(self, node: N) -> TransactionHandler | None:
         """Return a handler of transactions instead of the usual one."""
 
     def head_moved(self, moved: Reorganisation) -> None:
