@@ -247,21 +247,21 @@ A deadline measures silence, not duration, and nothing is requested again while 
 supported link carries {rate} kbit/s for each connection.
 
 Each connection has one progress clock. The link is *busy* once a frame has been arriving, or the send buffer has been
-full, for {BUSY_AFTER // MILLISECOND} ms. Each further byte keeps it busy for the time that the slowest link needs
+full, for {BUSY_AFTER // MILLISECOND} ms. Each further byte keeps the link busy for the time that the slowest link needs
 for that byte, and at most for {BUSY_SILENCE // SECOND} s. In the simulator, a link is busy while its frames
 wait or travel for more than {BUSY_NS // MILLISECOND} ms. TLS shows arriving bytes only in records of 16 KiB, so near
 the slowest rate a link counts as busy only after some seconds, and a request may be repeated meanwhile.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
-peer by a `GRAFT`, a waiting block's transactions first. It requests no more from a peer that owes {window} KiB, and so
+peer by a `GRAFT`, a waiting block's transactions first. The receiver requests no more from a peer that owes {window} KiB, and so
 bounds the sender's queue. A promised transaction that waits is still pushed over an idle link, {window} KiB at a time.
 Releases up to 0.22 ignore the sizes: they request an offered transaction after 0.3 s, and push all of their own, so a
 burst at such nodes still fills slow links. The library's node pushes all entries.
 
-A peer can offer a transaction and withhold it. So a request to a peer without a vote holds up neither a block nor a
-request to a validator. And a validator that owes nothing else is asked as well, until f + 1 are; a burst at a single
-node therefore costs the other validators up to f further copies.
+A peer can offer a transaction and withhold it. So a request to a peer without a vote delays neither a block nor a
+request to a validator. The receiver also asks each validator that owes it nothing else, until it has asked f + 1
+validators. A burst at a single node therefore costs the other validators up to f further copies.
 
 A peer can keep its link busy on purpose, so each wait also has a bound:
 

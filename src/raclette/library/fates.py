@@ -263,7 +263,7 @@ class Fates:
                 contest.end = None
             else:
                 self._lose(contest.transaction.hash)
-        node.out.note(CONTESTS_CHANGED)
+        node.out.note("contests-ended", count=1)
 
     def _append(self, transaction: Transaction) -> bool:
         """Submit a contested value again, at most once on each head; return whether the rule has allowed it."""
@@ -280,7 +280,7 @@ class Fates:
         self._lost.add(item, contest.why)
         self.node.transactions.promises.settle([item])
         _log.warning("value-lost", name=self._name, value=_shown(contest.transaction), why=contest.why)
-        self.node.out.note(CONTESTS_CHANGED)
+        self.node.out.note("contests-ended", count=1)
 
 
 def _shown(transaction: Transaction) -> str:
