@@ -1,5 +1,6 @@
 """Tests that a peer delivers its values before it leaves, and shares its peers' chain after `connect`, or warns."""
 
+import asyncio
 import subprocess
 import sys
 import time
@@ -9,7 +10,7 @@ import pytest
 from waiting import PATIENCE_S, eventually
 
 from raclette import Peer, Tracker
-from raclette.library import peer_links, peer_node
+from raclette.library import peer_links, peer_node, peer_tracker
 from raclette.library.background_loop import CALL_SECONDS_MAX, Background
 from raclette.library.fates import Fate
 from raclette.node.sync_handler import SyncHandler
@@ -183,3 +184,22 @@ def test_connect_outlasts_a_turn_that_is_longer_than_its_timeout(server, monkeyp
         )
         ann.connect(*server.address, timeout=PATIENCE_S)
     assert limits[0] >= PATIENCE_S + CALL_SECONDS_MAX
+
+
+@pytest.mark.parametrize("has_tracker", [False, True])
+def test_connect_sees_a_link_that_came_before_a_long_turn(server, has_tracker, monkeypatch):
+    """The turn begins between two polls, and ends after the timeout."""
+    sleep, timeout = asyncio.sleep, 2.0
+
+    async def busy_once_linked(_):
+        monkeypatch.setattr(module, "asyncio", asyncio)
+        while not (ann._links.neighbours() or getattr(ann._live.host.tracker_handler, "joined", False)):
+            await sleep(0.01)
+        time.sleep(timeout)
+        await sleep(0.01)
+
+    module = peer_tracker if has_tracker else peer_links
+    with Tracker("127.0.0.1", 0) as tracker, Peer("ann", tracker=tracker.address) as ann:
+        monkeypatch.setattr(module, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": busy_once_linked}))
+        name = ann.connect(*(() if has_tracker else server.address), timeout=timeout)
+        assert name == ("tracker" if has_tracker else "server")

@@ -218,27 +218,30 @@ class PeerLinks:
         return await self._membership.join(*self.tracker_at, timeout)
 
     async def _dial(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
-        before = self.transport.counters.refusals.copy()
+        before, deadline = self.transport.counters.refusals.copy(), time.monotonic() + timeout
         try:
             async with asyncio.timeout(timeout):
                 node_id = node_id or await identify(self._identity.seed, host, port)
-                if node_id == self._identity.node_id:
-                    raise NotConnected(f"{host}:{port} is this peer itself")
-                self._readmit(node_id)
-                self._named.add(node_id)
-                self.transport.want(PeerAddress(node_id, host, port))
-                while (link := self.transport.live_link(node_id)) is None or link.hello is None:
-                    if node_id == self.transport.dialled_tracker and node_id != self._membership.tracker_id:
-                        self._named.discard(node_id)
-                        self.transport.unwant(node_id)
-                        raise NotConnected(f"{host}:{port} {_IS_TRACKER}")
-                    if why := self.transport.permanent_refusal(before, node_id):
-                        self.transport.unwant(node_id)
-                        raise NotConnected(f"{host}:{port}: {why}")
-                    await asyncio.sleep(POLL_SECONDS)
-                if link.hello.role is Role.NODE:
-                    self.deliveries.named[host_and_port(host, port)] = node_id
-                return link.hello.name
+            if node_id == self._identity.node_id:
+                raise NotConnected(f"{host}:{port} is this peer itself")
+            self._readmit(node_id)
+            self._named.add(node_id)
+            self.transport.want(PeerAddress(node_id, host, port))
+            # The link is asked before the clock: it may have brought blocks that kept the thread past the deadline.
+            while (link := self.transport.live_link(node_id)) is None or link.hello is None:
+                if node_id == self.transport.dialled_tracker and node_id != self._membership.tracker_id:
+                    self._named.discard(node_id)
+                    self.transport.unwant(node_id)
+                    raise NotConnected(f"{host}:{port} {_IS_TRACKER}")
+                if why := self.transport.permanent_refusal(before, node_id):
+                    self.transport.unwant(node_id)
+                    raise NotConnected(f"{host}:{port}: {why}")
+                if time.monotonic() >= deadline:
+                    raise TimeoutError
+                await asyncio.sleep(POLL_SECONDS)
+            if link.hello.role is Role.NODE:
+                self.deliveries.named[host_and_port(host, port)] = node_id
+            return link.hello.name
         except TimeoutError:
             why = ""
             if node_id is not None:

@@ -87,7 +87,9 @@ class TrackerMembership:
                         raise NotConnected(f"{where}: a peer answers there, no tracker; accepted: connect(host, port)")
                     await asyncio.sleep(POLL_SECONDS)
         except TimeoutError:
-            raise NotConnected(f"{where}: not joined after {timeout:g} s") from None
+            # The members' blocks may have kept the thread past the deadline.
+            if self._client is None or not self._client.joined:
+                raise NotConnected(f"{where}: not joined after {timeout:g} s") from None
         except (OSError, PeerFault) as error:
             raise NotConnected(f"{where}: {error}") from None
         link = None if self._client is None else self._transport.live_link(self._client.tracker_id)
