@@ -203,3 +203,18 @@ def test_connect_sees_a_link_that_came_before_a_long_turn(server, has_tracker, m
         monkeypatch.setattr(module, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": busy_once_linked}))
         name = ann.connect(*(() if has_tracker else server.address), timeout=timeout)
         assert name == ("tracker" if has_tracker else "server")
+
+
+@pytest.mark.parametrize("who", [None, "bob"])
+def test_disconnect_ends_the_wait_for_a_named_peer_that_has_left(server, who, capsys, monkeypatch):
+    monkeypatch.setattr(peer_links.PeerExchange, "named", lambda self, name: [])  # it has not announced itself yet
+    with Peer("ann") as ann:
+        with Peer("bob", active=False) as bob:
+            ann.connect(*bob.address, timeout=PATIENCE_S)
+        eventually(lambda: not ann.peers, "the end of the link")
+        ann.disconnect(who)
+        ann.connect(*server.address, timeout=PATIENCE_S)
+        answer = ann.add_data("brie")
+        eventually(lambda: ann._live.read(lambda: ann._live.fates.fate(answer.hash)) is Fate.DELIVERED, "delivery")
+        ann.close(timeout=0)
+    assert "has named" not in capsys.readouterr().err

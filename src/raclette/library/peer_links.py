@@ -70,6 +70,8 @@ class PeerLinks:
         self._disconnected: set[bytes] = set()
         # Peers that `connect` has named, which count as a node's configured ones.
         self._named: set[bytes] = set()
+        # The names of those that have answered, for a `disconnect` after they have left.
+        self._names: dict[bytes, str] = {}
         self.deliveries = Deliveries()
         self.monitor = LagMonitor()
         # Whether the peer has ever joined a tracker or had a link.
@@ -241,6 +243,7 @@ class PeerLinks:
                 await asyncio.sleep(POLL_SECONDS)
             if link.hello.role is Role.NODE:
                 self.deliveries.named[host_and_port(host, port)] = node_id
+                self._names[node_id] = link.hello.name
             return link.hello.name
         except TimeoutError:
             why = ""
@@ -263,12 +266,13 @@ class PeerLinks:
     def disconnect(self, who: str | bytes) -> int:
         """Ban the peers with this name or node id; return the number of links closed."""
         cut = [bytes(one.node_id) for one in self.neighbours() if who in (one.name, one.node_id, str(one.node_id))]
+        named = [peer for peer, name in self._names.items() if who in (name, str(Hash(peer)))]
         # A peer that is discovered but not linked yet would be dialled within a second.
-        for peer in {*cut, *self._exchange.named(who), *([who] if isinstance(who, bytes) else [])}:
+        for peer in {*cut, *named, *self._exchange.named(who), *([who] if isinstance(who, bytes) else [])}:
             self._ban(peer)
             self._disconnected.add(peer)
-        named = self.deliveries.named
-        self.deliveries.named = {address: peer for address, peer in named.items() if peer not in self._disconnected}
+        awaited = self.deliveries.named
+        self.deliveries.named = {address: peer for address, peer in awaited.items() if peer not in self._disconnected}
         return len(cut)
 
     def _ban(self, peer: bytes) -> None:

@@ -189,6 +189,7 @@ class PeerNode:
             with self._switch:
                 self._stop()
                 self._links.is_offline = True
+                self._links.deliveries.named.clear()  # the next run does not dial them
         return count
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:
