@@ -4,7 +4,7 @@ from collections import Counter
 from unittest.mock import Mock
 
 import pytest
-from waiting import PATIENCE_S
+from waiting import PATIENCE_S, eventually
 
 from raclette import Answer, Blockchain, Identity, MemoryStore, Peer
 from raclette.library import Status, lost_values
@@ -144,3 +144,25 @@ def test_lost_values_of_format_1_open_in_order_and_stay_bounded(monkeypatch):
     store.write(batch)
     LostValues(store).add(b"0" * 32, "too-old")
     assert list(LostValues(store).reasons.items()) == [(b"a" * 32, "rule: gruyère"), (b"0" * 32, "too-old")]
+
+
+def test_restored_value_is_not_lost_before_the_peers_pending_ones_arrive(tmp_path, monkeypatch):
+    """A peer's head comes before its pending entries, behind which it holds the value."""
+    monkeypatch.setattr("raclette.library.fates.CONTEST_MAX", int(PATIENCE_S * 10**9))
+    chain = extend(Blockchain(valid=in_stock, parameters=CHEAP), 10)
+    with Peer("depot", chain=chain, active=False) as depot:
+        with Peer("till", chain=chain, active=False, folder=tmp_path) as till:
+            assert depot.add_data(20)
+            sale = till.add_data(-8)
+            till.connect(*depot.address, timeout=PATIENCE_S)
+            for peer in (till, depot):
+                eventually(lambda peer=peer: len(peer._live.node.mempool) == 2, "both values")
+            show(extend(chain, -5), depot)
+            assert till.wait_until(lambda: till.head == depot.head, timeout=PATIENCE_S)
+            till.close(timeout=0)
+        with Peer("till", chain=chain, active=False, folder=tmp_path) as till:
+            till.connect(*depot.address, timeout=PATIENCE_S)
+            eventually(lambda: len(till._live.node.mempool), "the depot's pending value")
+            assert not till.wait_until(lambda: till.outcome(sale) == -1, timeout=0)
+            till.close(timeout=0)
+        depot.close(timeout=0)

@@ -241,8 +241,10 @@ class Fates:
         # A pending entry could make a value valid again in another peer's mempool.
         if len(node.links) and is_agreed and not len(node.mempool) and head != self._judged_at:
             self._judged_at = head
-            for item in [item for item, one in self._contested.items() if self._head_forbids(one.transaction)]:
-                self._lose(item)
+            # After a start, the peers' heads arrive before their pending entries, so an empty mempool says nothing.
+            for contest in [one for one in self._contested.values() if not one.is_restored]:
+                if self._head_forbids(contest.transaction):
+                    self._lose(contest.transaction.hash)
         for contest in list(self._contested.values()):
             if contest.transaction.hash in self._contested:
                 self._follow_contest(contest)
