@@ -254,8 +254,9 @@ the slowest rate a link counts as busy only after some seconds, and a request ma
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
-peer by a `GRAFT`, a waiting block's transactions first. The receiver requests no more from a peer that owes {window} KiB, and so
-bounds the sender's queue. A promised transaction that waits is still pushed over an idle link, {window} KiB at a time.
+peer by a `GRAFT`, a waiting block's transactions first. The receiver requests no more from a peer that owes
+{window} KiB, and so bounds the sender's queue.
+A promised transaction that waits is still pushed over an idle link, {window} KiB at a time.
 Releases up to 0.22 ignore the sizes: they request an offered transaction after 0.3 s, and push all of their own, so a
 burst at such nodes still fills slow links. The library's node pushes all entries.
 
