@@ -19,6 +19,7 @@ from raclette.lab.hunt.sizes import fitted_size
 from raclette.lab.tolerance import too_many
 from raclette.ledgers import BUILT_IN, DEFAULT_LEDGER, traits_of
 from raclette.ledgers.samples import SAMPLES
+from raclette.node.config import FLOOD_MAX
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -123,12 +124,14 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
 
 
 def _with_thin_relay(config: SimConfig) -> SimConfig:
-    """Sometimes let all nodes relay thinly, or about half of them, as during an upgrade."""
+    """Sometimes let all nodes relay thinly, or all but one, or one alone, as during an upgrade."""
     random = Random(config.seed, _STREAM_THIN)
     if not random.chance(1, THIN_ONE_IN):
         return config
-    nodes = (ALL_NODES,) if random.chance(3, 4) else sorted(random.sample(range(config.nodes), config.nodes // 2))
-    return replace(config, settings=(*config.settings, *(Setting("flood_max", 0, node) for node in nodes)))
+    # Only node 0 is named, since a tactic may reduce the number of nodes afterwards.
+    thin = Setting("flood_max", 0, ALL_NODES)
+    mixed = (thin, Setting("flood_max", FLOOD_MAX, 0)), (Setting("flood_max", 0, 0),)
+    return replace(config, settings=(*config.settings, *((thin,) if random.chance(3, 4) else random.choice(mixed))))
 
 
 def fitted_to_slots(config: SimConfig) -> SimConfig:
