@@ -13,9 +13,9 @@ from raclette.ledgers.traits import PAYMENTS
 from raclette.primitives.errors import RacletteError
 from raclette.rpc.index_queries import up_to_date
 from raclette.rpc.lookup import has_accounts, has_contracts
-from raclette.rpc.methods.fees import TIPS_PER_TURN, tip_of
 from raclette.rpc.render import gas_used
 from raclette.rpc.table import Context
+from raclette.rpc.tips import TIPS_PER_TURN, tip_of
 
 
 class Earning(NamedTuple):

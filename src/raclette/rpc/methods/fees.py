@@ -11,21 +11,18 @@ from raclette.chain.ledger import optional_members
 from raclette.chain.next_block_fees import has_free_gas, lasting_fee, terms_after
 from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.node.view import NodeView
-from raclette.primitives import rlp
-from raclette.primitives.rlp import Item, as_bytes
 from raclette.rpc.encoding import ResultCache
 from raclette.rpc.lookup import has_accounts, in_memory, require_header
 from raclette.rpc.parameter_types import BLOCK, COUNT, PERCENTILES, BlockRef
 from raclette.rpc.render import BLOB_BASE_FEE, gas_used, price_paid
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
+from raclette.rpc.tips import TIPS_PER_TURN, tip_of
 
 # Above this mempool fill (percent), the suggested tip outbids the cheapest of the best transactions.
 BUSY_PERCENT = 50
 BEST_LOOKED_AT = 200
 # Blocks whose tips stay in memory.
 TIPS_KEPT_MAX = 256
-# Transactions parsed between two yields: a third of a millisecond.
-TIPS_PER_TURN = 32
 
 # (priority fee in wei per gas, gas used at it), cheapest first.
 _Tips = list[tuple[int, int]]
@@ -145,19 +142,6 @@ async def _tips(context: Context, block: Block) -> _Tips:
         if not i % TIPS_PER_TURN or not (executed or is_ethereum):  # another ledger's `decode` may be slow
             await asyncio.sleep(0)
     return sorted(gas_by_tip.items())
-
-
-def tip_of(raw: bytes, base_fee: int) -> int:
-    """Return a transaction's effective tip in wei per gas, without recovering its sender."""
-    items = rlp.decode_list(raw[1:] if raw[0] < 0xC0 else raw)
-
-    def fee(position: int) -> int:
-        item: Item = items[position]
-        return int.from_bytes(as_bytes(item), "big")
-
-    if 2 <= raw[0] < 0xC0:  # EIP-1559's fields, which later types have, too
-        return min(fee(2), fee(3) - base_fee)
-    return fee(2 if raw[0] == 1 else 1) - base_fee
 
 
 def pick_percentiles(tips: _Tips, percentiles: tuple[float, ...]) -> list[int]:
