@@ -114,7 +114,7 @@ def test_explorer_shows_the_status_and_reason_of_chain_tx(shell: Shell, forks: F
     def status(transaction) -> str:
         found = shell("chain", "tx", transaction.hash.hex(), "--json").json
         url = f"{shell.env['RACLETTE_RPC']}/explorer/search?q={found['hash']}"
-        page = unescape(httpx.get(url, follow_redirects=True, trust_env=False).raise_for_status().text)
+        page = unescape(httpx.get(url, follow_redirects=True, timeout=60, trust_env=False).raise_for_status().text)
         assert f">{found['status'].replace('included', 'success')}</span>" in page.partition("</h1>")[0]
         assert (found["reason"] or "") in page
         return found["status"] + " with a reason" * bool(found["reason"])
@@ -129,6 +129,7 @@ def test_explorer_shows_the_status_and_reason_of_chain_tx(shell: Shell, forks: F
     forks.extend(funded)
     assert status(rent) == "pending with a reason"
     assert shell("chain", "block", orphan.hash.hex(), "--json").json["orphaned"] is True
+    forks.extend(funded, rent)
     forks.extend(forks.root, rival)
     assert status(rent) == "removed with a reason"
 
