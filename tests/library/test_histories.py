@@ -6,6 +6,8 @@ from history_checker import Event, View, faults
 from history_network import record
 from history_rules import KINDS
 
+from raclette.node.sync.queue import BlockQueue
+
 
 def check(kind, seed, episodes=()):
     history = record(KINDS[kind], seed, episodes)
@@ -51,6 +53,16 @@ def test_drawn_history_keeps_the_guarantees(seed):
 def test_history_repeats_from_its_seed():
     first, again, other = (record(KINDS["stock"], seed) for seed in (3, 3, 4))
     assert first == again != other
+
+
+@pytest.mark.slow
+def test_turns_of_a_late_peer_do_not_scan_the_missing_blocks(monkeypatch):
+    """A scan in every turn would make a join quadratic in the chain's length."""
+    scanned, queued, highest, add = [], [], BlockQueue.highest, BlockQueue.add
+    monkeypatch.setattr(BlockQueue, "highest", lambda queue: scanned.append(len(queue)) or highest(queue))
+    monkeypatch.setattr(BlockQueue, "add", lambda *given: queued.append(add(*given)))
+    record(KINDS["key"], 7, ["burst", "visit"])
+    assert (bool(queued), sum(scanned)) == (True, 0)
 
 
 VOTE, RIVAL, OTHER = {"id": 1, "key": 1}, {"id": 2, "key": 1}, {"id": 3, "key": 2}

@@ -59,7 +59,7 @@ class KeepsEntries(FollowsFates):
 
     def end_turn(self) -> bool:
         """Drop the invalid entries, and judge the contests."""
-        if self.fates.node.sync.highest():  # blocks that are still to be fetched may hold an entry, or what it needs
+        if self.fates.node.sync.wants_blocks():  # they may hold an entry, or what it needs
             return False
         self._handler.end_turn()
         return self.fates.judge()

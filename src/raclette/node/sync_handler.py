@@ -135,6 +135,10 @@ class SyncHandler:
         """Return the height of the highest checked header whose block is not here yet; 0 if there is none."""
         return self._sync.highest()
 
+    def wants_blocks(self) -> bool:
+        """Return whether any checked header lacks its block."""
+        return self._sync.wants_blocks()
+
     def known_height(self) -> int:
         """Return the height of the highest missing block that sync has evidence for; 0 if there is none."""
         return self._sync.known_height()

@@ -101,6 +101,10 @@ class Sync:
         """Return the height of the highest checked header whose block is not here yet; 0 if there is none."""
         return self._queue.highest()
 
+    def wants_blocks(self) -> bool:
+        """Return whether any checked header lacks its block. Unlike `highest`, this scans nothing."""
+        return len(self._queue) > 0
+
     def known_height(self) -> int:
         """Return the height of the highest missing block that has evidence; 0 if there is none.
 
