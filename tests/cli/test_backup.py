@@ -39,13 +39,14 @@ from raclette.chain.trie.bulk import nodes_of_rows, root_of_nodes, root_of_state
 from raclette.engine.effects import ARCHIVE
 from raclette.exams.store import batch_of
 from raclette.live import backup
-from raclette.live.faucet.grants import Grant, GrantBook
+from raclette.live.faucet.grants import Grant, GrantBook, request_id
 from raclette.live.folder_metadata import BACKUP_FILE, last_backup
 from raclette.live.open_database import FILE_KEY, open_origin
 from raclette.live.replaced_backups import Extent, loses_history
 from raclette.live.resets import write_reset
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import encode_bytes
+from raclette.primitives.spelling import id_key
 from raclette.protocols.hybrid import day, log, snail
 from raclette.protocols.terms import Border
 from raclette.protocols.terms import engine as terms
@@ -58,6 +59,8 @@ from raclette.store.row_file import MAGIC, RowReader, write_rows
 pytestmark = pytest.mark.slow
 # Written by the first release with backups: three pbft blocks on the ledger evm. Never regenerate it.
 FORMAT_1 = Path(__file__).with_name("backup_of_format_1")
+# The same chain, indexed and backed up by 0.23, with one grant of a faucet. Never regenerate it.
+OF_0_23 = FORMAT_1 / "with_grants.backup"
 CONTRACT, PLAIN, CODE = b"\xc0" * 20, b"\xc1" * 20, bytes.fromhex("60005400")
 RESTORE = ("db", "restore", "chain.backup", "new")
 
@@ -130,6 +133,13 @@ def test_restored_faucet_has_its_grants(shell: Shell) -> None:
     rewrite({(Table.META, b"faucet/" + bytes(32)): None})
     Path("node.toml").write_text('[faucet]\nkey_file = "faucet.key"\n')
     assert "has a faucet, but the backup has no grants" in shell(*RESTORE).err
+
+
+def test_backup_of_0_23_has_its_grant_under_every_spelling_of_the_request(shell: Shell) -> None:
+    assert "faucet" not in shell("db", "restore", str(OF_0_23), "second").err
+    with closing(open_existing("second/db")[0]) as store:
+        for typed_as in ("Mai\u00a0é", " Mai e\u0301\r"):
+            assert GrantBook(store).get(request_id(PLAIN, id_key(typed_as))).amount == 25
 
 
 def test_only_records_without_promises_are_in_backups() -> None:
