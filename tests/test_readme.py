@@ -89,7 +89,7 @@ def test_readme_has_the_figures_of_the_performance_page() -> None:
         (r"\| `raclette dev`, .*\| ([\d.]+) \| [\d.]+ \|", r"\| Anvil .*\| ([\d.]+) \| [\d.]+ \|"),
         (r"in flight \| ([\d,]+)", r"in flight \| [\d,]+ \| ([\d,]+)"),
     ]
-    rows = rows_of(README, "[measured](docs/reference/performance.md) on two cores")
+    rows = rows_of(README, "[measured](docs/reference/performance.md) on two cores of a Xeon at 2 GHz")
     for row, row_patterns in zip(rows, patterns, strict=True):
         for cell, pattern in zip(row[1:3], row_patterns, strict=True):
             measured = re.findall(pattern, page)[0]

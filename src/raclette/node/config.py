@@ -22,7 +22,7 @@ GATHER = 200 * MILLISECOND
 # network begins by itself after that.
 LISTEN_FIRST = 10 * SECOND
 # Most linked validators, with the node itself, among which it relays everything to all (REP-10).
-# On real processes a thin relay gains nothing with 7 validators, and from 16 on it does (`performance.md`).
+# Among so few, a thin relay gains less, and the copies bridge a broken link at once (`performance.md`).
 FLOOD_MAX = 15
 
 
