@@ -21,6 +21,8 @@ SEATS = {"question": "?", "answers": ["Ida", "Jon", "Kim"], "min": 1, "max": 2}
         (SEATS, [1, 2, 1], ["Jon"], ["Ida", "Kim"], "Most votes: Jon. Tie for place 2: Ida and Kim."),
         (SEATS, [2, 2, 1], ["Ida", "Jon"], [], "Most votes: Ida and Jon. Tie for place 1: Ida and Jon."),
         (SEATS | {"max": 3}, [2, 1, 0], ["Ida", "Jon"], [], "Most votes: Ida and Jon."),
+        (SEATS | {"max": 3}, [2, 0, 0], ["Ida"], [], "Most votes: Ida."),
+        (SEATS, [2, 0, 0], ["Ida"], ["Jon", "Kim"], "Most votes: Ida. Tie for place 2: Jon and Kim."),
     ],
 )
 def test_result_names_the_winners_or_the_tie(question, counts, winners, tied, verdict):

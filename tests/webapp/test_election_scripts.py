@@ -192,6 +192,12 @@ def test_pages_check_each_status_that_they_show(page, role, lie):
             ],
             ["Tie for place 2: A and C."],
         ),
+        (
+            {"answers": ["A", "B", "C"], "max": 3},
+            [5, 0, 0],
+            [["A", 5, "100.0 %", "100.0 %"], ["B", 0, "0.0 %", "0.0 %"], ["C", 0, "0.0 %", "0.0 %"]],
+            [],
+        ),
     ],
 )
 def test_page_and_command_sort_the_result_and_name_ties(page, question, counts, lines, ties):

@@ -172,7 +172,7 @@ def result_of(
         final=final,
         winners=[answer for answer, votes in competing if votes > (unplaced or 0)],
         tied=[answer for answer, votes in competing if is_tied and votes == unplaced],
-        ties=list(_ties(competing, places)),
+        ties=list(_ties([(answer, votes) for answer, votes in competing if votes or is_tied], places)),
         unit="heads" if ballots is None else "weights",
         ballots=counted if ballots is None else ballots,
         counted=counted,

@@ -26,7 +26,7 @@ function outcomeOf(ranked, places) {
   const ties = ranked.slice(0, places).flatMap((first, i) => {
     const equal = ranked.filter(({ votes }) => votes === first.votes);
     const names = listOf(answersOf(equal));
-    return equal.length > 1 && equal[0] === first
+    return equal.length > 1 && equal[0] === first && (first.votes > 0 || isTied)
       ? [t("Tie for place {number}: {names}.", { number: i + 1, names })]
       : [];
   });
