@@ -46,6 +46,7 @@ CALLED = {
     "ballot": "names a vote's position in a protocol that the checker does not know; the exam checks the answers",
     **dict.fromkeys(("difficulty", "may_reference"), "asks a mining rule, which specifies what the kit must enforce"),
     "encode": "gives the bytes that the node would send, which the checker inspects",
+    "validators": "gives the input of the node's thin relay; the checker checks that relay, not the engine",
     "lab": "looks up the checks of an inner protocol",
 }
 
