@@ -82,7 +82,10 @@ def test_design_b_pays_by_name_between_processes(terminal, options):
 
 @pytest.mark.live
 def test_design_c_refuses_a_second_vote(terminal):
-    command = command_of("C", "A program takes votes, and refuses a second one with the same id.")
+    command = command_of(
+        "C",
+        "A program takes votes, and refuses a second vote with the same id. Type `a` to vote, and `d` for the tally.",
+    )
     printed = terminal(command, typed="a\n7\nbrie\na\n7\ntomme\nd\nq\n")
     assert re.search(r"(?s)Vote of 7 added.*Invalid/duplicate Vote!.*brie: 1", printed)
     assert "tomme" not in printed
