@@ -4,6 +4,7 @@ from raclette.cli.commands import Words
 from raclette.primitives.errors import Misuse
 
 # For each command, the word that replaces an option and its value.
+# An option of the design that a command lacks here is refused, so the testbed's own `--fan-out` maps to itself.
 _SPELLINGS: dict[Words, dict[str, str]] = {
     ("up",): {"--fan-out": "--neighbours=fanout:{}", "--chain": "--start={}", "--output_dir": "--folder={}"},
     ("lab", "testbed"): {"--fan-out": "--fan-out={}", "--output_dir": "--out={}"},

@@ -32,6 +32,7 @@ _log = Logger("peer")
 # Longer than linked peers need to end a tie (NAK-53), and all that a peer gains by withholding its status.
 CONTEST_MAX = 5 * SECOND
 # The note by which a program's waits learn that a contest has ended, or now waits for a block.
+# The calls of `note` spell the name out, since the reference of log events is made from their literals.
 CONTESTS_CHANGED = "contests-ended"
 # Most blocks of other miners that are searched for undelivered values.
 OTHERS_BLOCKS_MAX = 1_000
