@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 RELEASE_SEEDS = range(8)
-# Walks in which a second tab joins while the first one signs, and while its joining is on its way.
+# Walks in which a second tab joins while the first one signs, and while its joining is on its way: see `IS_RACING`
+# in walks/main.mjs.
 JOINING_RACES = (13, 40)
 
 

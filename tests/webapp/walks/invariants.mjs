@@ -154,6 +154,12 @@ export function checkUnsentActIsNamed(tab, pressed) {
   assert.doesNotMatch(textOf(tab.document.body), words.VOTED);
 }
 
+/** A second joining is signed only after the consent to the first has ended. */
+export function checkOneJoining() {
+  const joinings = [...acts.values()].filter(({ warrant }) => words.JOIN.test(warrant?.label ?? ""));
+  assert(joinings.length <= 1 + heldActs.size, "a joining was signed while another was on its way");
+}
+
 /** Each execution has its own confirmation, transfers what was confirmed, and was not called refused. */
 export function checkExecutions() {
   const mayCancel = presses.some(({ label }) => label === "Cancel");
@@ -169,8 +175,7 @@ export function checkExecutions() {
       `${JSON.stringify(found)} differs from what was confirmed, ${JSON.stringify(meant)}`,
     );
   }
-  const joinings = [...acts.values()].filter(({ warrant }) => words.JOIN.test(warrant?.label ?? ""));
-  assert(joinings.length <= 1 + heldActs.size, "a joining was signed while another was on its way");
+  checkOneJoining();
   const warrants = executed().map(hash => acts.get(hash).warrant);
   assert.equal(new Set(warrants).size, warrants.length, "one confirmation has several executions");
   for (const { text, hashes } of refusals) assert(!hashes.every(isExecuted), `an act was executed despite "${text}"`);

@@ -14,6 +14,7 @@ import {
   CHANGED_VOTE,
   FACTS,
   HOMEWARD,
+  JOIN,
   KEEP,
   ONWARD,
   OTHER_ACCOUNT,
@@ -37,6 +38,8 @@ const HINDRANCES = ["stalling transactions", "stalling transactions", "losing an
 const CLOSING_STEP = plan.role === "voter" && plan.seed % 2 ? STEPS / 2 : Infinity;
 // Whether the person repeats each press in the other tab.
 const IS_DOUBLING = plan.seed % 3 === 1;
+// Whether a doubling newcomer begins with a race of both tabs, which random presses rarely make.
+const IS_RACING = plan.role === "newcomer" && plan.seed % 9 === 4;
 const wait = milliseconds => pass(milliseconds, invariants.readPages);
 let tab = new Tab(invariants.noteWrite);
 let step = 0;
@@ -75,6 +78,17 @@ async function confirmInStall(chosen) {
   if (!isUnsent) return null;
   invariants.checkUnsentActIsNamed(tab, pressed);
   return pressed;
+}
+
+/** Join in both tabs while transactions stall: under an odd seed at once, otherwise after the first tab has signed. */
+async function joinInBothTabs() {
+  setCondition("stalling transactions");
+  for (const pause of [plan.seed % 2 ? 0 : 400, 1000]) {
+    press(tab.controls().find(one => JOIN.test(labelOf(one))));
+    await wait(pause);
+    switchTab();
+  }
+  invariants.checkOneJoining();
 }
 
 async function closeVoting() {
@@ -204,6 +218,7 @@ async function walk() {
   if (IS_DOUBLING) switchTab();
   await wait(2000);
   assert(tab.controls().length, "the page has not loaded");
+  if (IS_RACING) await joinInBothTabs();
   await pick([changeNetwork, openLinkInOutage])();
   for (; step < STEPS; step++) {
     await weighted(moves)();
