@@ -4,7 +4,7 @@ A program does in virtual time what `Peer` does with threads, by the same `Fates
 """
 
 import io
-from contextlib import redirect_stderr
+from contextlib import contextmanager, redirect_stderr
 from itertools import count
 from random import Random
 
@@ -25,7 +25,7 @@ from raclette.sim.faults import Impair
 from raclette.sim.models import make_model
 from raclette.sim.world import World, WorldSetup, make_seal
 
-EPISODES = ("burst", "race", "fork", "restart", "retry", "visit", "detour", "absence", "overtake", "losses")
+EPISODES = ("burst", "race", "fork", "restart", "retry", "visit", "detour", "absence", "overtake", "comeback", "losses")
 RESIDENTS, VISITORS = 3, 2
 DIFFICULTY = 1 << 20
 # Virtual seconds: of any wait that must end, and between two looks at its condition.
@@ -243,6 +243,16 @@ class Network:
             for program in programs:
                 program.ask()
 
+    @contextmanager
+    def _rare_blocks(self):
+        """Let each miner need a minute for a block."""
+        powers = [host.hash_power for host in self.world.hosts]
+        for host in self.world.hosts:
+            host.hash_power = DIFFICULTY // 60
+        yield
+        for host, power in zip(self.world.hosts, powers, strict=True):
+            host.hash_power = power
+
     # Episodes
 
     def burst(self):
@@ -344,15 +354,38 @@ class Network:
         visitor.note("fork")
         self._write(visitor, 2, waits=True)
         visitor.read()
-        powers = [host.hash_power for host in self.world.hosts]
-        for host in self.world.hosts:
-            host.hash_power = DIFFICULTY // 60
-        self._compete(self.residents)
-        self.pause(1)
-        visitor.connect(self.residents[0], is_named=False)
-        self._follow(self.residents, 12)
-        for host, power in zip(self.world.hosts, powers, strict=True):
-            host.hash_power = power
+        with self._rare_blocks():
+            self._compete(self.residents)
+            self.pause(1)
+            visitor.connect(self.residents[0], is_named=False)
+            self._follow(self.residents, 12)
+        visitor.close(PATIENCE_S)
+
+    def comeback(self):
+        """Let a program miss a block that forbids its sale, which the others hold behind a pending refill."""
+        first, second, third = self.residents
+        first.wait(first.add(self._value(change=1)))
+        self.rest()
+        visitor = self._visitor(0, active=True)
+        visitor.connect(first, is_named=False)
+        visitor.unlink()
+        visitor.note("fork")
+        visitor.wait(visitor.add(self._value(change=-1)))
+        visitor.read()
+        with self._rare_blocks():
+            third.unlink()
+            second.add(self._value(change=9))
+            third.add(self._value(change=-sum(one.get("change", 0) for one in self.settled)))
+            self.pause(1)
+            self._join(third)
+            self.pause(2)
+            third.unlink()
+            visitor.connect(first, is_named=False)
+            self.pause(1)
+            if self.random.random() < 0.5:
+                third.restart(0)
+            self._join(third)
+            self._follow([third], self.random.choice((0.3, 9)))
         visitor.close(PATIENCE_S)
 
     def losses(self):

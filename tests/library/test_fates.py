@@ -166,3 +166,22 @@ def test_restored_value_is_not_lost_before_the_peers_pending_ones_arrive(tmp_pat
             assert not till.wait_until(lambda: till.outcome(sale) == -1, timeout=0)
             till.close(timeout=0)
         depot.close(timeout=0)
+
+
+def test_value_is_not_lost_to_a_missed_block_before_the_peers_pending_ones_arrive(tmp_path, monkeypatch):
+    monkeypatch.setattr("raclette.library.fates.CONTEST_MAX", int(PATIENCE_S * 10**9))
+    chain = extend(Blockchain(valid=in_stock, parameters=CHEAP), 10)
+    with Peer("depot", chain=chain, active=False) as depot:
+        with Peer("till", chain=chain, active=False, folder=tmp_path) as till:
+            assert depot.add_data(20)
+            sale = till.add_data(-8)
+            till.connect(*depot.address, timeout=PATIENCE_S)
+            eventually(lambda: len(depot._live.node.mempool) == 2, "both values")
+            till.close(timeout=0)
+        show(extend(chain, -5), depot)
+        with Peer("till", valid=in_stock, parameters=CHEAP, active=False, folder=tmp_path) as till:
+            till.connect(*depot.address, timeout=PATIENCE_S)
+            eventually(lambda: till.head == depot.head and len(till._live.node.mempool), "the block and the refill")
+            assert not till.wait_until(lambda: till.outcome(sale) == -1, timeout=0)
+            till.close(timeout=0)
+        depot.close(timeout=0)

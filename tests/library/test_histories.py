@@ -27,6 +27,7 @@ def check(kind, seed, episodes=()):
         ("earlier", 7, "absence"),
         ("stock", 7, "overtake"),
         ("stock", 23, "overtake overtake"),
+        ("stock", 7, "comeback"),
     ],
 )
 def test_chosen_history_keeps_the_guarantees(kind, seed, episodes):

@@ -1,8 +1,9 @@
 """What has become of a program's values. All of the library's answers about an accepted value come from here.
 
 A value that the node drops is contested, since a linked peer may hold it behind other entries. It is lost once all
-linked peers report a head that forbids it. Otherwise the node appends it again after `CONTEST_MAX`, if the rule allows
-that. If not, the value is lost, unless older entries are pending: then the contest begins anew after their blocks.
+linked peers report a head that forbids it, unless a link is new: a new peer's head and blocks come before its pending
+entries. Otherwise the node appends it again after `CONTEST_MAX`, if the rule allows that. If not, the value is lost,
+unless older entries are pending: then the contest begins anew after their blocks.
 """
 
 from collections.abc import Iterable, Iterator
@@ -63,6 +64,7 @@ class _Contest:
     """A dropped value with the rule's refusal. `began` is on the mempool's clock, and `end` on the node's.
 
     `end` is None while older entries wait for a block. A value that `is_restored` was dropped at the node's start.
+    `has_new_link`: a peer has joined since the drop, or had not yet shared the node's head before it.
     """
 
     transaction: Transaction
@@ -70,6 +72,7 @@ class _Contest:
     began: int
     end: int | None
     is_restored: bool
+    has_new_link: bool
 
 
 class Fates:
@@ -97,6 +100,8 @@ class Fates:
         self._contested.clear()
         self._appended.clear()
         self._has_run = False
+        # From a peer's first status until all linked peers have this node's head.
+        self._has_new_link = False
 
     # Answers
 
@@ -202,7 +207,9 @@ class Fates:
             return
         now, why = self.node.out.now, Answer.refused(refusal).reason
         began = self.node.transactions.age
-        self._contested[transaction.hash] = _Contest(transaction, why, began, now + CONTEST_MAX, not self._has_run)
+        self._contested[transaction.hash] = _Contest(
+            transaction, why, began, now + CONTEST_MAX, is_restored=not self._has_run, has_new_link=self._has_new_link
+        )
         self._judged_at = b""
         if refusal.reason == TOO_OLD:
             self._lose(transaction.hash)
@@ -228,6 +235,9 @@ class Fates:
         self.has_linked = True
         if is_first:
             self.deliveries.greeted(self.node, peer)
+            self._has_new_link = True
+            for contest in self._contested.values():
+                contest.has_new_link = True
         self.deliveries.confirm(self.node, peer, head)
 
     # Contests
@@ -235,15 +245,14 @@ class Fates:
     def judge(self) -> bool:
         """End the contests that are decided by now. Return whether a value is pending again."""
         self._has_run = True
+        self._has_new_link = self._has_new_link and not self._is_agreed()
         if not self._contested:
             return False
         node, head, appended = self.node, self.node.chain.head.hash, len(self._appended)
-        is_agreed = all(status is not None and status.head_hash == head for status in node.links.statuses.values())
         # A pending entry could make a value valid again in another peer's mempool.
-        if len(node.links) and is_agreed and not len(node.mempool) and head != self._judged_at:
+        if len(node.links) and self._is_agreed() and not len(node.mempool) and head != self._judged_at:
             self._judged_at = head
-            # After a start, the peers' heads arrive before their pending entries, so an empty mempool says nothing.
-            for contest in [one for one in self._contested.values() if not one.is_restored]:
+            for contest in [one for one in self._contested.values() if not one.has_new_link]:
                 if self._head_forbids(contest.transaction):
                     self._lose(contest.transaction.hash)
         for contest in list(self._contested.values()):
@@ -252,6 +261,11 @@ class Fates:
         if ends := [contest.end for contest in self._contested.values() if contest.end is not None]:
             node.out.set_timer(OWNER, "contest", max(0, min(ends) - node.out.now))
         return len(self._appended) > appended
+
+    def _is_agreed(self) -> bool:
+        """Return whether each linked peer has reported this node's head."""
+        head = self.node.chain.head.hash
+        return all(status is not None and status.head_hash == head for status in self.node.links.statuses.values())
 
     def _follow_contest(self, contest: _Contest) -> None:
         node = self.node
