@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 from waiting import PATIENCE_S, eventually
 
-from raclette import Peer, Tracker
+from raclette import Identity, Peer, Tracker
 from raclette.library import peer_links, peer_node, peer_tracker
 from raclette.library.background_loop import CALL_SECONDS_MAX, Background
 from raclette.library.fates import Fate
@@ -218,3 +218,16 @@ def test_disconnect_ends_the_wait_for_a_named_peer_that_has_left(server, who, ca
         eventually(lambda: ann._live.read(lambda: ann._live.fates.fate(answer.hash)) is Fate.DELIVERED, "delivery")
         ann.close(timeout=0)
     assert "has named" not in capsys.readouterr().err
+
+
+def test_disconnect_of_a_former_name_keeps_the_renamed_peer():
+    identity = Identity()
+    with Peer("ann", active=False) as ann:
+        with Peer("bob", identity=identity, active=False) as bob:
+            ann.connect(*bob.address, timeout=PATIENCE_S)
+        eventually(lambda: not ann.peers, "the end of the link")
+        with Peer("carl", identity=identity, active=False) as carl:
+            carl.connect(*ann.address, timeout=PATIENCE_S)
+            eventually(lambda: ann.peers, "carl's link")
+            assert ann.disconnect("bob") == 0
+            assert ann.disconnect("carl") == 1

@@ -265,10 +265,13 @@ class PeerLinks:
 
     def disconnect(self, who: str | bytes) -> int:
         """Ban the peers with this name or node id; return the number of links closed."""
-        cut = [bytes(one.node_id) for one in self.neighbours() if who in (one.name, one.node_id, str(one.node_id))]
+        linked = self.neighbours()
+        cut = [bytes(one.node_id) for one in linked if who in (one.name, one.node_id, str(one.node_id))]
         named = [peer for peer, name in self._names.items() if who in (name, str(Hash(peer)))]
-        # A peer that is discovered but not linked yet would be dialled within a second.
-        for peer in {*cut, *named, *self._exchange.named(who), *([who] if isinstance(who, bytes) else [])}:
+        # A peer that is discovered but not linked yet would be dialled within a second. A linked peer answers only to
+        # the name on its link, since it may have had another one before.
+        absent = {*named, *self._exchange.named(who)} - {bytes(one.node_id) for one in linked}
+        for peer in {*cut, *absent, *([who] if isinstance(who, bytes) else [])}:
             self._ban(peer)
             self._disconnected.add(peer)
         awaited = self.deliveries.named
