@@ -3,7 +3,7 @@
 import ast
 import asyncio
 import re
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import pytest
@@ -14,10 +14,11 @@ from raclette.ledgers.bank.samples import sample_transfers
 
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "raclette"
-# What one person can read. Make room by taking code out of the validator, never by packing it.
-LINES_MAX = 52_000
+# The lines of code that one person can read. Make room by taking code out of the validator, never by packing it.
+LINES_MAX = 36_147
 # How far a figure in SECURITY.md may be from the count.
 ROUNDING = 250
+DOCUMENTED = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 
 # The files of each part, in the order of reading.
 PARTS = {
@@ -60,8 +61,19 @@ def file_of(module: str) -> str:
     return (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).relative_to(PACKAGE).as_posix()
 
 
+@cache
+def count_code_lines(source: str) -> int:
+    """Count the lines that are not blank, a comment or part of a docstring."""
+    lines = dict(enumerate(source.split("\n"), start=1))
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, DOCUMENTED) and ast.get_docstring(node) is not None:
+            for number in range(node.body[0].lineno, node.body[0].end_lineno + 1):
+                del lines[number]
+    return sum(bool(line.strip()) and not line.lstrip().startswith("#") for line in lines.values())
+
+
 def lines_of(files) -> int:
-    return sum((PACKAGE / file).read_bytes().count(b"\n") for file in files)
+    return sum(count_code_lines((PACKAGE / file).read_text(encoding="utf-8")) for file in files)
 
 
 def loaded_by(node) -> set[str]:
@@ -118,11 +130,19 @@ def test_listed_modules_import_nothing_else_on_rare_paths():
     assert sorted(file for file in imported - LISTED if not file.startswith(ON_USE)) == []
 
 
+def test_explanations_cost_no_lines():
+    plain = 'def greet():\n    return """Hello,\n    world"""\n'
+    explained = plain.replace(":\n", ':  # why\n    """Greet.\n\n    At length.\n    """\n\n    # A reason.\n')
+    assert count_code_lines(plain) == count_code_lines('"""A module."""\n\n' + explained) == 3
+
+
+@pytest.mark.end_to_end
 def test_validator_stays_small_enough_for_one_reader():
     assert sum(map(len, PARTS.values())) == len(LISTED), "a file is listed twice"
     assert lines_of(LISTED) < LINES_MAX
 
 
+@pytest.mark.end_to_end
 def test_security_page_states_the_lines_of_each_part():
     counted = [lines_of(files) for files in PARTS.values()]
     assert stated(r"^\| \d+ \|.*\| ([\d,]+) \|$") == pytest.approx(counted, abs=ROUNDING)
