@@ -272,7 +272,9 @@ A peer can keep its link busy on purpose, so each wait also has a bound:
 
 A protocol's own timeouts do not wait, so a leader whose block is still arriving may lose its turn. The transactions
 stay in the pools, and a later leader's block needs no second transfer. A vote cannot pass a frame that has begun to
-leave, nor about 100 KiB in buffers; so small payments wait during a burst too.
+leave, nor about 100 KiB in buffers; so small payments wait during a burst too. That figure holds on Linux, where
+the node limits the kernel's unsent bytes by `TCP_NOTSENT_LOWAT`. On macOS the option only delays the signal that a
+socket is writable, and Windows lacks it. There a vote can also wait behind the kernel's whole send buffer.
 """
 
 

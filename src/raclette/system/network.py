@@ -16,6 +16,8 @@ LOCAL_CONNECT_SECONDS = 0.1 if sys.platform == "win32" else 1.0
 # The request SIOCGIFADDR; the IPv4 address stands at this place of its `struct ifreq`.
 _GET_ADDRESS = 0xC0206921 if sys.platform == "darwin" else 0x8915
 _ADDRESS = slice(20, 24)
+# Some builds of Python, such as conda-forge's, lack this option's name. The numbers are those of `netinet/tcp.h`.
+_TCP_NOTSENT_LOWAT = 0x201 if sys.platform == "darwin" else 25
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 
 
@@ -26,10 +28,13 @@ def prepare_listener(listener: socket.socket) -> None:
 
 
 def limit_unsent(connection: socket.socket, size: int) -> None:
-    """Let the kernel take no more while `size` bytes wait to be sent. Windows has no such option."""
+    """Let the kernel take no more while `size` bytes wait to be sent.
+
+    Only Linux enforces the limit. macOS merely reports the socket as writable later, and Windows has no such option.
+    """
     if sys.platform != "win32":
-        with suppress(AttributeError, OSError):  # an old kernel, or a connection that has just ended
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size)
+        with suppress(OSError):  # an old kernel, or a connection that has just ended
+            connection.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, size)
 
 
 def interface_addresses() -> Iterator[str]:
