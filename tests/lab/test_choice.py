@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
+from random import Random
 from typing import Any
 from xml.etree import ElementTree
 
@@ -14,7 +15,7 @@ from raclette.lab.compare import Comparison
 from raclette.lab.compare import choice as choice_module
 from raclette.lab.compare.choice import PLACES, Curve, Load, Outcome, Place, Trial, Trouble
 from raclette.lab.compare.choice_picture import spread
-from raclette.lab.compare.choice_report import advice, asked_table, table, write_page
+from raclette.lab.compare.choice_report import TIE, advice, asked_table, best_table, table, write_page
 from raclette.lab.compare.plan import Job
 from raclette.lab.compare.run import run_job
 from raclette.lab.compare.steady import steady_mean
@@ -194,7 +195,7 @@ def curve_of_queue(monkeypatch: pytest.MonkeyPatch, wait_ms: Callable[[int], flo
 
     def run(trial: Trial, portions: int, items: int, pace: int) -> Outcome:
         if not pace:
-            return Outcome(tuple(((n + 1) * SECOND, items) for n in range(portions)), items, pace)
+            return Outcome(tuple(((n + 1) * 100 * MILLISECOND, items) for n in range(portions)), items, pace)
         waits = [100 if items == 1 else wait_ms(n) for n in range(portions)]
         return Outcome(tuple((n * pace + round(w * MILLISECOND), items) for n, w in enumerate(waits)), items, pace)
 
@@ -229,10 +230,39 @@ def test_advice_does_not_rank_within_intervals_or_steps() -> None:
         Curve("simplex", HERE, (Load(1, 130, 110, 150), Load(900, 200))),
         Curve("hotstuff", HERE, (Load(1, 130, 125, 135), Load(500, 200))),
     ]
-    assert next(advice(curves, [])) == (
-        "Here: lowest latency: pbft and simplex (100 ms to 130 ms); "
-        "highest throughput: pbft and simplex (900 to 1,000 transactions/s)."
-    )
+    assert list(advice(curves, []))[:2] == [
+        "Here: lowest latency: undecided; highest throughput: pbft and simplex (900 to 1,000 transactions/s).",
+        "Undecided, here: the latency is too uncertain to rank, with 100 ms [80 ms, 120 ms] for pbft and "
+        "130 ms [110 ms, 150 ms] for simplex.",
+    ]
+
+
+def test_advice_never_prefers_a_slower_or_uncertain_protocol_in_drawn_results() -> None:
+    random, kinds = Random(1), set()
+    for _ in range(500):
+        loads = {}
+        for name in ("pbft", "simplex", "hotstuff", "mysticeti"):
+            ms, noise = random.uniform(10, 20), random.choice((0, 0.02, 0.3, 1))
+            loads[name] = Load(1, ms, ms * (1 - noise), ms * (1 + noise), growing=random.random() < 0.1)
+        cell = best_table([Curve(name, HERE, (load,)) for name, load in loads.items()])[0][1]
+        named = [load for name, load in loads.items() if name in cell]
+        kinds.add((min(len(named), 2), "undecided" in cell))
+        for load in named:
+            others = [other for other in loads.values() if other is not load]
+            assert all(load.latency_ms <= TIE * other.latency_ms for other in others)
+            if load.growing or load.high_ms > 1.2 * load.latency_ms:
+                assert not load.growing
+                assert all(load.high_ms < other.low_ms for other in others)
+    assert kinds == {(0, True), (1, False), (1, True), (2, False), (2, True)}
+
+
+@pytest.mark.slow
+def test_choice_measures_a_throttled_protocol_idle_and_still_finds_its_limit() -> None:
+    """In this network, Mysticeti's `pace_ms` is ten times as long as a block takes."""
+    found = Trial(Comparison(), "mysticeti", HERE, rate=1).measure()
+    assert found.loads[0].speed <= 1
+    assert found.latency_ms == pytest.approx(found.asked.latency_ms, abs=1)
+    assert found.most > 100_000
 
 
 def test_advice_names_timeouts_and_failed_runs() -> None:

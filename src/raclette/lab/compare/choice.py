@@ -9,7 +9,7 @@ Processing takes no time (see `PROCESSOR`). The user's rate and the faulty leade
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from math import ceil
 from statistics import fmean, linear_regression
 from typing import Any, NamedTuple
@@ -83,7 +83,7 @@ class Schedule(NamedTuple):
 
 
 # Cost grows with n**2, or n**3 if all propose, so large committees get shorter runs.
-FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
+FEW, FEW_MAX = Schedule(16, 24, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
 MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
 # Factor by which the longer runs for a steady state raise the declared `effort` of a protocol (measured).
 STEADY_EFFORT = 2.4
@@ -240,6 +240,11 @@ class Outcome:
         return measures.portion_waits(self.ends, self.items, self.pace)
 
     @property
+    def longest_pause(self) -> int:
+        """The longest time (ns) in which no block became final."""
+        return max(later - earlier for earlier, later in pairwise([0, *(end for end, _ in self.ends)]))
+
+    @property
     def speed(self) -> float:
         """Final transactions per second, by regression over the last three quarters of the blocks."""
         begin = len(self.ends) // 4
@@ -311,7 +316,7 @@ class Trial:
         """Measure the curve from idle to the limit."""
         deep, schedule, mined = self.by_depth, self.place.schedule, self._block_time
         full = self.run(MINED if deep else schedule.full, BLOCK_ITEMS, 0)
-        idle = full and (self.run(MINED, 1, mined) if deep else self.run(schedule.single, 1, 2 * full.ends[0][0]))
+        idle = full and (self.run(MINED, 1, mined) if deep else self.run(schedule.single, 1, _idle_pace(full)))
         if full is None or idle is None:
             why = f"nothing was final after {self._deadline // SECOND:,} virtual seconds"
             return Curve(self.protocol, self.place, why=why)
@@ -320,6 +325,8 @@ class Trial:
             return Curve(self.protocol, self.place, why=why)
         limit = min(full.speed or self.place.most, self.place.most)
         span = schedule.span * fmean(idle.waits) or full.ends[-1][0]
+        # In a shorter run, a single pause would look like an overload.
+        span = max(span, full.longest_pause / (1 - schedule.carried))
         pace = round(MINED * mined if deep else span) // PORTIONS
         loads, reached = [self._load(idle)], 0.0
         # The first load is the processor's limit, if that is lower than the schedule's.
@@ -408,6 +415,15 @@ class Trial:
             virtual_s=min((row.virtual_s or 0 for row in (died, lied) if not row.recovered), default=None),
             beyond=lied.beyond,
         )
+
+
+def _idle_pace(burst: Outcome) -> int:
+    """Return a time (ns) between transactions at which each finds the network idle.
+
+    An engine can hold back its next block for longer than one block takes, which the pauses of a `burst` show.
+    The added second lets the messages that follow a decision end.
+    """
+    return SECOND + 2 * burst.longest_pause
 
 
 def _load_of(speed: float, waits_ms: Sequence[float], seconds: float) -> Load:

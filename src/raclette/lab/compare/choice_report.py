@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +12,11 @@ import orjson
 from raclette.lab.compare import timeouts
 from raclette.lab.compare.choice import MINED_PARTS, PROCESSOR, STEP, TROUBLED, Curve, Load, Place, Trouble
 from raclette.lab.compare.choice_picture import draw
+from raclette.lab.compare.ranking import Leaders, leaders
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, listed
+from raclette.lab.report.statistics import Estimate, single
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.config import Workload
@@ -36,6 +39,7 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
         latency, throughput = _best_in(place, curves, rate)
         load = f" at {_about(rate)} transactions/s" if rate else ""
         yield f"{capital(place.name)}: lowest latency{load}: {latency}; highest throughput: {throughput}."
+        yield from _undecided(place, curves, rate)
     if places:
         yield _processor(curves)
     yield from _fidelities(curves)
@@ -54,34 +58,38 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
             yield f"Not measured: {trouble.protocol} with a faulty leader: {trouble.why}."
 
 
-def _soonest(curves: Sequence[Curve], rate: float) -> tuple[list[str], list[Load]]:
-    """Return the fastest protocol at `rate` and those that the measurement does not separate from it, with their loads.
+def _soonest(place: Place, curves: Sequence[Curve], rate: float) -> tuple[Leaders, dict[str, Load]]:
+    """Rank the protocols that carry `rate` in a place by their latency; also return their loads."""
+    here = [curve for curve in curves if curve.place == place and curve.loads]
+    loads = {curve.protocol: load for curve in here if (load := curve.asked if rate else curve.loads[0])}
+    latencies = {
+        name: Estimate(load.latency_ms, load.bounds[0], inf if load.growing else load.bounds[1])
+        for name, load in loads.items()
+    }
+    return leaders(latencies, tie=TIE), loads
 
-    Both lists are empty if no protocol carries that rate.
-    """
-    loads = ((curve.protocol, curve.asked if rate else curve.loads[0]) for curve in curves if curve.loads)
-    known = [(name, load) for name, load in loads if load is not None]
-    known.sort(key=lambda pair: pair[1].latency_ms)
-    tied = [(name, load) for name, load in known if _is_tied(known[0][1], load)]
-    return [name for name, _ in tied], [load for _, load in tied]
 
-
-def _is_tied(best: Load, other: Load) -> bool:
-    return other.latency_ms <= TIE * best.latency_ms or other.bounds[0] <= best.bounds[1]
+def _undecided(place: Place, curves: Sequence[Curve], rate: float) -> Iterator[str]:
+    """Name the protocols whose latency is too uncertain to be called the lowest or a higher one."""
+    found, loads = _soonest(place, curves, rate)
+    if found.undecided:
+        values = listed([f"{_latency(loads[name])} for {name}" for name in found.undecided])
+        yield f"Undecided, {place.name}: the latency is too uncertain to rank, with {values}."
 
 
 def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, str]:
     """Name the protocols with the lowest latency at `rate` and those with the highest throughput, with the values."""
-    here = [curve for curve in curves if curve.place == place and curve.loads]
-    soon, loads = _soonest(here, rate)
-    latency = "none was seen to sustain this load"
-    if soon:
-        latency = f"{listed(soon)} ({_range([_latency(replace(each, low_ms=None)) for each in loads])})"
-    limit = max(curve.most for curve in here)
+    soon, loads = _soonest(place, curves, rate)
+    latency = "undecided" if loads else "none was seen to sustain this load"
+    if soon.best:
+        values = _range([_latency(replace(loads[name], low_ms=None)) for name in soon.best])
+        others = f", with {len(soon.undecided)} undecided" if soon.undecided else ""
+        latency = f"{listed(soon.best)} ({values}){others}"
+    limits = {curve.protocol: curve.most for curve in curves if curve.place == place and curve.loads}
     # Limits are searched in steps, so those within a step of the highest are not ranked.
-    strong = [curve for curve in here if curve.most >= (1 - STEP) * limit]
-    amount = _range([_about(speed) for speed in sorted(curve.most for curve in strong)])
-    return latency, f"{listed([curve.protocol for curve in strong])} ({amount} transactions/s)"
+    strong = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - STEP)).best
+    amount = _range([_about(limits[name]) for name in reversed(strong)])
+    return latency, f"{listed([name for name in limits if name in strong])} ({amount} transactions/s)"
 
 
 def _range(ascending: Sequence[str]) -> str:
@@ -121,8 +129,7 @@ def _processor(curves: Sequence[Curve]) -> str:
 
 def _most_often(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
     """Return the protocols that are fastest in the most places, and the number of those places."""
-    found = (_soonest([curve for curve in curves if curve.place == place], rate)[0] for place in places)
-    wins = Counter(name for names in found for name in names)
+    wins = Counter(name for place in places for name in _soonest(place, curves, rate)[0].best)
     times = max(wins.values(), default=0)
     return [name for name, count in wins.items() if count == times], times
 

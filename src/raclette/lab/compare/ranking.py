@@ -1,13 +1,13 @@
-"""Rankings of protocols that claim only what the seeds support."""
+"""Rankings of protocols that claim only what the runs support."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from raclette.lab.compare.run import QUANTITIES, Summary
 from raclette.lab.compare.timeouts import beside
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.names import listed
-from raclette.lab.report.statistics import difference
+from raclette.lab.report.statistics import Estimate, difference
 
 
 class Question(NamedTuple):
@@ -40,6 +40,42 @@ _TIMED_OUT = ("crash", "liar")
 _NAMED = 3
 # Means that the runs do not separate are called about equal only within this factor.
 _NEAR = 1.1
+# An interval is wide if it reaches above this multiple of its value.
+_WIDE = 1.1
+
+
+class Leaders(NamedTuple):
+    """The protocols that no other clearly beats, by ascending value, and those of them that may be called the best."""
+
+    unbeaten: list[str]
+    best: list[str]
+
+    @property
+    def undecided(self) -> list[str]:
+        """The protocols that are neither beaten nor among the best."""
+        return [name for name in self.unbeaten if name not in self.best]
+
+
+def leaders(
+    costs: Mapping[str, Estimate], *, tie: float = 1.0, is_below: Callable[[str, str], bool] | None = None
+) -> Leaders:
+    """Rank protocols by a cost, of which less is better. Costs within the factor `tie` count as equal.
+
+    A protocol clearly beats another if their costs are not equal and its interval lies below the other's. `is_below`
+    replaces that comparison of intervals, for a caller that has the samples. A protocol with a wide interval is the
+    best only if all others are beaten, so noise never wins a place.
+    """
+
+    def beats(one: str, other: str) -> bool:
+        is_separated = is_below(one, other) if is_below else costs[one].high < costs[other].low
+        return is_separated and tie * costs[one].value < costs[other].value
+
+    ordered = sorted(costs, key=lambda name: costs[name].value)
+    unbeaten = [name for name in ordered if not any(beats(other, name) for other in ordered)]
+    if len(unbeaten) <= 1:
+        return Leaders(unbeaten, unbeaten)
+    equal = [name for name in unbeaten if costs[name].value <= tie * costs[ordered[0]].value]
+    return Leaders(unbeaten, [name for name in equal if costs[name].high <= _WIDE * costs[name].value])
 
 
 def number(summary: Summary, name: str, *, interval: bool = False) -> str:
@@ -56,7 +92,7 @@ def number(summary: Summary, name: str, *, interval: bool = False) -> str:
 def rank(found: Sequence[Summary], question: Question) -> Iterator[str]:
     """Yield the sentences that answer the question.
 
-    The protocol with the lowest mean wins only if the 95 % interval of its difference to every other excludes zero.
+    A protocol wins only if each other one is beaten: the 95 % interval of its difference to a better one excludes zero.
     Protocols whose runs did not measure the quantity are named, not ranked.
     """
     quantity, here = question.quantity, [each for each in found if each.case == question.case]
@@ -79,10 +115,14 @@ def _verdict(ranked: Sequence[Summary], question: Question) -> str:
     best, *others = ranked
     if not others:
         return values(ranked)
-    gaps = [difference(each.samples[question.quantity], best.samples[question.quantity]) for each in others]
-    if not all(gap.has_interval for gap in gaps):
+    samples = {each.protocol: each.samples[question.quantity] for each in ranked}
+    if any(len(sample) == 1 for sample in samples.values()):
         return f"undecided with one seed; {values(ranked[:_NAMED])}"
-    tied = [best, *(each for each, gap in zip(others, gaps, strict=True) if gap.low <= 0)]
+    found = leaders(
+        {each.protocol: each.estimates[question.quantity] for each in ranked},
+        is_below=lambda one, other: difference(samples[one], samples[other]).high < 0,
+    )
+    tied = [each for each in ranked if each.protocol in found.unbeaten]
     if len(tied) > 1:
         names = listed([each.protocol for each in tied])
         if tied[-1].estimates[question.quantity].value <= _NEAR * best.estimates[question.quantity].value:
