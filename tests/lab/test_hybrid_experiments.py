@@ -1,9 +1,10 @@
 """Tests of hybrid's experiments on responsiveness and tolerated hash power: models against full nodes, and bounds."""
 
+import numpy as np
 import pytest
 
 from raclette.lab.experiments import find, no_progress
-from raclette.lab.experiments.contract import PASS, Result
+from raclette.lab.experiments.contract import PASS, Result, Row
 from raclette.lab.experiments.statistics import SIGMAS
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.lab.experiments.fraction import (
@@ -14,7 +15,7 @@ from raclette.protocols.hybrid.lab.experiments.fraction import (
     draw_blocks,
     too_many,
 )
-from raclette.protocols.hybrid.lab.experiments.responsiveness import delays
+from raclette.protocols.hybrid.lab.experiments.responsiveness import DEPTH, _nakamoto_row, _nakamoto_slope, delays
 
 A, B, C, D, E = (bytes([place]) * 32 for place in range(5))
 
@@ -51,6 +52,34 @@ def test_the_experiment_of_responsiveness_holds() -> None:
     assert result.verdict == PASS
     assert {row.quantity for row in result.rows} >= {"slope of nakamoto's time to finality over the interval"}
     assert [figure.name for figure in result.figures] == ["responsiveness-delay", "responsiveness-interval"]
+
+
+def ideal_mean_waits(count: int, runs: int) -> np.ndarray:
+    """Draw each run's mean of `count` waits, one interval apart, in a Poisson process. The unit is the interval."""
+    random, batch, means = np.random.default_rng(count), 10_000, []
+    sent = np.arange(count * batch)
+    for _ in range(runs // batch):
+        mined = random.standard_exponential(len(sent) + 20_000).cumsum()
+        waits = mined[mined.searchsorted(sent) + DEPTH] - sent
+        means.append(waits.reshape(batch, count).mean(axis=1))
+    return np.concatenate(means)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [50, 100, 200])
+def test_responsiveness_fails_an_ideal_chain_once_in_16_000_runs(count: int) -> None:
+    """20 false alarms are expected, and only the extreme runs can be among them."""
+    settings, means = find("responsiveness").settings({}, seed=1), ideal_mean_waits(count, 20 * 16_000)
+    extremes = np.r_[:100, -100:0]
+
+    def row(interval: int, mean: float) -> Row:
+        return _nakamoto_row(settings, 0, interval, [interval * mean] * count)
+
+    assert 5 <= sum(row(5, mean).verdict != PASS for mean in np.sort(means)[extremes]) <= 35
+    others = np.roll(means, 1_000)
+    runs = np.argsort(20 * others - 5 * means)[extremes]
+    slopes = [_nakamoto_slope(settings, [row(5, means[run]), row(20, others[run])]) for run in runs]
+    assert 1 <= sum(slope.verdict != PASS for slope in slopes) <= 35
 
 
 def test_withheld_blocks_take_more_seats_than_their_share_and_fruits_do_not() -> None:

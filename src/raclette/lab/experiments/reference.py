@@ -34,6 +34,7 @@ failed. `--out` writes each figure as a page, a picture and a table.
 - **Own references** come from our run of another program or search, so they only show that two computations agree.
 - **Tolerances** are fixed in advance. Unless a row says otherwise, chance exceeds them once in 16,000 comparisons: four
   standard errors if theory gives the variance, else Student's quantile (4.4 for 50 batches, 8.5 for 8 runs, 33 for 4).
+  The mean wait in `responsiveness` is skewed, so its tolerance is larger above the formula than below it.
 - **Intervals** are 95 %, by Student's t or batch means. Exact values, maxima and single runs have none.
 - **Seeds** give the same rows on any machine. Each grid point has its own draws, the same in any grid. Rows at one
   point may share a run; `propagation` uses the same networks for all curves.

@@ -6,7 +6,7 @@ Members with many seats wait for fewer others, so `delays` predicts the number f
 """
 
 from collections.abc import Mapping, Sequence
-from math import ceil, sqrt
+from math import ceil, expm1, hypot, sqrt
 from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
@@ -46,6 +46,9 @@ _WRITES = 6
 _EXACT_MIN = 0.9
 # Blocks on top of one that counts as final where there are no certificates.
 DEPTH = 6
+# The second-order term of `_chance`. It is fitted to the quantiles of 500 million waits in an ideal Poisson process
+# with this `DEPTH`, in runs of 50 to 3,000; a test repeats that with other draws.
+_SKEW = 4.6
 
 
 class Wait(NamedTuple):
@@ -240,19 +243,39 @@ def _slope_error(pairs: list[tuple[float, float]], found: float) -> StandardErro
     return StandardError(sqrt(rest / (len(pairs) - 2) / sum((x - x_mean) ** 2 for x, _ in pairs)), len(pairs) - 2)
 
 
+def _relative_error(count: int) -> float:
+    """Return the standard error of the mean of `count` waits, one interval apart, as a share of that mean.
+
+    Waits for k blocks overlap. By the renewal-reward theorem their sum has a variance of k (k + 1) squared intervals
+    for each wait.
+    """
+    return sqrt((DEPTH + 2) / (DEPTH + 1) / count)
+
+
+def _chance(count: int, *, is_above: bool) -> float:
+    """Return the relative deviation of that mean, to one side, which is as rare as `SIGMAS` in a normal distribution.
+
+    The mean is skewed, since a long gap between blocks delays more transactions, and each for longer. Its logarithm is
+    nearly normal, and `_SKEW` corrects the rest (a Cornish-Fisher expansion).
+    """
+    error = _relative_error(count)
+    return abs(expm1((SIGMAS if is_above else -SIGMAS) * error + _SKEW * error**2))
+
+
 def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[float]) -> Row:
     mean = sum(waits) / len(waits)
     theory = float((DEPTH + 1) * interval)
-    # Of the time that so many blocks of a Poisson process take, as the share of the mean that it is.
-    error = theory / sqrt(len(waits))
+    below, above = (theory * _chance(len(waits), is_above=side) for side in (False, True))
+    # The formula has no network: the transaction and each block take up to one delay to reach the next miner.
+    above += (DEPTH + 1) * delay / 1000
     return compare(
         "seconds to finality of nakamoto, mean",
         {"delay_ms": delay, "interval_s": interval},
         mean,
-        around(mean, error),
+        around(mean, theory * _relative_error(len(waits))),
         published=theory,
-        tolerance=SIGMAS * error,
-        grounds=f"4 standard errors of {len(waits)} intervals",
+        tolerance=above if mean > theory else below,
+        grounds=f"the skewed mean of {len(waits)} waits, and a delay a block: {below:.3g} s less to {above:.3g} s more",
         trials=len(waits),
         seed=settings.seed,
         source=str(NAKAMOTO),
@@ -262,17 +285,19 @@ def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[flo
 def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
     xs = [row.parameters["interval_s"] for row in means]
     found, middle = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
-    # The points are independent, each with the error of `_nakamoto_row`.
-    variance = sum(((x - middle) * (DEPTH + 1) * x) ** 2 / row.trials for x, row in zip(xs, means, strict=True))
-    error = sqrt(variance) / sum((x - middle) ** 2 for x in xs)
+    count, is_steeper = means[0].trials, found > DEPTH + 1
+    # The slope is a sum of independent terms, one for each point, with these expected values.
+    terms = [(DEPTH + 1) * x * (x - middle) / sum((other - middle) ** 2 for other in xs) for x in xs]
+    error = hypot(*terms) * _relative_error(count)
+    skewed = hypot(*(term * _chance(count, is_above=(term > 0) == is_steeper) for term in terms))
     return compare(
         "slope of nakamoto's time to finality over the interval",
         {},
         found,
         around(found, error),
         published=float(DEPTH + 1),
-        tolerance=SIGMAS * error,
-        grounds=f"4 standard errors of {means[0].trials} intervals a point",
+        tolerance=max(skewed, SIGMAS * error),  # with more points, the short side approaches the normal distribution
+        grounds=f"the skewed means of {count} waits a point, for a {'steeper' if is_steeper else 'flatter'} slope",
         trials=sum(row.trials for row in means),
         seed=settings.seed,
         source=str(NAKAMOTO),
