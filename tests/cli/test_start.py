@@ -83,8 +83,8 @@ def test_dev_runs_its_first_call_on_the_cached_native_evm(tmp_path: Path) -> Non
         "from raclette.cli import main; from raclette.cli.ethereum.dev_screen import Screen; "
         "Screen.begin = lambda self, chain, *_: print(chain.ledger.is_quick); main()"
     )
-    command = [sys.executable, "-c", program, "dev", "--json", "--port", "0", "--seconds", "0"]
-    assert subprocess.check_output(command, text=True, cwd=tmp_path) == "True\n"
+    command = [sys.executable, "-c", program, "dev", "--port", "0", "--seconds", "0"]
+    assert subprocess.check_output(command, text=True, cwd=tmp_path) == "True\nstopped\n"
 
 
 @pytest.mark.slow

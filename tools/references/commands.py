@@ -19,7 +19,7 @@ _HEAD = """# The command line
 
 Results go to standard output, errors to standard error: one line, and one of these exit codes. With `--json` a command
 prints JSON alone, with every hash in full; amounts in wei and other integers above 2**53 are strings, because
-JavaScript cannot count that far.
+JavaScript cannot count that far. What your own protocol, ledger or rule prints then goes to standard error.
 
 | exit code | means |
 |---|---|

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import cache
 from importlib import import_module
 from typing import Annotated, Any, NoReturn
@@ -16,6 +16,7 @@ from raclette.cli.argument_checks import check_arguments
 from raclette.cli.commands import ENTRIES, HABITS, INSTEAD, LISTING, NOT_ON_WINDOWS, OLD, Words, below, examples, find
 from raclette.cli.design_options import with_own_options
 from raclette.cli.help_text import help_of
+from raclette.cli.streams import only_json_on_output
 from raclette.primitives.errors import Misuse
 from raclette.primitives.gc_tuning import imported
 from raclette.primitives.spelling import did_you_mean
@@ -36,6 +37,12 @@ class Command(TyperCommand):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Any) -> Any:
+        """Run the command; with `--json`, nothing else reaches standard output."""
+        is_json = any("--json" in option.opts and ctx.params.get(option.name) for option in self.params)
+        with only_json_on_output() if is_json else nullcontext():
+            return self._invoke_with_defaults(ctx)
+
+    def _invoke_with_defaults(self, ctx: Any) -> Any:
         """Run the command, with the node and wallet of a running `raclette up` unless the user has others."""
         if self.path != ("join",) and not {"rpc", "wallet"} & ctx.params.keys():
             return super().invoke(ctx)

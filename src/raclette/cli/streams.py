@@ -1,15 +1,20 @@
-"""Setup of the standard streams for encodings that cannot represent all characters."""
+"""Setup of the standard streams for encodings that cannot represent all characters, and for `--json`."""
 
 import codecs
 import json
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from io import TextIOWrapper
+from typing import TextIO
 
-from raclette.system.streams import normalise_streams
+from raclette.system.streams import normalise_streams, reserved_output
 
 # ASCII replacements for the characters of our own texts and tables.
 _PLAIN = {"…": "...", "–": "-", "—": "-", "−": "-", "→": "->", "“": "'", "”": "'", "’": "'", "·": "*", "×": "x"}
 _SPELLED_OUT = "raclette-spelled-out"
+# Standard output, while a command with --json runs.
+_reserved: list[TextIO] = []
 
 
 def prepare_streams() -> None:
@@ -21,6 +26,25 @@ def prepare_streams() -> None:
             stream.reconfigure(errors=_SPELLED_OUT)
     if isinstance(sys.stdin, TextIOWrapper):
         sys.stdin.reconfigure(errors="surrogateescape")
+
+
+@contextmanager
+def only_json_on_output() -> Iterator[None]:
+    """Send everything to standard error that is not written to `result_stream`, such as the prints of users' code."""
+    if _reserved:  # a command within `raclette console --json`
+        yield
+        return
+    with reserved_output() as stream:
+        _reserved.append(stream)
+        try:
+            yield
+        finally:
+            _reserved.pop()
+
+
+def result_stream() -> TextIO:
+    """Return the command's standard output, which under `--json` is not `sys.stdout`."""
+    return _reserved[0] if _reserved else sys.stdout
 
 
 def _spell_out(error: UnicodeError) -> tuple[str, int]:

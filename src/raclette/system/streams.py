@@ -1,8 +1,12 @@
 """The standard streams of a command."""
 
+import atexit
 import io
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout, suppress
+from typing import TextIO
 
 if sys.platform == "win32":
     from raclette.system import windows
@@ -20,6 +24,37 @@ def normalise_streams() -> None:
                 sys.stdin.reconfigure(encoding=encoding)
             elif not windows.is_console(sys.stdin.fileno()):
                 sys.stdin = io.TextIOWrapper(io.BytesIO(), encoding)
+
+
+@contextmanager
+def reserved_output() -> Iterator[TextIO]:
+    """Yield the only stream that reaches standard output; the caller flushes it.
+
+    All other output goes to standard error, also that of child processes, of C code and of exit handlers.
+    """
+    stream = sys.stdout
+    if stream is not sys.__stdout__ or not isinstance(stream, io.TextIOWrapper) or not sys.stderr:
+        with redirect_stdout(sys.stderr):  # a captured or closed stream has no descriptor to replace
+            yield stream
+        return
+    reserved = os.fdopen(os.dup(1), "w", encoding=stream.encoding, errors=stream.errors, newline="\n")
+    stream.reconfigure(line_buffering=True)  # a forked worker ends without a flush
+    _point_output_at(2)
+    try:
+        # The stream of a Windows console cannot write to a file. Elsewhere, `input` edits lines only with this stream.
+        with redirect_stdout(sys.stderr if sys.platform == "win32" else stream):
+            yield reserved
+    finally:
+        _point_output_at(reserved.fileno())
+        atexit.register(_point_output_at, 2)  # the handler that is registered last runs first
+        with suppress(OSError):  # the caller's flush has raised this error
+            reserved.close()
+
+
+def _point_output_at(descriptor: int) -> None:
+    with suppress(OSError):
+        sys.stdout.flush()
+    os.dup2(descriptor, 1)
 
 
 def can_prompt_for_secret() -> bool:

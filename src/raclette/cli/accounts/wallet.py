@@ -11,6 +11,7 @@ from raclette.cli.commands import examples
 from raclette.cli.keystores import accounts_of, ask_passphrase, new_passphrase
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table
 from raclette.cli.shared_options import Folder
+from raclette.cli.streams import result_stream
 from raclette.primitives.backup_words import FORMAT_1, words_of
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.key_import import other_reading, read_key
@@ -158,7 +159,7 @@ def export(
 
 def is_interactive() -> bool:
     """Return whether both standard input and output are terminals."""
-    return sys.stdin.isatty() and sys.stdout.isatty()
+    return sys.stdin.isatty() and result_stream().isatty()
 
 
 @examples("raclette wallet list --json")
