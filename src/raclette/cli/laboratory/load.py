@@ -252,15 +252,18 @@ async def measure_load(
     clients = [node.client for node in network.nodes]
     chain, per_window = network.genesis.chain_id, int(signed_per_s * (seconds + WARM_UP_S))
     count = per_window * (2 + join)
+    # Signing blocks the event loop, so it comes first: an open WebSocket would miss its pings.
+    if traits_of(ledger).contracts:
+        senders = ACCOUNTS - 1 - PLAIN
+        plain_raws = sample_transfers(per_window, 1, chain, accounts=PLAIN)
+        raws = sample_token_transfers(count, 1, chain, accounts=senders, first_account=PLAIN)
+    else:
+        senders, plain_raws = ACCOUNTS - 1, None
+        raws = sample_transfers(count, 1, chain, accounts=senders)
     async with open_sockets(clients) as sockets:
         plain: dict[str, Any] = {}
-        if not traits_of(ledger).contracts:
-            senders = ACCOUNTS - 1
-            raws = sample_transfers(count, 1, chain, accounts=senders)
-        else:
-            senders = ACCOUNTS - 1 - PLAIN
-            plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding, per_window)}
-            raws = sample_token_transfers(count, 1, chain, accounts=senders, first_account=PLAIN)
+        if plain_raws is not None:
+            plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding, plain_raws)}
         loop = ClosedLoop(sockets, raws, sample_turns_of(ledger, len(raws), senders), outstanding)
         run = asyncio.create_task(loop.run(clients[0]))
         alone = await _measure_window(network, loop, seconds)
@@ -294,10 +297,9 @@ async def measure_singles(network: LocalNetwork) -> dict[str, Any]:
 
 
 async def _measure_plain(
-    network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int, count: int
+    network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int, raws: Sequence[bytes]
 ) -> dict[str, Any]:
     """Measure plain transfers, sent by separate accounts."""
-    raws = sample_transfers(count, 1, network.genesis.chain_id, accounts=PLAIN)
     loop = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN), outstanding)
     run = asyncio.create_task(loop.run(network.nodes[0].client))
     found = await _measure_window(network, loop, seconds)
