@@ -157,6 +157,15 @@ def test_processes_report_mischief_as_skipped_and_that_no_committee_was_elected(
     assert found["notes"][0].startswith("No committee was elected")
 
 
+@pytest.mark.slow
+@pytest.mark.live
+def test_testbed_says_that_the_simulator_kept_what_processes_skipped(tmp_path: Path) -> None:
+    path = tmp_path / "scenario.toml"
+    path.write_text('nodes = 1\nprotocol = "pbft"\n[workload]\ncount = 1\nmischief = 1\n[stop]\nseconds = 1\n')
+    found = json.loads(run(str(path), "--wires", "loopback", "--json")[1])
+    assert "the ratios compare different conditions" in found["notes"][-1]
+
+
 def test_churn_restarts_nodes_one_after_another(tmp_path: Path) -> None:
     nodes = [LocalNode(f"n{i}", tmp_path, bytes(31) + bytes([i + 1]), "127.0.0.1") for i in range(3)]
     plan = FaultPlan([Churn(0, 5 * SECOND, 2 * SECOND)], nodes, Loopback())

@@ -133,3 +133,8 @@ def test_testbed_has_the_parameters_of_its_simulated_run(protocol: str, tmp_path
     record = Simulation(config, record=True).record
     assert with_defaults(protocol, network.genesis.protocol_parameters) == record.conditions.parameters
     assert RunRecord.from_json(json.loads(json.dumps(record.to_json()))).conditions.network == "lan"
+
+
+@pytest.mark.parametrize("faults", [[], [CRASH]])
+def test_testbed_caption_names_shading_only_if_the_processes_had_faults(faults: list[FaultPeriod]) -> None:
+    assert ("Shaded" in figures(run(faults=[CRASH]), run(faults=faults))[0].caption) == bool(faults)

@@ -25,8 +25,9 @@ def votes(
     seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run, on either kernel.")] = 1,
     json: bool = Json,
 ) -> None:
-    """Measure all-to-all votes per second delivered to real PBFT engines, against a bare event loop.
+    """Measure the simulated messages per second among real PBFT engines, against a bare event loop.
 
+    Every vote counts as a message, although an engine gets one event for a whole quorum unless --policy is `every`.
     The digest depends on nodes, blocks, seed and policy, not on the kernel. Figures are CPU seconds of this machine;
     `ratio` is the speed relative to a bare loop over a heap with one event per message.
     """

@@ -137,6 +137,11 @@ def run_testbed(
     simulated, whole = _simulated(config, screen) if simulate else (None, True)
     found, unwritten = _result(real.report, simulated), ""
     found["notes"] = seed_notes(order.scenario, [real.report]) + mining_notes(order.scenario)
+    if simulated is not None and found["skipped"]:
+        found["notes"].append(
+            "The simulator ran the whole scenario, including what was not done on processes, "
+            "so the ratios compare different conditions."
+        )
     if profile is not None:
         found["profiles"] = str(profile)
     if out is not None:

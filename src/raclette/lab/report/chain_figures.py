@@ -143,13 +143,13 @@ def waiting(records: Sequence[RunRecord]) -> Figure | None:
     found = {name: each for name, each in found.items() if each.ended}
     if all(_are_alike(each.ended) and not each.censored for each in found.values()):
         return None
+    samples = {"blocks final": "times that a node made a block final", "transactions executed": "transactions executed"}
     layers, counts = [], []
     for name, each in found.items():
         points = [(time, percent) for percent in range(100) if (time := each.percentile(percent)) is not None]
         layers.append(Line(name, [t / MILLISECOND for t, _ in points], [p + 1 for _, p in points], steps=True))
-        counts.append(
-            f"{len(each.ended):,} {name}" + (f" ({len(each.censored):,} unfinished)" if each.censored else "")
-        )
+        unfinished = f" ({len(each.censored):,} unfinished)" if each.censored else ""
+        counts.append(f"{len(each.ended):,} {samples[name]}{unfinished}")
     caption = f"The share that is done after each time, without the warm-up: {' and '.join(counts)}."
     title = "Distribution of latency and finality"
     return Figure("waiting", title, Axis("time (ms)"), Axis("share (%)", limits=(0, 101)), layers, caption)

@@ -122,7 +122,7 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
         )
         lowest = [low for _, low, _, _ in curve]
         layers.append(Line(f"{name}: the node that was behind", times, lowest, steps=True, dashed=True, series=series))
-    caption = "The newest block of the nodes, in both. Shaded: faults."
+    caption = "The newest block of the nodes, in both." + (" Shaded: faults of the processes." if real.faults else "")
     return Figure("growth", "How the chain grew", Axis("time (s)"), height_axis(layers), layers, caption, wide=True)
 
 

@@ -181,6 +181,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         points(f"paid twice after {confirmations}", having(rows, spends(confirmations)), "quorum", series=1 + place)
         for place, confirmations in enumerate(settings.wholes("confirmations"))
     ]
+    intervals = "with 95 % intervals" if settings.whole("runs") > 1 else "from one run, which gives no intervals"
     return Figure(
         "ballot-quorum",
         "What a low quorum costs",
@@ -195,7 +196,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
             ),
         ],
         caption="Points: part of the adopted blocks that were given up, and of the double spends that succeed against "
-        "a merchant who waits for so many confirmations, with 95 % intervals. The network is cut in two halves for "
+        f"a merchant who waits for so many confirmations, {intervals}. The network is cut in two halves for "
         f"half of the time. {_conditions(settings)}",
     )
 

@@ -159,7 +159,8 @@ def run(settings: Settings, progress: Progress) -> Result:
             blocks.append(float(step(race)))
             race.height += 1
         rows += _rows(settings, way, race.share, seats, blocks)
-    return Result(tuple(rows), (_figure(rows),), notes=(f"of {settings.whole('tries')} versions of a block",))
+    note = f"An attacker that varies its block chooses the best of {settings.whole('tries'):,} versions."
+    return Result(tuple(rows), (_figure(rows),), notes=(note,))
 
 
 def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks: list[float]) -> list[Row]:
