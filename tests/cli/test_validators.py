@@ -14,6 +14,7 @@ from waiting import eventually
 
 from cli.consortium import Consortium, founded
 from raclette.cli.connection import at_node
+from raclette.cli.nodes.validators import signing
 from raclette.deploy.kept_network import PersistentNetwork, as_kept
 from raclette.deploy.local_network import NetworkPlan
 from raclette.node.health.conditions import LEVEL
@@ -48,7 +49,7 @@ def test_operators_add_replace_and_remove_validators(tmp_path, shell, protocol):
         eventually(lambda: f"Waiting: no approval of {net.id(new)}" in net.run(2).out, "the three approvals")
         net.start(new)
         net.await_term(1)
-        for repeat in net.agree([3, new], "add", net.id(new)) + net.agree([3], "approve"):
+        for repeat in net.agree([3, new], "add", net.id(new)):
             assert "is already in effect" in repeat.out
 
         heir = net.join()
@@ -103,6 +104,35 @@ def test_withdrawn_approval_stays_withdrawn_after_a_restart(pair):
         at_node(pair.url(0), lambda client: client.call("raclette_approve", replay))
     eventually(lambda: not pair.running[1].node.view.proposals(), "the withdrawal at the other node")
     assert "Waiting: 1 of the 2 seats" in pair.agree([1], "remove", pair.id(1))[0].out
+
+
+@pytest.mark.slow
+def test_approve_takes_no_earlier_change_for_a_withdrawn_proposal(pair, monkeypatch):
+    earlier = pair.agree([0, 1], "change", "--set", "pipeline=2", "--json")[0].json["proposal"]
+    pair.await_term(1)
+    withdrawn = pair.agree([0], "add", GHOST, "--json")[0].json["proposal"]
+    pair.agree([0], "withdraw")
+    monkeypatch.setattr(signing, "LAG_S", 0)
+    for words in ([], ["--wait"], ["0x"], [earlier[:3]], [withdrawn]):
+        assert f"the last change, {earlier[:34]} of 20" in refusal(pair, 0, 5, "approve", *words, "--yes")
+    assert pair.agree([0], "approve", earlier[:6], "--wait", "--json")[0].json["status"] == "already"
+
+
+@pytest.mark.slow
+def test_withdrawal_names_the_validators_that_it_may_not_reach(pair):
+    def withdraw(*options):
+        pair.agree([0], "add", GHOST)
+        return pair.agree([0], "withdraw", *options)[0]
+
+    linked = withdraw().out
+    assert ("no peer confirms it" in linked, "warning" in linked) == (True, False)
+    pair.stop(1)
+    pair.linked(0, 0)
+    assert "warning: this node has no link, so no peer has the withdrawal" in withdraw().out
+    pair.start(pair.join())
+    pair.linked(0, 1)
+    (warning,) = withdraw("--json").json["warnings"]
+    assert f"may lack the withdrawal: {pair.id(1)}." in warning
 
 
 @pytest.mark.slow

@@ -188,7 +188,10 @@ def approve(
     wait: Wait = False,
     json: bool = Json,
 ) -> None:
-    """Approve another validator's proposal. Any one validator can open one, so with --yes give its listed id."""
+    """Approve another validator's proposal. Any one validator can open one, so with --yes give its listed id.
+
+    Exit code 5 if the proposal is not open, also with --wait, unless you give the id of a change that is in effect.
+    """
     from raclette.cli.nodes.validators.signing import Signing
 
     Signing(config, rpc, yes, wait, json).approve(proposal)
@@ -200,6 +203,7 @@ def approve(
 def withdraw(config: Config = None, rpc: Rpc = None, yes: Yes = False, json: bool = Json) -> None:
     """Withdraw your approvals of the next term. A border that is already under way cannot be stopped.
 
+    A validator counts your approval until the withdrawal reaches it; the command warns of those without a link.
     Once the approvals have been complete, a leader that is Byzantine, runs an old release or lacks the withdrawal can
     still complete the change, until they expire.
 

@@ -25,6 +25,10 @@ UNDER_WAY = (
     "a leader that lacks the withdrawal, runs an earlier release or is Byzantine can still complete the change; "
     "check with `raclette validators`"
 )
+UNCONFIRMED = (
+    "The node has links to all validators and passes the withdrawal on, but no peer confirms it. To be sure, check "
+    "that `raclette validators` at their nodes no longer lists your approval."
+)
 NO_HISTORY = (
     "no validator of the new set is known to have block 1; before you retire the others, make sure that a node or a "
     "backup keeps the old blocks, or they are lost: see `raclette docs join-and-tracker`"
@@ -125,6 +129,22 @@ def progress(shortfall: str | None) -> str:
 def listed(nodes: list[KnownNode]) -> str:
     """Return the nodes with their ids and versions."""
     return ", ".join(f"{_quoted(node.name)} ({node.id}, version {_quoted(node.version)})" for node in nodes)
+
+
+def withdrawal_warning(standing: Standing) -> str:
+    """Return which validators the node cannot send a withdrawal to, and what follows; empty if it reaches all."""
+    validators = standing.terms.current.record.validators
+    unlinked = ", ".join("0x" + node_id.hex() for node_id in validators if node_id not in standing.nodes)
+    if not unlinked:
+        return ""
+    if len(standing.nodes) > 1:  # the node lists itself too
+        cause = f"this node has no link to these validators, so they may lack the withdrawal: {unlinked}"
+    else:
+        cause = "this node has no link, so no peer has the withdrawal"
+    return (
+        f"{cause}. Validators without it still count your approval, and may complete the change or have done so. Keep "
+        "this node running until its links return, or repeat the command with --rpc and a node that reaches them"
+    )
 
 
 def _without_alternate(record: TermRecord) -> TermRecord:

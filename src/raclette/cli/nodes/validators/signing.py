@@ -7,11 +7,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raclette.cli.connection import at_node
+from raclette.cli.formatting import moment
 from raclette.cli.nodes.validators.changes import Change, is_in_effect
 from raclette.cli.nodes.validators.display import (
     ID_DIGITS,
     INACTIVE,
     SYNCING,
+    UNCONFIRMED,
     UNDER_WAY,
     listed,
     names_of,
@@ -21,6 +23,7 @@ from raclette.cli.nodes.validators.display import (
     set_lines,
     short_id,
     warnings_about,
+    withdrawal_warning,
 )
 from raclette.cli.nodes.validators.renewals import check_renewal
 from raclette.cli.output import errors, fail, print_json
@@ -31,7 +34,7 @@ from raclette.live.keyfile import load_key
 from raclette.live.open_database import read_genesis
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer
-from raclette.protocols.terms import RULES_KNOWN, Approval, Approvals, Term, TermRecord, approve, withdraw
+from raclette.protocols.terms import RULES_KNOWN, Approval, Approvals, Term, TermRecord, Terms, approve, withdraw
 from raclette.protocols.terms.approvals import DRIFT_S
 from raclette.protocols.terms.history import seats_of
 from raclette.rpc.methods.terms import describe_record
@@ -44,6 +47,8 @@ from raclette.wallet.terms import Standing, TermReader
 LOOK_S = 0.2
 # Seconds for which blocks, or the proposal to approve, may still be on their way to the node.
 LAG_S = 3.0
+# Digits of an id that name a past change. Fewer could by chance be those of a proposal that has expired.
+PAST_ID_DIGITS = 4
 
 
 def load_settings(config: Path | None) -> NodeConfigFile:
@@ -104,15 +109,11 @@ class Signing:
         if len(found) > 1:
             ids = ", ".join(short_id(one.record.hash.hex()) for one in found)
             raise ConfigError(f"{len(found)} proposals are open: name one of {ids}; `raclette validators` shows them")
-        begun = [term.record for term in standing.terms.all[1:] if term.record.hash.hex().startswith(digits)]
-        if not found and not any(is_in_effect(record, standing.terms.current.record) for record in begun):
-            ended = f": it began term {begun[-1].number}, and a later change has replaced it" if begun else ""
-            start = "`raclette validators add`, `remove`, `replace` or `change` makes one"
-            raise Refused("no-proposal", f"no proposal {f'{prefix} ' if prefix else ''}is open{ended}; {start}")
+        if not found:
+            _check_in_effect(standing.terms, digits)
         if found and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in found[0].signers:
             self._warnings += _check_unseen(standing.terms.current, found[0])
-        done = "that proposal" if digits else "no proposal is open; the last change"
-        self._run(standing, found[0].record if found else None, done)
+        self._run(standing, found[0].record if found else None, "that proposal")
 
     def withdraw(self) -> None:
         """Withdraw this validator's approvals and report the outcome."""
@@ -138,8 +139,13 @@ class Signing:
         if standing.terms.current.number >= record.number:
             fail(f"too late: term {record.number} has begun; another change can revert it")
         lacks = _shortfall(standing, record)
-        rest = "The proposal is no longer open." if lacks is None else progress(lacks)
-        self._report(standing, record, "withdrawn", f"Withdrawn. {rest}")
+        if unreached := withdrawal_warning(standing):
+            self._warnings.append(unreached)
+            self._say(f"warning: {unreached}")
+        rest = "The proposal is no longer open here." if lacks is None else progress(lacks)
+        self._report(standing, record, "withdrawn", f"Withdrawn at this node. {rest}")
+        if not unreached and term.committee.size > 1:
+            self._say(UNCONFIRMED)
 
     def _own_approvals(self, standing: Standing) -> list[tuple[TermRecord, Approval]]:
         own = self._signer.public_key
@@ -259,6 +265,25 @@ def _date_after(earlier: list[tuple[TermRecord, Approval]], now: int) -> int:
 def _shortfall(standing: Standing, record: TermRecord) -> str | None:
     """Return what the record's proposal lacks; None if it is not open."""
     return next((one.shortfall for one in standing.proposals if one.record == record), None)
+
+
+def _check_in_effect(terms: Terms, digits: str) -> None:
+    """Raise Refused unless `digits` begin the id of a past proposal whose change is still in effect.
+
+    Without an id, nothing tells whether the proposal that the operator means has begun a term or has expired.
+    """
+    current, candidates = terms.current, terms.all[1:] if len(digits) >= PAST_ID_DIGITS else ()
+    begun = [term.record for term in candidates if term.record.hash.hex().startswith(digits)]
+    if any(is_in_effect(record, current.record) for record in begun):
+        return
+    cause = "it may have expired, been withdrawn, or not have reached this node"
+    if begun:
+        cause = f"it began term {begun[-1].number}, and a later change has replaced it"
+    elif current.border is not None and not current.border.is_reset:
+        last = f"{short_id(current.record.hash.hex())} of {moment(current.base.timestamp)}"
+        cause = f"the last change, {last}, began term {current.number}; if you mean another, {cause}"
+    start = "`raclette validators add`, `remove`, `replace` or `change` makes one"
+    raise Refused("no-proposal", f"no proposal {f'0x{digits} ' if digits else ''}is open: {cause}; {start}")
 
 
 def _check_unseen(term: Term, approvals: Approvals) -> list[str]:
