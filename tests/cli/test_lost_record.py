@@ -82,6 +82,8 @@ def test_first_renewal_needs_a_quorum_that_is_known_to_understand_it(tmp_path, s
         net.linked(0, 0)
         absent = net.run(0, "renew", CODE, "--yes")
         assert (absent.code, f"no link to {net.id(1)}" in absent.err) == (5, True)
+        assert "needs 2 of the 3 seats to sign" in absent.err
+        assert not re.search("release 0|validators replace", absent.err)
         with patch.object(tls_transport, "software", lambda: "0.13.1+00000000"):
             net.start(2)
         net.linked(0, 1)
@@ -163,6 +165,51 @@ def test_restored_follower_reports_the_loss_only_once_it_is_proposed(tmp_path, s
         net.agree([0], "add", net.id(new))
         assert "db sign-again" in advice_at(net, new)
         assert f"no approval of {net.id(new)}" in net.run(0).out
+
+
+def test_removed_and_restored_validator_is_added_again_by_the_advice(tmp_path, shell):
+    with founded(tmp_path, shell, 2) as net:
+        net.agree([0, 1], "remove", net.id(1))
+        net.await_term(1)
+        lose(net, 1, "restore")
+        net.start(1)
+        net.agree([0], "add", net.id(1))
+        assert "has no seat in term 1" in advice_at(net, 1)
+        cause = "run but do not sign, as after a restore"
+        eventually(lambda: cause in net.run(0).out, "the cause of the wait")
+        assert cause in shell("status", "--json", "--rpc", net.url(0)).json["term"]["waiting"][0]
+        net.stop(1)
+        advice = shell("db", "sign-again", str(data_of(net, 1)), "--yes").out
+        assert ("has no seat in term 1" in advice, "renew" in advice) == (True, False)
+        net.start(1)
+        net.await_term(2)
+        net.pay()
+
+
+def test_status_of_an_inactive_validator_names_the_setting(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        assert "active = false" not in shell("status", "--rpc", net.url(0)).out
+        net.stop(0)
+        net.configs[0].write_text(net.configs[0].read_text().replace("active = true", "active = false"))
+        net.start(0)
+        assert "does not sign, since it has active = false" in shell("status", "--rpc", net.url(0)).out
+
+
+def test_renewal_ends_once_the_validator_signs_or_else_warns(tmp_path, shell):
+    with founded(tmp_path, shell, 3) as net:
+
+        def renew(code):
+            net.agree([0], "renew", code)
+            return net.agree([1], "renew", code, "--wait", "--json")[0].json
+
+        lose(net, 2, "restore")
+        net.start(2)
+        eventually(lambda: net.run(1, "--json").json["silent"], "the silent validator")
+        with patch("raclette.cli.nodes.validators.signing.REPORT_S", 0):
+            of_another_machine = renew(Code.of(CODE, net.signer(2).public_key).text)
+        assert f"{net.id(2)} does not sign yet" in of_another_machine["warnings"][-1]
+        net.await_term(1)
+        assert renew(net.running[2].node.view.facts().code)["silent"] == []
 
 
 def test_key_of_a_validator_does_not_sign_with_the_database_of_a_follower(tmp_path, shell):

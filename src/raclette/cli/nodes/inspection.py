@@ -123,7 +123,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
         "final": f"block {final:,}" + (f", {behind:,} below the head" if behind else ", the head"),
         "pruned": f"the blocks below {first:,}" if (first := first_in(found)) else "",
         "term": term_in_figures(found["term"]) if found.get("term") else "",
-        "role": ROLES.get(found["term"]["role"], "") if found.get("term") else "",
+        "role": _role(found["term"]) if found.get("term") else "",
         "peers": f"{found['peers']:,}",
         "mempool": f"{pool['pending']:,} pending" + (f", {pool['queued']:,} queued" if pool["queued"] else ""),
         "backup": _backup_age(host["backup"]) if host.get("backup") else "",
@@ -135,6 +135,13 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
     if found["syncing"]:
         shown["syncing"] = ", ".join(f"{name} {value}" for name, value in found["syncing"].items())
     return {name: value for name, value in shown.items() if value}
+
+
+def _role(term: dict[str, Any]) -> str:
+    """Describe the node's role by the `term` of its status, in which earlier releases lack `active`."""
+    if term["role"] in ("validator", "newcomer") and not term.get("active", True):
+        return f"{term['role']} that does not sign, since it has active = false; set that to true and restart it"
+    return ROLES.get(term["role"], "")
 
 
 def _age(timestamp: int) -> str:

@@ -30,7 +30,7 @@ from raclette.live.replaced_backups import refuse_empty_chain
 from raclette.node.consensus.lost_record import keeps_votes, silence_of, waive
 from raclette.primitives.errors import StoreRefused
 from raclette.protocols import find_protocol
-from raclette.protocols.terms import TermsEngine
+from raclette.protocols.terms import Term, TermsEngine
 from raclette.store.contract import Table
 from raclette.store.database import Identity, open_existing
 from raclette.store.rocks import RocksStore
@@ -42,6 +42,10 @@ RISK = (
     "peers can ban this node. Compare this block with `raclette status` at every other node, also those that are down.",
 )
 RENEWAL = "If the other validators are a quorum, `raclette validators renew` avoids this risk: see the node's status."
+NO_SEAT = (
+    "Its key has no seat in term {term}. If the validators are in that term too, its lost votes no longer count. "
+    "Otherwise let the node catch up first, and see its status."
+)
 QUESTION = "Are you sure that no node has a later block, and that no other machine runs this key?"
 REPLACED = (
     "a renewal has given this node's seat to another database, so this one must not sign; to use this machine "
@@ -75,14 +79,15 @@ def sign_again(
         chain, _, engine, _ = open_checked(store, chosen)
         terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
         past = read_past(folder.parent, identity.genesis_hash)
-        silence = silence_of(store, read_stamp(store)[0] or (past.node_id if past else b""), terms)
+        node_id = read_stamp(store)[0] or (past.node_id if past else b"")
+        silence = silence_of(store, node_id, terms)
         if silence.is_replaced:
             raise StoreRefused(REPLACED)
         is_lost = keeps_votes(find_protocol(chosen.protocol)) and (bool(silence.salt) or is_outdated(store, past))
         if not chain.head.number:
             refuse_empty_chain(folder.parent, identity.genesis_hash)
         if is_lost:
-            lines = RISK if terms is None else (*RISK, RENEWAL)
+            lines = RISK if terms is None else (*RISK, _advice_in(terms.current, node_id))
             block = f"{final.number}:0x{final.hash.hex()}"
             say(*(line.format(block=block) for line in lines), to=errors if json else console)
             later = fetch_later(folder.absolute().parent.parent, store, time.time())
@@ -103,6 +108,11 @@ def sign_again(
         say("The node signs again from its next start.")
     else:
         say("Nothing to do: no voting record is marked as lost.")
+
+
+def _advice_in(term: Term, node_id: bytes) -> str:
+    """Return how to avoid the risk; only a seat can be renewed. `node_id` is empty if the folder does not name it."""
+    return NO_SEAT.format(term=term.number) if node_id and node_id not in term.record.validators else RENEWAL
 
 
 @examples("raclette db mark-lost data", "raclette db mark-lost data --yes --json")

@@ -205,7 +205,11 @@ def _lost_record(facts: Facts, past: FactHistory) -> str | None:
 def _help_renew(facts: Facts) -> str | None:
     """Return the advice for a lost voting record where the seat needs a renewal or a reset."""
     if facts.role == "newcomer":
-        return "If its key has never been a validator's, stop it and run `raclette db sign-again data`."
+        return (
+            f"Its key has no seat in term {facts.term}, and votes of earlier terms no longer count. If the validators "
+            "are in that term too, and no other machine runs this key, stop it, run `raclette db sign-again data`, "
+            "and start it."
+        )
     if facts.can_renew:
         return (
             f"A quorum of the validators runs `raclette validators renew {facts.code} --config node.toml`. "
@@ -618,7 +622,8 @@ RULES = (
     Rule(
         "silent-validator",
         _silent_validator,
-        "Stop no further validator until they sign: `raclette status` at those nodes names the cause.",
+        "Stop no further validator until they sign. Either they have active = false in node.toml, or `raclette status` "
+        "there names the cause.",
     ),
     Rule(
         "forked-peer",

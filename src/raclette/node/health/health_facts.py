@@ -78,6 +78,7 @@ def facts_of(node: "Node") -> Facts:
         seats=seats,
         linked=frozenset(links.among(voters)),
         signs=node.signs,
+        is_active=node.config.active,
         silent=silent,
         term=None if term is None else term.number,
         role=role,

@@ -527,10 +527,12 @@ class TermsEngine:
     def proposals(self, now: int) -> list[Proposal]:
         """Return the open proposals for the next term, each with what it waits for. `now` is an event's time."""
         seconds = self._seconds(now)
-        return [
-            Proposal(held, lacks or self.book.misdated(held, seconds) or self._presence.shortfall(held.record, seconds))
-            for held, lacks in self.book.proposals(seconds)
-        ]
+        return [Proposal(held, self._waits_for(held, lacks, seconds)) for held, lacks in self.book.proposals(seconds)]
+
+    def _waits_for(self, held: Approvals, lacks: str, seconds: int) -> str:
+        if lacks:
+            return lacks + self._presence.silent_newcomers(held.record, held.signers)
+        return self.book.misdated(held, seconds) or self._presence.shortfall(held.record, seconds)
 
     def offers(self, now: int) -> list[Approvals]:
         """Return the approvals that peers should hold too."""

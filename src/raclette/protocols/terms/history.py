@@ -178,7 +178,7 @@ class Term:
 
     def _lacks_newcomer(self, record: TermRecord, signers: Collection[bytes]) -> str:
         absent = ", ".join("0x" + node_id.hex() for node_id in self.newcomers(record) if node_id not in signers)
-        when = "once it runs with active = true and has caught up"
+        when = "once it runs with active = true, has caught up, and has not lost its voting record"
         return absent and f"no approval of {absent}: a new validator's node approves {when}"
 
     def following(self, border: Border) -> "Term":

@@ -1,6 +1,6 @@
 """Signs of life of a proposed set: a border waits until a quorum of its seats runs (TERM-17, TERM-18)."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import ClassVar
 
@@ -83,6 +83,12 @@ class Presence:
         if silent:
             lacks.append(f"these do not sign, or await their renewal: {_listed(silent)}")
         return ", and ".join(lacks)
+
+    def silent_newcomers(self, record: TermRecord, signers: Collection[bytes]) -> str:
+        """Return a clause on the newcomers that cannot join `signers` because they do not sign; empty for none."""
+        silent = _listed([one for one in self._term.newcomers(record) if one not in signers and self._is_silent(one)])
+        cause = "as after a restore or with active = false (`raclette status` there says what to do)"
+        return silent and f"; these new validators run but do not sign, {cause}: {silent}"
 
 
 def _listed(node_ids: list[bytes]) -> str:

@@ -103,6 +103,7 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     return {
         "number": term.number,
         "role": facts.role,
+        "active": facts.is_active,
         "validators": term.committee.size,
         **{key: figures[key] for key in ("seats", "quorum", "may_be_offline", "silent")},
         "proposals": len(proposals),

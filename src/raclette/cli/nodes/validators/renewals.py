@@ -67,14 +67,20 @@ def _check_first(standing: Standing, record: TermRecord) -> Iterator[str]:
     """
     release, committee = f"release {_dotted(RENEWALS_SINCE)}", standing.terms.current.committee_of(record)
     old = {node_id: node for node_id, node in standing.nodes.items() if not _knows_renewals(node)}
-    if seats_of(committee, standing.nodes.keys() - old - set(standing.silent)) < committee.quorum:
-        needs = f"a renewal needs {release} at a quorum of the validators"
-        instead = "or give the seat a new key with `raclette validators replace`"
+    signing = standing.nodes.keys() - set(standing.silent)
+    seats = seats_of(committee, signing)
+    if seats_of(committee, signing - old.keys()) < committee.quorum:
         if blocking := [node for node_id, node in old.items() if node_id in record.validators]:
-            raise Refused("too-old", f"{needs}: upgrade {listed(blocking)}, {instead}")
+            needs = f"a renewal needs {release} at a quorum of the validators: upgrade {listed(blocking)}"
+            instead = ", or give the seat a new key with `raclette validators replace`"
+            raise Refused("too-old", needs + instead if seats >= committee.quorum else needs)
         if unknown := ["0x" + node_id.hex() for node_id in record.validators if node_id not in standing.nodes]:
-            cause = f"{needs}, and this node has no link to {', '.join(unknown)}"
-            raise Refused("unknown-release", f"{cause}: start them, ask another node with --rpc, {instead}")
+            raise Refused(
+                "unknown-release",
+                f"a renewal needs {committee.quorum} of the {committee.seats} seats to sign, and this node reaches "
+                f"{seats} that do; it has no link to {', '.join(unknown)}: start them, or ask another node with --rpc; "
+                "if they are lost for good, see `raclette docs change-validators#recover-from-a-lost-quorum`",
+            )
     stopping = f"nodes and verifying wallets before {release} stop at this term until they are upgraded"
     yield f"{stopping}: {listed([*old.values()])}" if old else stopping
 

@@ -47,6 +47,8 @@ from raclette.wallet.terms import Standing, TermReader
 LOOK_S = 0.2
 # Seconds for which blocks, or the proposal to approve, may still be on their way to the node.
 LAG_S = 3.0
+# Seconds in which a renewed validator gets the border and tells its peers that it signs, even if one status is lost.
+REPORT_S = 8.0
 # Digits of an id that name a past change. Fewer could by chance be those of a proposal that has expired.
 PAST_ID_DIGITS = 4
 
@@ -228,12 +230,23 @@ class Signing:
             standing = self._read(lambda seen: _shortfall(seen, record) != lacks, float("inf"))
         return standing
 
+    def _await_renewed(self, standing: Standing, renewed: set[bytes]) -> Standing:
+        """Give the `renewed` validators time to report that they sign, and warn of those that do not."""
+        if not renewed.isdisjoint(standing.silent):
+            standing = self._read(lambda seen: renewed.isdisjoint(seen.silent), REPORT_S)
+        for node_id in sorted(renewed.intersection(standing.silent)):
+            warning = f"the renewed validator 0x{node_id.hex()} does not sign yet: see `raclette status` there"
+            self._warnings.append(warning)
+            self._say(f"warning: {warning}")
+        return standing
+
     def _conclude(self, standing: Standing, record: TermRecord, is_signed: bool) -> None:
         terms, lacks = standing.terms.all, _shortfall(standing, record)
         done = "Approved." if is_signed else "Nothing to sign: a new validator's node approves by itself."
         if len(terms) > record.number:
             if not is_in_effect(record, terms[record.number].record):
                 fail(f"another proposal has begun term {record.number}; repeat the command if it is still needed")
+            standing = self._await_renewed(standing, set(terms[record.number - 1].renewed(record)))
             self._report(standing, record, "changed", f"{done} The change is in effect.")
         elif lacks is None and (is_signed or self.wait):
             fail(
