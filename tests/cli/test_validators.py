@@ -440,6 +440,20 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
 
 
 @pytest.mark.slow
+def test_node_above_a_reset_is_advised_to_keep_its_final_blocks(tmp_path, shell):
+    with founded(tmp_path, shell, 3) as net:
+        net.stop(2)
+        net.pay()
+        net.stop(0, 1)
+        file = Path(net.agree([2], "reset", net.id(2), "--json")[0].json["file"])
+        advice = refusal(net, 0, 5, "reset", "--file", str(file), "--yes")
+        assert ("would abandon final blocks" in advice, "delete" in advice) == (True, False)
+        shutil.copytree(file.parent, net.settings(0).node.data_dir / "resets")
+        with pytest.raises(ConfigError, match="keep it, since the chain loses the final blocks"):
+            net.start(0)
+
+
+@pytest.mark.slow
 def test_reset_is_a_repetition_only_while_its_block_is_the_last_final_one(tmp_path, shell):
     """The manual's "Restore all nodes" twice, with every command repeated."""
     backup = str(tmp_path / "chain.backup")

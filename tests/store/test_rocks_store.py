@@ -269,7 +269,7 @@ IO = "IO error: While appending to file: /data/db/000004.log: "
 def test_store_tells_refusals_of_the_system_from_damage(text: str, kind: type[Exception]) -> None:
     failure = store_failure("/data/db", text)
     assert type(failure) is kind
-    assert ("may delete the database" in str(failure)) == (kind is StoreDamaged)
+    assert ("move the database away and keep it" in str(failure)) == (kind is StoreDamaged)
 
 
 def is_open(fd: int) -> bool:

@@ -25,7 +25,7 @@ from raclette.live.addresses import parse_host_port
 from raclette.live.keyfile import load_key
 from raclette.live.process import read_genesis
 from raclette.live.resets import FOLDER, stopped_node
-from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
+from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, RacletteError, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.protocols.outage import Tolerance, tolerance_of
@@ -273,7 +273,8 @@ def _share_resets(plan: NetworkPlan) -> list[str]:
                 create_file(own, file.read_bytes(), 0o644)
                 notes.append(f"node-{index} lacked the reset {file}, and has a copy now")
             elif own.read_bytes() != file.read_bytes():
-                raise ConfigError(f"{own} and {file} are different resets; delete one, with its node's database")
+                remedy = f"delete one, and at its node {GIVE_UP_DATABASE}"
+                raise ConfigError(f"{own} and {file} are different resets; {remedy}")
     return notes
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from raclette.live.open_database import open_origin
 from raclette.node.node import Node, NodeConfig, open_node
-from raclette.primitives.errors import ConfigError, DecodeError, Refused
+from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, DecodeError, Refused
 from raclette.primitives.signing import Signer
 from raclette.protocols.terms import Border
 from raclette.store.contract import Batch, Table
@@ -73,7 +73,8 @@ def follow_resets(node: Node, data_dir: Path, *, allows_gap: bool = False) -> li
             node.reset_validators(0, reset)
         except Refused as refused:
             if refused.reason != "reset-skips":
-                raise ConfigError(f"{file}: {refused.detail}; delete this file, or else the database") from None
+                remedy = f"delete this file to keep this node's history; to follow the reset, {GIVE_UP_DATABASE}"
+                raise ConfigError(f"{file}: {refused.detail}; {remedy}") from None
             if not allows_gap:
                 raise ConfigError(f"{file}: {refused.detail}; {EARLIER_FIRST}") from None
     return list(resets.values())

@@ -16,7 +16,7 @@ from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders, Headers
-from raclette.primitives.errors import ConfigError, StoreRefused
+from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, StoreRefused
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.marks import mark
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -57,7 +57,7 @@ class TrustedBlock(NamedTuple):
             return False
         ours = chain.canonical(self.number)
         if ours is not None and ours.hash != self.hash:
-            past = "the node has followed a false past: delete its database, and it fetches the chain again"
+            past = f"the node has followed a false past: {GIVE_UP_DATABASE}; the node then fetches the chain again"
             raise StoreRefused(
                 f"this node's block {self.number} is 0x{ours.hash.hex()}, not the trusted {self}; if the trusted block "
                 f"is right, {past if self.number else 'the genesis file is of another chain'}"

@@ -5,6 +5,9 @@ programmer. Damage to the *store* stops the node. Safety invariants raise `Invar
 asserts.
 """
 
+# The words of every advice to start without a database, which may be the only copy of final blocks.
+GIVE_UP_DATABASE = "move the database away and keep it, since the chain loses the final blocks that only it has"
+
 
 class RacletteError(Exception):
     """Root of every error Raclette raises on purpose."""
@@ -89,8 +92,8 @@ class StoreDamaged(RacletteError):
     """Corrupt data on disk. `what` names the table and key; the message adds recovery advice."""
 
     HELPS = (
-        "A node that never votes may delete the database and start again. A validator would forget its votes with it, "
-        "and then does not sign: keep the folder's other files, and run the command that `raclette status` names"
+        f"To restore a backup or fetch the chain again, {GIVE_UP_DATABASE}. A validator would forget its votes with "
+        "it, and then does not sign: keep the folder's other files, and run the command that `raclette status` names"
     )
 
     def __init__(self, what: str) -> None:

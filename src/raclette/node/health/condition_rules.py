@@ -1,7 +1,7 @@
 """Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
 
 from raclette.node.health.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
-from raclette.primitives.errors import StoreDamaged
+from raclette.primitives.errors import GIVE_UP_DATABASE, StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 
 # Lag in blocks that is reported; fewer are still in transit.
@@ -513,8 +513,8 @@ RULES = (
     Rule(
         "wrong-genesis",
         _wrong_genesis,
-        "Use an exact copy of its peers' genesis file and an empty data folder. Respelled accounts can make "
-        "another chain.",
+        "Use an exact copy of its peers' genesis file: respelled accounts can make another chain. Before you start "
+        f"with that file, {GIVE_UP_DATABASE}.",
         is_ready=False,
         begins_after=RESTART,
     ),
@@ -528,7 +528,8 @@ RULES = (
     Rule(
         "forked",
         _forked,
-        f"Agree with the other operators on one history, and replace the databases of the other: {_FORK_MANUAL}.",
+        f"Agree with the other operators on one history. At each node of the other, {GIVE_UP_DATABASE}: "
+        f"{_FORK_MANUAL}.",
         is_ready=False,
         begins_after=RESTART,
     ),

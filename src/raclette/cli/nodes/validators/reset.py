@@ -13,15 +13,17 @@ from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import read_genesis
 from raclette.live.resets import EARLIER_FIRST, read_reset, stopped_node, stored_resets, write_reset
 from raclette.node.node import Node
-from raclette.primitives.errors import Refused, StoreRefused
+from raclette.primitives.errors import GIVE_UP_DATABASE, Refused, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Border, Term, has_terms
 from raclette.rpc.methods.terms import describe_record, no_terms, reset_id
 from raclette.system.locks import lock_holder, process_called
 
+_HALT_MANUAL = "`raclette docs troubleshooting#the-chain-makes-no-blocks`"
 RISK = (
     "A reset replaces the validators without their approval. Use it only if a quorum is lost for good.",
+    f"Validators that this node cannot reach may still run the chain: see {_HALT_MANUAL}.",
     "Blocks that the lost validators have finalised above block {number} are abandoned, with their transactions.",
     "If those validators return, or another node resets differently, the chain splits for good.",
 )
@@ -38,11 +40,16 @@ AHEAD = "This node has block {final}. It signs nothing until it has fetched bloc
 TERMS_BETWEEN = (
     "This node is in term {term}. If other resets lie between that term and this one, apply their files too."
 )
-_REFETCH = "delete its database and any reset file that it has made itself, and repeat the command"
+_REFETCH = f"{GIVE_UP_DATABASE}; also move away any reset file that this node has made, and repeat the command"
 REMEDIES = {
-    "reset-block": f"; make the reset on this node if no node has started with the other, or else {_REFETCH}",
+    "reset-block": (
+        ". The reset would abandon final blocks of this node, with their transactions, so the quorum may not be lost: "
+        f"see {_HALT_MANUAL}. If this node's chain still runs, start this node as it is; the nodes with the reset must "
+        "give that up. If the quorum is lost, make the reset on this node instead. For nodes that have the other "
+        "reset, see `raclette docs troubleshooting#a-reset-is-half-done`"
+    ),
     "reset-skips": f"; {EARLIER_FIRST}",
-    "reset-term": f"; if this node has made another reset, {_REFETCH}",
+    "reset-term": f"; if this node has made another reset and is to give it up, {_REFETCH}",
 }
 
 
