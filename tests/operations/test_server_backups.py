@@ -16,7 +16,7 @@ from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.server.backup import KEY
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import choose_snapshot
-from raclette.live.folder_metadata import BACKUP_FILE, note_backup
+from raclette.live.folder_metadata import BACKUP_FILE, last_backup, note_backup
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.server_copies import Copies, describe_backup, write_copies
 from raclette.primitives.errors import ConfigError
@@ -160,10 +160,17 @@ def test_only_an_uploaded_copy_counts_where_there_is_a_repository(tmp_path, uplo
 
 def test_single_backup_of_a_database_raises_no_alarm_later(tmp_path):
     (tmp_path / "db").mkdir()
-    note_backup(tmp_path / "db")
+    (tmp_path / "db" / BACKUP_FILE).touch()  # as release 0.23 dates a backup
     os.utime(tmp_path / "db" / BACKUP_FILE, (1, 1))
     assert describe_backup(tmp_path)["overdue"]
     assert not backup_warning(describe_backup(tmp_path))
+
+
+def test_copy_of_a_database_keeps_the_date_of_its_backup(tmp_path):
+    note_backup(tmp_path)
+    made = last_backup(tmp_path)
+    os.utime(tmp_path / BACKUP_FILE, (made + 3_600, made + 3_600))
+    assert last_backup(tmp_path) == made
 
 
 def test_restore_does_not_guess_a_chain():

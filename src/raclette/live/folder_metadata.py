@@ -3,6 +3,7 @@
 A missing or unwritable file is no error.
 """
 
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -12,7 +13,7 @@ import orjson
 from raclette.store.files import write_file
 
 FILE = "past.json"
-# An empty file in the database's folder, so that a new database has no backup yet.
+# The time of the last backup. It is in the database's folder, so that a new database has no backup yet.
 BACKUP_FILE = "raclette-backed-up"
 # In the folder of a restored database: the name of the series that its backups form.
 SERIES_FILE = "raclette-series"
@@ -92,13 +93,15 @@ def accept_database(folder: Path, genesis_hash: bytes, final: int) -> None:
 def note_backup(database: Path) -> None:
     """Record that a backup of this database has just been completed."""
     with suppress(OSError):
-        (database / BACKUP_FILE).unlink(missing_ok=True)  # one that root has left could not be touched
-        (database / BACKUP_FILE).touch()
+        (database / BACKUP_FILE).unlink(missing_ok=True)  # one that root has left could not be written
+        (database / BACKUP_FILE).write_bytes(b"%d" % time.time())  # a copy of the folder may change the file's own date
 
 
 def last_backup(database: Path) -> int:
     """Return the time of this database's last backup in seconds since 1970; 0 if none is known."""
     try:
+        with suppress(PermissionError, ValueError):  # the file is root's, or empty as releases up to 0.23 leave it
+            return int((database / BACKUP_FILE).read_bytes())
         return int((database / BACKUP_FILE).stat().st_mtime)
     except OSError:
         return 0
