@@ -43,6 +43,16 @@ def test_permissions_are_listed_granted_and_revoked(ledger: str, shell: Shell, t
             assert (done.code != 0, said in " ".join(done.err.split())) == (True, True), done.err
 
 
+def test_permissions_of_a_subject_include_what_needs_no_grant(shell: Shell, tmp_path: Path) -> None:
+    with up_here("bank", tmp_path / "up", shell, "connect"):
+        validator = shell("status", "--json").json["nodeId"]
+        for words in (("revoke", validator, "connect"), ("--of", validator)):
+            printed = shell("permissions", *words).out
+            assert ("stays connected" in printed, "no permission" in printed) == (True, False)
+        assert shell("permissions", "--of", NODE).out == f"{NODE} has no permission\n"
+        assert shell("permissions", "--of", "bob").out == "bob has send (not restricted)\n"
+
+
 def test_interrupted_change_is_a_repetition_only_while_it_is_in_effect(shell: Shell, tmp_path: Path) -> None:
     revoke = ("permissions", "revoke", "bob", "send", "--json")
     with up_here("bank", tmp_path / "up", shell, "send"):

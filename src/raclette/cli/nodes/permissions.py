@@ -1,6 +1,7 @@
 """Commands `raclette permissions`, `permissions grant` and `permissions revoke`."""
 
 import secrets
+from collections.abc import Collection
 from typing import Annotated, Any
 
 import typer
@@ -23,6 +24,7 @@ from raclette.ledgers.permissions import (
     ORGANISE,
     PERMISSIONS,
     PERMISSIONS_ADDRESS,
+    SEND,
     SUBJECTS_MAX,
     Change,
     format_subject,
@@ -31,7 +33,7 @@ from raclette.ledgers.permissions import (
 from raclette.ledgers.traits import has_own_entries
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.primitives.signing import parse_node_id
+from raclette.primitives.signing import NODE_ID_BYTES, parse_node_id
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
@@ -72,7 +74,7 @@ def permissions(
             subject = await _subject(client, user_wallet, of, is_node=len(of) >= 64)
             held = await _held(client, subject) if lists else []
             found = {"subject": format_subject(subject), "permissions": held, "restricted": list(lists)}
-            return found, [_describe(of, held) if lists else _OPEN]
+            return found, [await _describe(client, of, subject, held, lists) if lists else _OPEN]
         return lists, [_OPEN] if not lists else [] if json else await _lines(client, user_wallet, lists)
 
     found, lines = at_node(rpc, listing)
@@ -100,7 +102,15 @@ async def _held(client: RpcClient, subject: bytes) -> list[str]:
     return list(await client.call("raclette_query", PERMISSIONS, [format_subject(subject)]))
 
 
-def _describe(who: str, held: list[str]) -> str:
+async def _describe(client: RpcClient, who: str, subject: bytes, held: list[str], restricted: Collection[str]) -> str:
+    """Say what the subject has: the `held` permissions, and `send` or `connect` where it needs no grant for that."""
+    basic = CONNECT if len(subject) == NODE_ID_BYTES else SEND
+    if basic not in restricted:
+        held = [*held, f"{basic} (not restricted)"]
+    elif basic == CONNECT and not held:
+        validators = (await client.call("raclette_consensusState"))["validators"]
+        if format_subject(subject) in validators:
+            return readable(f"{who} is a validator, and stays connected while it is one; it has no grant of connect")
     return readable(f"{who} has {', '.join(held) or 'no permission'}")
 
 
@@ -199,7 +209,7 @@ def _change(
     key = signing_key(wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
-        if not await _lists(client):
+        if not (lists := await _lists(client)):
             raise Refused("no-permissions", f"{_OPEN}; only a new chain can have them (raclette docs permissions)")
         subjects = tuple([await _subject(client, wallet, who, is_node=CONNECT in names) for who in whom])
         data = Change(grants, names, subjects).encode()
@@ -217,14 +227,9 @@ def _change(
             result = await sending.send(client, key, (data,), submit)
         if not result.get("succeeded"):
             return result, []
-        held = {format_subject(subject): await _held(client, subject) for subject in subjects}
-        notes = [_describe(subject, now) for subject, now in held.items()]
-        if CONNECT in names and not grants:
-            validators = (await client.call("raclette_consensusState"))["validators"]
-            notes += [
-                f"{node} is a validator, and stays connected while it is one" for node in held if node in validators
-            ]
-        return result | {"permissions": held}, notes
+        held = {subject: await _held(client, subject) for subject in subjects}
+        notes = [await _describe(client, format_subject(one), one, now, lists) for one, now in held.items()]
+        return result | {"permissions": {format_subject(one): now for one, now in held.items()}}, notes
 
     result, notes = at_node(rpc, work)
     tell(
