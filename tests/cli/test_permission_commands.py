@@ -7,6 +7,7 @@ from unittest.mock import patch
 import httpx
 import pytest
 
+from cli.consortium import founded
 from cli.shell import Shell, up_here
 from raclette.chain.presets import sample_key
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, format_subject
@@ -44,13 +45,14 @@ def test_permissions_are_listed_granted_and_revoked(ledger: str, shell: Shell, t
 
 
 def test_permissions_of_a_subject_include_what_needs_no_grant(shell: Shell, tmp_path: Path) -> None:
-    with up_here("bank", tmp_path / "up", shell, "connect"):
-        validator = shell("status", "--json").json["nodeId"]
+    with founded(tmp_path, shell, 1, restricted=["connect"]) as net:
+        shell.env |= {"RACLETTE_RPC": net.url(0), "RACLETTE_WALLET": str(tmp_path / "cheese" / "wallet")}
+        validator = net.id(0)
         for words in (("revoke", validator, "connect"), ("--of", validator)):
             printed = shell("permissions", *words).out
             assert ("stays connected" in printed, "no permission" in printed) == (True, False)
         assert shell("permissions", "--of", NODE).out == f"{NODE} has no permission\n"
-        assert shell("permissions", "--of", "bob").out == "bob has send (not restricted)\n"
+        assert shell("permissions", "--of", BOB).out == f"{BOB} has send (not restricted)\n"
 
 
 def test_interrupted_change_is_a_repetition_only_while_it_is_in_effect(shell: Shell, tmp_path: Path) -> None:

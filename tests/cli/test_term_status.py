@@ -60,6 +60,7 @@ def test_commands_and_metrics_follow_a_change(tmp_path, shell):
             "seats": 3,
             "quorum": 2,
             "may_be_offline": 1,
+            "active": True,
             "proposals": 0,
             "waiting": [],
         }

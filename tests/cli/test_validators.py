@@ -119,20 +119,20 @@ def test_approve_takes_no_earlier_change_for_a_withdrawn_proposal(pair, monkeypa
 
 
 @pytest.mark.slow
-def test_withdrawal_names_the_validators_that_it_may_not_reach(pair):
-    def withdraw(*options):
-        pair.agree([0], "add", GHOST)
-        return pair.agree([0], "withdraw", *options)[0]
-
-    linked = withdraw().out
+@pytest.mark.parametrize("has_follower", [False, True])
+def test_withdrawal_names_the_validators_that_it_may_not_reach(pair, has_follower):
+    pair.agree([0, 1], "add", GHOST)
+    linked = pair.agree([1], "withdraw")[0].out
     assert ("no peer confirms it" in linked, "warning" in linked) == (True, False)
     pair.stop(1)
     pair.linked(0, 0)
-    assert "warning: this node has no link, so no peer has the withdrawal" in withdraw().out
-    pair.start(pair.join())
-    pair.linked(0, 1)
-    (warning,) = withdraw("--json").json["warnings"]
-    assert f"may lack the withdrawal: {pair.id(1)}." in warning
+    if has_follower:
+        pair.start(pair.join())
+        pair.linked(0, 1)
+    (done,) = pair.agree([0], "withdraw", "--json")
+    (warning,) = done.json["warnings"]
+    assert (f"may lack the withdrawal: {pair.id(1)}." if has_follower else "no peer has the withdrawal") in warning
+    assert warning in done.err
 
 
 @pytest.mark.slow

@@ -120,7 +120,7 @@ class TermReader:
         return Standing(self._terms, proposals, header, by_id, bool(said["syncing"]), tuple(keep_history), silent)
 
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
-        """Verify a proposal. The node's `claimed` reason for its wait may add to the missing approvals, not hide them."""
+        """Verify a proposal. The node's `claimed` shortfall may add to the missing approvals, not hide them."""
         is_backed = term.precedes(approvals.record) and not approvals.signers.isdisjoint(term.record.validators)
         if not is_backed or not all(map(self._verifier.holds, approvals.claims())):
             raise FalseAnswer("raclette_terms", f"no validator of term {term.number} has signed one of its proposals")

@@ -128,9 +128,10 @@ class Facts:
     has_seat: bool = False
     seats: Mapping[bytes, int] = field(default_factory=dict)
     linked: frozenset[bytes] = frozenset()
+    # The setting `active` of its configuration.
+    is_active: bool = True
     # Whether this node signs, and the linked validators that say that they do not.
     signs: bool = True
-    is_active: bool = True  # `active` of its configuration
     silent: tuple[bytes, ...] = ()
     # Where validators change by approvals: the term, one of `ROLES`, what to install if the node cannot follow the
     # term, and the peers that appear to be in a later one.

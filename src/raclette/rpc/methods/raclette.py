@@ -61,6 +61,7 @@ def status(context: Context) -> dict[str, Any]:
     if the protocol has no terms; else it has `number`, `validators`, `seats`, `quorum`, `may_be_offline`, the count of
     open `proposals`, and this node's `role`: `validator`, `newcomer` (in a proposal), `removed` or `follower`.
     Its `silent` lists the validators that are known not to sign; `may_be_offline` counts further ones.
+    Its `active` is this node's setting of that name.
     The blocks below `first` are pruned; it is 0 if the node has all.
     `horizon` says what the node's answers cover: the blocks from `first` to `head`. If it is known to be `behind`,
     `highest` is the chain's height, and else equals `head`. `doubt` says why it cannot tell, or cannot catch up.
