@@ -72,7 +72,7 @@ def test_elected_block_shows_its_rivals_and_their_voters():
     assert re.search(r"This node knows \d+ candidates? at this height", told), told
     assert re.search(r"\(this one\) by (node-0|[0-9a-f]{8}) .*node-0", told), told
     assert re.search(r"was elected with \d[\d.]* % of all voters. weight.*node-0 \(25 %\)", told), told
-    assert "4 votes" in visitor.read("consensus")
+    assert "100 %" in visitor.read("consensus")
 
 
 @pytest.mark.slow

@@ -2,11 +2,15 @@
 
 import re
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from test_consensus_pages import Visitor
 
 from raclette.primitives.units import SECOND
+from raclette.protocols.ballot import DECLARATION
+from raclette.rpc.methods.raclette import block_votes
+from raclette.rpc.parameter_types import KNOWN_BLOCK
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Partition
 from raclette.sim.simulate import Simulation, view_of
@@ -85,3 +89,53 @@ def test_consensus_page_names_the_side_blocks_and_signatures_that_it_leaves_out(
     assert f"Older side blocks that are not drawn: {view.head.number - 1}." in told
     assert "The table has 3 of 4 nodes." in told
     assert visitor.page.count('<th class="n"><a') == 1, "a block whose signatures were not read has no column"
+
+
+@pytest.mark.slow
+def test_consensus_page_shows_that_one_heavy_voter_outweighs_three():
+    split = Partition(SECOND, ((0, 1, 2), (3,)), 30 * SECOND)
+    stakes = tuple(coins * 10**18 for coins in (100, 100, 200, 600))
+    settings = {"accounts": 4, "balances": stakes, "faults": (split,), "workload": Workload(count=1)}
+    run = Simulation(SimConfig("ballot", seed=5, duration=50 * SECOND, **settings))
+    run.run()
+    visitor = Visitor(view_of(run.world.hosts[0]))
+    text = visitor.read("consensus")
+    assert re.search(r"latest contested election.* 60 % .*was elected with 60 %.*then replaced ?, with 40 %", text)
+    assert "No election is final, even with all votes, since this chain's quorum of 1/3 is below 2/3" in text
+    tree = wide_tree(visitor.page)
+    assert {"60 %", "40 %"} <= set(re.findall(r">([^<]+)</text>", tree))
+    drawn = re.findall(r'Block (\d+), not final</title><rect class="open" x="(\d+)"', tree)
+    left_to_right = [number for number, _ in sorted(drawn, key=lambda block: int(block[1]))]
+    assert left_to_right == re.findall(r'title="Block (\d+)"', visitor.page)
+
+
+@pytest.mark.parametrize(
+    ("quorum", "by_stake", "is_final", "rule"),
+    [
+        ("1/3", False, False, "more than 1/3 of the voters have voted, the heaviest candidate is elected."),
+        ("3/5", True, False, "if it has more than 3/5 of all weight itself"),
+        ("4/6", True, True, "An elected block is final"),
+    ],
+)
+def test_election_rules_follow_the_chains_parameters(quorum, by_stake, is_final, rule):
+    rules = DECLARATION.election_rules({"quorum": quorum, "by_stake": by_stake})
+    assert rules.is_final == is_final
+    assert any(rule in explanation for _, explanation in rules.steps)
+
+
+@pytest.mark.slow
+def test_miner_without_a_vote_has_one_name_on_its_page_and_in_rpc(monkeypatch):
+    run = Simulation(SimConfig("ballot", seed=5, blocks=2, duration=SECOND, workload=Workload(count=1)))
+    run.run()
+    view, miner = view_of(run.world.hosts[0]), b"m" * 32
+    block, read_header = view.canonical(1), view.header
+    rival = replace(block, extra_data=miner[:8] + block.extra_data[8:], beneficiary=b"a" * 20)
+    monkeypatch.setattr(view, "beside", lambda: [rival])
+    monkeypatch.setattr(view, "header", lambda wanted: rival if wanted == rival.hash else read_header(wanted))
+    host = {"links": [{"node_id": miner.hex(), "name": "ben"}]}
+    context = SimpleNamespace(view=view, backend=SimpleNamespace(host_info=lambda: host))
+    assert block_votes(context, KNOWN_BLOCK.read("0x1"))["candidates"][-1]["miner"]["name"] == "ben"
+    assert "by ben" in Visitor(view, host).read("block/1")
+    host.clear()
+    assert block_votes(context, KNOWN_BLOCK.read("0x1"))["candidates"][-1]["beneficiary"] == "0x" + "61" * 20
+    assert "by 0x6161" in Visitor(view, host).read("block/1")

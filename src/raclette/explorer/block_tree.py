@@ -1,4 +1,7 @@
-"""Layout of the Consensus page's tree: the chain, side branches below it, and stacks of candidates that lost."""
+"""Layout of the Consensus page's tree: the chain, side branches below it, and stacks of candidates that lost.
+
+The newest block is on the left, as in the explorer's other drawings.
+"""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -6,7 +9,7 @@ from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.explorer.reader import Reader
-from raclette.rpc.block_votes import Tally
+from raclette.rpc.block_votes import Election
 
 # Pixels between two blocks of the tree.
 STEP = 48
@@ -45,33 +48,46 @@ def with_branches(reader: Reader, blocks: int, beside: Sequence[Header], beside_
     """Lay out the newest `blocks` of the chain, and the newest `beside_max` side blocks."""
     lowest = _lowest(reader, blocks)
     side = [header for header in beside if header.number > lowest]
-    return Tree(_leaves(reader, lowest, side[-beside_max:], {}), [], max(0, len(side) - beside_max))
+    shown = side[-beside_max:]
+    return Tree(_leaves(reader, lowest, _highest(reader, shown), shown, {}), [], len(side) - len(shown))
 
 
-def with_elections(reader: Reader, blocks: int, beside: Sequence[Header], tallies: Mapping[int, Tally]) -> Tree:
-    """Lay out the newest `blocks` of the chain that have a tally, their replaced winners, and a row of stacks."""
+def with_elections(reader: Reader, blocks: int, beside: Sequence[Header], elections: Mapping[int, Election]) -> Tree:
+    """Lay out the newest `blocks` of the chain that have an election, their replaced winners, and a row of stacks."""
     head = reader.view.head.number
-    lowest = _lowest(reader, blocks)
-    if tallies and min(tallies) > 1:  # genesis has no tally
-        lowest = max(lowest, min(tallies))
-    shown = {number: tallies[number] for number in sorted(tallies) if number >= lowest}
-    votes = {block_hash: voters for tally in shown.values() for block_hash, voters in tally.votes.items()}
-    leaves = _leaves(reader, lowest, [header for tally in shown.values() for header in tally.replaced], votes)
-    sizes = {number: len(tally.votes) - len(tally.replaced) - 1 for number, tally in shown.items()}
+    lowest, highest = _lowest(reader, blocks), _highest(reader, beside)
+    if elections and min(elections) > 1:  # genesis has no election
+        lowest = max(lowest, min(elections))
+    replaced, captions, sizes = [], {}, {}
+    for number in sorted(number for number in elections if number >= lowest):
+        election = elections[number]
+        rivals = election.candidates[1:]
+        replaced += [one.header for one in rivals if one.is_replaced and one.header is not None]
+        sizes[number] = sum(not one.is_replaced for one in rivals)
+        for one in election.candidates:
+            if one.voters and (percent := election.percent_of(*one.voters)):
+                captions[one.hash] = f"{percent:.3g} %"
+    leaves = _leaves(reader, lowest, highest, replaced, captions)
     sizes |= Counter(header.number for header in beside if header.number > head)
     y = max(leaf.y for leaf in leaves) + STEP
-    stacks = [Stack(number, _pixels(number - lowest), y, size, number > head) for number, size in sizes.items()]
+    stacks = [Stack(number, _pixels(highest - number), y, size, number > head) for number, size in sizes.items()]
     return Tree(leaves, stacks, 0)
+
+
+def _highest(reader: Reader, side: Sequence[Header]) -> int:
+    return max(header.number for header in (reader.view.head, *side))
 
 
 def _lowest(reader: Reader, blocks: int) -> int:
     return max(reader.view.first, reader.view.head.number - blocks + 1)
 
 
-def _leaves(reader: Reader, lowest: int, side: Sequence[Header], votes: Mapping[bytes, Sequence[bytes]]) -> list[Leaf]:
-    """Place the chain from `lowest` on in the first row, and the `side` blocks below.
+def _leaves(
+    reader: Reader, lowest: int, highest: int, side: Sequence[Header], captions: Mapping[bytes, str]
+) -> list[Leaf]:
+    """Place the chain from `lowest` on in the first row, and the `side` blocks below; height `highest` is leftmost.
 
-    A block's caption is the day if one begins with it, else its number of `votes`, if any.
+    A block's caption is the day if one begins with it, else its entry in `captions`, if any.
     """
     view = reader.view
     chain = [header for number in range(lowest, view.head.number + 1) if (header := view.canonical(number)) is not None]
@@ -80,25 +96,20 @@ def _leaves(reader: Reader, lowest: int, side: Sequence[Header], votes: Mapping[
     for header in chain:
         kind = "final" if header.number <= view.finalized.number else "open"
         before, day = day, reader.declared.day(header)
-        note = f"day {day}" if day != before else _voices(votes, header)
-        leaves.append(_place(header, 0, kind, lowest, places, note))
+        note = f"day {day}" if day != before else captions.get(header.hash, "")
+        leaves.append(_place(header, 0, kind, highest, places, note))
     for header, row in _rows(side, [view.head.number]):
         kind = "lost" if header.number <= view.head.number else "open"
-        leaves.append(_place(header, row, kind, lowest, places, _voices(votes, header)))
+        leaves.append(_place(header, row, kind, highest, places, captions.get(header.hash, "")))
     return leaves
-
-
-def _voices(votes: Mapping[bytes, Sequence[bytes]], header: Header) -> str:
-    count = len(votes.get(header.hash, ()))
-    return f"{count} vote{'' if count == 1 else 's'}" if count else ""
 
 
 def _pixels(place: int) -> int:
     return STEP // 2 + place * STEP
 
 
-def _place(header: Header, row: int, kind: str, lowest: int, places: dict[bytes, tuple[int, int]], note: str) -> Leaf:
-    at = places[header.hash] = (_pixels(header.number - lowest), _pixels(row))
+def _place(header: Header, row: int, kind: str, highest: int, places: dict[bytes, tuple[int, int]], note: str) -> Leaf:
+    at = places[header.hash] = (_pixels(highest - header.number), _pixels(row))
     return Leaf(header, *at, kind, places.get(header.parent_hash), note)
 
 

@@ -58,7 +58,7 @@ def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | Ele
     """
     if reader.declared.election is not None:
         chosen = reader.view.canonical(header.number)
-        return None if chosen is None else election_of(reader.view, reader.declared, chosen)
+        return None if chosen is None else election_of(reader.view, reader.declared, chosen, reader.view.beside())
     if not header.number or not reader.is_canonical(header):
         return None
     if reader.voters:

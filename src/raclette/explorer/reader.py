@@ -33,7 +33,7 @@ from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.keys import is_like_address
 from raclette.primitives.spelling import name_key, parse_hex
 from raclette.protocols import Declaration
-from raclette.rpc.block_votes import node_names
+from raclette.rpc.block_votes import known_nodes, node_names, proposer_of
 from raclette.rpc.committees import Committees
 from raclette.rpc.elections import Electorates
 from raclette.rpc.encoding import ResultCache
@@ -286,6 +286,10 @@ class Reader:
         return node_names(self.view.node_id, self._host)
 
     @cached_property
+    def _known_nodes(self) -> list[bytes]:
+        return known_nodes(self.consensus, self._nodes)
+
+    @cached_property
     def committees(self) -> Committees:
         """The reader of committees that are drawn by stake or elected by mining."""
         return Committees(self.view, self.declared, self._nodes)
@@ -301,7 +305,7 @@ class Reader:
 
     def maker(self, header: Header) -> str:
         """Return the name of the block's proposer, or "" if the header does not identify it."""
-        node = self.declared.proposer(header, [self.view.node_id, *self.voters]) if header.number else b""
+        node = proposer_of(self.view, self.declared, header, self._known_nodes) if header.number else b""
         return self.node_name(node) if node else ""
 
     # Contracts

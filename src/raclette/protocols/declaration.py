@@ -36,6 +36,13 @@ class FaultTolerance(NamedTuple):
 Claim = FaultTolerance
 
 
+class ElectionRules(NamedTuple):
+    """How one chain elects blocks: whether an election `is_final`, and (title, explanation) for each of its `steps`."""
+
+    is_final: bool
+    steps: Sequence[tuple[str, str]]
+
+
 @dataclass(frozen=True, kw_only=True)
 class Declaration:
     """Traits, fault tolerance, parameters for tools, and explorer texts of one protocol.
@@ -76,6 +83,7 @@ class Declaration:
             height get votes.
         election_weights: `election_weights(consensus_state, members)` returns the weights by node id in such an
             election, from the enrolled nodes at the parent.
+        election_rules: `election_rules(consensus_state)` describes such elections under the chain's parameters.
         draw: `draw(history, header)` returns a block's committee (the next one's for None), where stake draws one for
             each block (`protocols.committee_reports`).
         rotation: `rotation(history)` returns the latest committees, where mining elects them.
@@ -113,6 +121,7 @@ class Declaration:
     proposer: Callable[[Header, Sequence[bytes]], bytes] = lambda header, known: b""
     election: Callable[[int, Header, bytes], dict[bytes, list[bytes]]] | None = None
     election_weights: Callable[[Values, Sequence[Member]], Mapping[bytes, int]] = lambda state, members: {}
+    election_rules: Callable[[Values], ElectionRules | None] = lambda state: None
     draw: "Callable[[History, Header | None], Draw | None] | None" = None
     rotation: "Callable[[History], Rotation] | None" = None
     day: Callable[[Header], int] = lambda header: 0

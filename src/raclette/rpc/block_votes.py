@@ -1,6 +1,6 @@
 """The election of a block among rival candidates, for RPC and the explorer."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import Header
@@ -11,7 +11,7 @@ if TYPE_CHECKING:  # a development chain loads no protocol
     from raclette.protocols import Declaration
 
 
-class Tally(NamedTuple):
+class _Tally(NamedTuple):
     """What a node knows of the election at one height; both candidates and votes may be missing.
 
     `votes` has the voters' node ids for each candidate's hash: the chain's block first, and those without a known vote
@@ -23,22 +23,28 @@ class Tally(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """A candidate block with the node ids of its miner (empty if unknown) and of its known voters."""
+    """A candidate block with the node ids of its known voters; without a `header` if the node knows only votes."""
 
     hash: bytes
-    miner: bytes
+    header: Header | None
     voters: list[bytes]
     is_replaced: bool = False
 
 
 class Election(NamedTuple):
-    """The known candidates of one height, the chain's block first, and all voters' `weights` after its parent.
+    """The known candidates of one height, the chain's block first, and the enrolled `members` after its parent.
 
-    There are no weights if that state is gone.
+    Members and their `weights` are by node id. Both are empty if that state is gone.
     """
 
     candidates: list[Candidate]
+    members: Mapping[bytes, Member]
     weights: Mapping[bytes, int]
+
+    def percent_of(self, *voters: bytes) -> float | None:
+        """Return these voters' percentage of all weight; None if it is unknown."""
+        weight = self.weight_of(*voters)
+        return None if weight is None else 100 * weight / sum(self.weights.values())
 
     def weight_of(self, *voters: bytes) -> int | None:
         """Return the weight of these voters together; None if it is unknown."""
@@ -58,7 +64,25 @@ def describe_node(node_id: bytes, names: Mapping[str, str]) -> dict[str, Any]:
     return {"id": "0x" + node_id.hex(), "name": names.get(node_id.hex(), "")}
 
 
-def tally_of(view: NodeView, declared: "Declaration", header: Header, beside: Iterable[Header]) -> Tally:
+def proposer_of(view: NodeView, declared: "Declaration", header: Header, known: Sequence[bytes]) -> bytes:
+    """Return the id of the node that a header names as its maker; empty if it is unknown.
+
+    A header may hold only a prefix of the id. That is completed from the `known_nodes`, or from the height's voters.
+    """
+    proposer = declared.proposer(header, known)
+    if proposer or declared.election is None:
+        return proposer
+    state = view.state(header.parent_hash)
+    voters = view.signers(header.hash) if state is None else [node_id for node_id, _ in read_roll(state)]
+    return declared.proposer(header, list(voters))
+
+
+def known_nodes(consensus: Mapping[str, Any], names: Mapping[str, str]) -> list[bytes]:
+    """Return the ids of the current validators, and of the nodes in `node_names`."""
+    return [bytes.fromhex(node.removeprefix("0x")) for node in (*consensus.get("validators", ()), *names)]
+
+
+def _tally_of(view: NodeView, declared: "Declaration", header: Header, beside: Iterable[Header]) -> _Tally:
     """Return the candidates and votes at a canonical block's height, from its certificate and those of its rivals.
 
     `beside` are the node's side blocks. A rival has a certificate only if it was elected.
@@ -76,20 +100,18 @@ def tally_of(view: NodeView, declared: "Declaration", header: Header, beside: It
             if candidate != block.parent_hash:  # a vote for the parent is blank
                 votes.setdefault(candidate, {}).update(dict.fromkeys(voters))
     order = [header.hash, *(block.hash for block in replaced), *votes, *(block.hash for block in rivals)]
-    return Tally({candidate: list(votes.get(candidate, ())) for candidate in order}, replaced)
+    return _Tally({candidate: list(votes.get(candidate, ())) for candidate in order}, replaced)
 
 
-def election_of(view: NodeView, declared: "Declaration", header: Header) -> Election | None:
-    """Return the tally at a canonical block's height, with miners and weights; None without an election."""
+def election_of(view: NodeView, declared: "Declaration", header: Header, beside: Iterable[Header]) -> Election | None:
+    """Return the election at a canonical block's height, given the node's side blocks; None if there was none."""
     if declared.election is None or not header.number:
         return None
-    tally, state = tally_of(view, declared, header, view.beside()), view.state(header.parent_hash)
+    tally, state = _tally_of(view, declared, header, beside), view.state(header.parent_hash)
     members = [] if state is None else [Member(*one, view.ledger.stake(one[1], state)) for one in read_roll(state)]
-    known = [view.node_id, *(member.node_id for member in members)]
-    known += (voter for voters in tally.votes.values() for voter in voters)
     candidates = []
     for block_hash, voters in tally.votes.items():
         block = view.header(block_hash)
-        miner = b"" if block is None else declared.proposer(block, known)
-        candidates.append(Candidate(block_hash, miner, voters, block in tally.replaced))
-    return Election(candidates, declared.election_weights(view.consensus(), members))
+        candidates.append(Candidate(block_hash, block, voters, block in tally.replaced))
+    weights = declared.election_weights(view.consensus(), members)
+    return Election(candidates, {member.node_id: member for member in members}, weights)

@@ -11,7 +11,7 @@ from raclette.explorer.reader import Reader
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.validator_changes import open_proposals, term_starts
 from raclette.rpc import committee_texts
-from raclette.rpc.block_votes import Tally, tally_of
+from raclette.rpc.block_votes import Election, election_of
 from raclette.rpc.render import plain
 
 # Columns and rows of the signature table, and most signatures read for it (about 3 microseconds each).
@@ -40,16 +40,18 @@ async def show(reader: Reader) -> PageContent:
     committees = reader.committees.current()
     led = await _committees(reader, headers[:LED_BLOCKS]) if committees else []
     beside = view.beside()
-    tallies = await _tallies(reader, headers, beside)
-    signed = {header: tallies[header.number].votes[header.hash] for header in headers if header.number in tallies}
+    signed, elections = await _votes(reader, headers, beside)
     terms = view.terms()
     # Former validators keep their rows while blocks with their signatures are shown.
-    signers = set().union(*signed.values()) if terms is not None or committees else set()
+    signers = set().union(*signed.values()) if terms is not None or committees or elections else set()
     voters = name_voters(reader, reader.voters, signers)
     values = {
         "consensus": consensus,
         "about": declared.description,
         "how": declared.explanation,
+        "rules": declared.election_rules(consensus),
+        "election": _example(list(elections.values())),
+        "voters_max": VOTERS_MAX,
         "signing": declared.signing,
         "leader": _leader(reader, consensus),
         "given_up": view.facts().turn.given_up if {"view", "leader"} <= consensus.keys() else None,
@@ -63,7 +65,7 @@ async def show(reader: Reader) -> PageContent:
         "starts": term_starts(reader, TERMS_MAX),
         "proposals": open_proposals(reader),
         "signed": signed,
-        "trees": {name: _tree(reader, beside, tallies, size) for name, size in TREE_BLOCKS.items()},
+        "trees": {name: _tree(reader, beside, elections, size) for name, size in TREE_BLOCKS.items()},
         "margin": block_tree.STEP // 2,
         "evidence": [
             (bytes.fromhex(found["accused"][2:]), _guilt(found["reason"]), bytes.fromhex(found["proof"][2:]))
@@ -75,26 +77,34 @@ async def show(reader: Reader) -> PageContent:
     return PageContent("consensus.html", "Consensus", values)
 
 
-async def _tallies(reader: Reader, headers: Sequence[Header], beside: Sequence[Header]) -> dict[int, Tally]:
-    """Return the votes by height, until `SIGNATURES_MAX` are read. Without elections, they are a block's signers."""
-    found: dict[int, Tally] = {}
-    seen = 0
+async def _votes(
+    reader: Reader, headers: Sequence[Header], beside: Sequence[Header]
+) -> tuple[dict[Header, list[bytes]], dict[int, Election]]:
+    """Return each block's signers, and the elections by height, until `SIGNATURES_MAX` votes and stakes are read."""
+    signed, elections, read = {}, {}, 0
     for header in headers:
-        if seen >= SIGNATURES_MAX:
+        if read >= SIGNATURES_MAX:
             break
-        if reader.declared.election is None:
-            found[header.number] = Tally({header.hash: list(reader.view.signers(header.hash))}, [])
+        if election := election_of(reader.view, reader.declared, header, beside):
+            signed[header], elections[header.number] = election.candidates[0].voters, election
+            read += len(election.members) + sum(len(one.voters) for one in election.candidates)
         else:
-            found[header.number] = tally_of(reader.view, reader.declared, header, beside)
-        seen += sum(map(len, found[header.number].votes.values()))
+            signed[header] = list(reader.view.signers(header.hash))
+            read += len(signed[header])
         await asyncio.sleep(0)
-    return found
+    return signed, elections
 
 
-def _tree(reader: Reader, beside: Sequence[Header], tallies: Mapping[int, Tally], blocks: int) -> block_tree.Tree:
+def _example(elections: Sequence[Election]) -> Election | None:
+    """Return the first election in which a rival got a vote, since that shows what decides; else the first of all."""
+    contested = (election for election in elections if any(one.voters for one in election.candidates[1:]))
+    return next(contested, elections[0] if elections else None)
+
+
+def _tree(reader: Reader, beside: Sequence[Header], elections: Mapping[int, Election], blocks: int) -> block_tree.Tree:
     if reader.declared.election is None:
         return block_tree.with_branches(reader, blocks, beside, BESIDE_MAX)
-    return block_tree.with_elections(reader, blocks, beside, tallies)
+    return block_tree.with_elections(reader, blocks, beside, elections)
 
 
 async def _committees(reader: Reader, headers: Sequence[Header]) -> list[dict[str, Any]]:

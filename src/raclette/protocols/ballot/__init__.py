@@ -7,7 +7,8 @@ BAL-2...
 
 Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `admission` (bounds on
 candidates), `vote_store`, `election` (vote counting), `certificate`, `tree` (fork choice by accumulated weight),
-`evidence` (double votes), `messages`, `codec`, `records` (persistent state), `engine` (the state machine).
+`evidence` (double votes), `messages`, `codec`, `records` (persistent state), `engine` (the state machine),
+`explanation` (a chain's rules in words).
 
 Deviations from the original design: the claimed time has milliseconds and counts only as far as the receiver's clock
 confirms it; with a quorum of one half or more, the elected candidate itself needs more than the quorum of the weight,
@@ -21,6 +22,7 @@ from raclette.chain.header import Header
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.engine import Ballot, make_engine
+from raclette.protocols.ballot.explanation import election_rules
 from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.rules import TAG_BYTES
 from raclette.protocols.ballot.weights import register_of
@@ -43,9 +45,7 @@ def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[by
 
 
 DECLARATION = Declaration(
-    description=(
-        "proof-of-work candidates, elected by the votes of those with stake; final from a quorum of two thirds on"
-    ),
+    description="proof-of-work candidates, elected by stake-weighted votes; final only if the quorum is 2/3 or more",
     research=True,
     seals=True,
     enrolls=True,
@@ -54,6 +54,7 @@ DECLARATION = Declaration(
     proposer=_miner,
     election=_votes,
     election_weights=lambda state, members: register_of(members, by_stake=state["by_stake"]).weights,
+    election_rules=election_rules,
     effort=(3.0, 3),
     exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],
     explore={
@@ -70,9 +71,9 @@ DECLARATION = Declaration(
     },
     explanation=(
         "Any node may mine a candidate for the next block. The nodes with stake then vote, and the candidate with "
-        "the most votes is added to the chain; the others are discarded."
+        "the most weight is added to the chain, even if another one has more voters."
     ),
-    signing="A node without a mark voted for another candidate, too late, or not at all.",
+    signing="A mark is a vote for that block. A node without one voted for another candidate, too late, or not at all.",
 )
 
 __all__ = ["DECLARATION", "Ballot", "Parameters", "make_engine"]

@@ -16,7 +16,7 @@ from raclette.ledgers.permissions import PERMISSIONS, permissions_of
 from raclette.live.addresses import is_local
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
-from raclette.rpc.block_votes import describe_node, election_of, node_names
+from raclette.rpc.block_votes import describe_node, election_of, known_nodes, node_names, proposer_of
 from raclette.rpc.errors import invalid_parameters
 from raclette.rpc.index_queries import find, knows_receivers
 from raclette.rpc.lookup import find_header, on_branch, require_header, up_to_certified
@@ -201,6 +201,7 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     The `candidates` and their `voters` are those that the node knows; others may be missing. Each candidate also has
     `hash`, `miner`, `weight`, `elected` (it is on the chain) and `replaced` (it was elected, but is not on the chain).
     Nodes have an `id` and the `name` that they claim. Weights and `totalWeight` are null if the parent's state is gone.
+    A candidate's `beneficiary` is its miner's account, and a voter's `account` holds its stake; null if unknown.
 
     Under `senate` and `hybrid` the block is the only candidate, and weights are seats. `committee` is then as in
     `raclette_committees`, with the block's `proposer`, `signers` and `signedSeats`, and whether each member `signed`.
@@ -216,17 +217,28 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     names = node_names(view.node_id, context.backend.host_info())
     if committee := Committees(view, declared, names).of_block(header):
         return as_election(header, committee)
-    election = election_of(view, declared, header)
+    election = election_of(view, declared, header, view.beside())
     if election is None:
         return None
+    known = known_nodes(view.consensus(), names)
+
+    def miner(block: Header | None) -> dict[str, Any] | None:
+        node_id = b"" if block is None else proposer_of(view, declared, block, known)
+        return describe_node(node_id, names) if node_id else None
+
+    def voter(node_id: bytes) -> dict[str, Any]:
+        account = hex_data(election.members[node_id].account) if node_id in election.members else None
+        return describe_node(node_id, names) | {"weight": election.weight_of(node_id), "account": account}
+
     candidates = [
         {
             "hash": hex_data(one.hash),
-            "miner": describe_node(one.miner, names) if one.miner else None,
+            "miner": miner(one.header),
+            "beneficiary": None if one.header is None else hex_data(one.header.beneficiary),
             "elected": one.hash == header.hash,
             "replaced": one.is_replaced,
             "weight": election.weight_of(*one.voters),
-            "voters": [describe_node(voter, names) | {"weight": election.weight_of(voter)} for voter in one.voters],
+            "voters": list(map(voter, one.voters)),
         }
         for one in election.candidates
     ]

@@ -1,0 +1,35 @@
+"""The rules of one ballot chain in words, for readers who are new to consensus."""
+
+from raclette.protocols.ballot.election import is_decisive, makes_final
+from raclette.protocols.ballot.parameters import parse_fraction
+from raclette.protocols.declaration import ElectionRules, Values
+
+
+def election_rules(state: Values) -> ElectionRules:
+    """Describe the elections of the chain whose engine reports this status."""
+    quorum = state["quorum"]
+    needed = parse_fraction(quorum)
+    if state.get("by_stake"):  # BAL-45, BAL-46, BAL-53
+        weight = "A vote weighs as much as its voter's share of all voters' stake."
+        choice = "the candidate with the highest difficulty"
+        turnout = f"more than {quorum} of all weight has voted"
+    else:  # BAL-3, BAL-15, BAL-22
+        weight = "A vote weighs 1, 2.5 or 14.8, by its voter's rank in stake."
+        own = "" if is_decisive(needed) else " with a transaction of its own, or else the earliest"
+        choice = f"the earliest candidate{own}"
+        turnout = f"more than {quorum} of the voters have voted"
+    majority = f", if it has more than {quorum} of all weight itself" if is_decisive(needed) else ""
+    if makes_final(needed):
+        finality = f"An elected block is final, since this chain's quorum of {quorum} is at least 2/3."
+    else:
+        finality = (
+            f"No election is final, even with all votes, since this chain's quorum of {quorum} is below 2/3. "
+            "If a height gets two winners, the chain takes the branch whose blocks have the most weight in sum."
+        )
+    steps = [
+        ("Choice", f"A voter prefers {choice}. Voters can differ, since each knows only what has reached it in time."),
+        ("Weight", weight),
+        ("Quorum", f"Once {turnout}, the heaviest candidate is elected{majority}."),
+        ("Finality", finality),
+    ]
+    return ElectionRules(makes_final(needed), steps)
