@@ -26,7 +26,7 @@ def test_votes_shows_candidates_voters_weights_and_winner_of_past_heights(shell,
     async def call(method, *given):
         if method == "raclette_blockVotes":
             return block_votes(context, KNOWN_BLOCK.read(*given))
-        return {"raclette_status": {"height": view.head.number}, "raclette_votes": 0}.get(method)
+        return {"raclette_status": {"height": view.head.number}, "raclette_votes": 0}.get(method, {"host": {}})
 
     monkeypatch.setattr(inspection, "at_node", lambda rpc, work: asyncio.run(work(SimpleNamespace(call=call))))
     elections = shell("chain", "votes", "4", "--last", "9", "--json").json
@@ -41,6 +41,7 @@ def test_votes_shows_candidates_voters_weights_and_winner_of_past_heights(shell,
             assert round(voter["weight"] / election["totalWeight"], 3) == shares[voter["id"]]
     shown = shell("chain", "votes", COLUMNS="200").out
     assert (shown.count("elected"), "[b]ann 40%" in shown) == (5, True), shown
+    assert "[b]ann for 0x" in " ".join(shown.split())
     assert shell("chain", "votes", "--json").json == 0
     monkeypatch.setattr(view, "state", lambda block_hash: None)
     assert "no longer has the state" in shell("chain", "votes", "2").out
@@ -53,14 +54,15 @@ def test_votes_words_a_replaced_winner_and_claims_no_missing_vote_or_candidate(c
         return {"hash": digest, "miner": None, "elected": False, "weight": len(nodes), "voters": nodes} | facts
 
     monkeypatch.setenv("COLUMNS", "200")
-    rivals = [candidate(1, "ben", replaced=True), *map(candidate, range(2, 19))]
+    rivals = [candidate(1, "ben", replaced=True, beneficiary="0xbe"), *map(candidate, range(2, 19))]
     election = {"number": 3, "totalWeight": 2, "candidates": [candidate(0, "ann", elected=True), *rivals]}
-    print_elections([election])
+    print_elections([election], {"0xbe": "benno"})
     shown = " ".join(capsys.readouterr().out.split())
-    assert "elected, then replaced 50% ben 50%" in shown
+    assert "benno elected, then replaced 50% ben 50%" in shown
+    assert "summed over its blocks" in shown
     assert shown.count("lost no vote known") == 17
     assert "This node knows 19 candidates at height 3; others may be missing" in shown
-    print_elections([election, election | {"number": 4, "candidates": election["candidates"][:1]}])
+    print_elections([election, election | {"number": 4, "candidates": election["candidates"][:1]}], {"0xbe": "benno"})
     shown = " ".join(capsys.readouterr().out.split())
     assert "3 14 more lost no vote known" in shown
     assert "This node knows 20 candidates at heights 3 to 4; others may be missing" in shown

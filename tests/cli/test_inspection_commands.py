@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from cli.shell import Shell, World
+from raclette.cli.nodes.inspection import _peer_address
 from raclette.version import software
 from raclette.wallet.folder import Wallet
 
@@ -148,3 +149,15 @@ def test_block_reports_a_missing_block(shell: Shell, node: World) -> None:
 @pytest.mark.parametrize("which", ["newest", "-1", "0x" + "ab" * 31, "1.5", "٣"])
 def test_block_rejects_an_invalid_identifier(shell: Shell, which: str) -> None:
     assert "is not a block; accepted: a number, a 0x-hash, latest" in shell.refusal(2, "block", which)
+
+
+@pytest.mark.parametrize(
+    ("announced", "linked_at", "shown"),
+    [
+        ("127.0.0.1", "10.0.0.1:50000", "10.0.0.1:7045"),
+        ("10.0.0.2", "10.0.0.1:50000", "10.0.0.2:7045"),
+        ("127.0.0.1", None, "127.0.0.1:7045"),
+    ],
+)
+def test_peers_shows_another_machines_loopback_address_as_that_machine(announced, linked_at, shown) -> None:
+    assert _peer_address({"host": announced, "port": 7045}, linked_at) == shown

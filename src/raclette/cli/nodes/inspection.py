@@ -1,5 +1,6 @@
 """Commands `raclette status` and `raclette chain block`, `peers`, `votes` and `leader`: views of a running node."""
 
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from string import hexdigits
 from time import time
@@ -12,7 +13,7 @@ from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS, lasting, moment, term_in_figures, whose_turn
 from raclette.cli.names import names_at
-from raclette.cli.nodes.block_votes import fetch_elections, print_elections
+from raclette.cli.nodes.block_votes import account_labels, fetch_elections, print_elections
 from raclette.cli.nodes.committees import fetch_current, print_next
 from raclette.cli.output import (
     REFUSED,
@@ -258,14 +259,25 @@ async def _shown_accounts(client: RpcClient, wallet: Wallet, found: list[dict[st
     return shown
 
 
+def _peer_address(record: Mapping[str, Any], linked_at: str | None) -> str | None:
+    """Return where a peer listens, as seen from the node: a peer beside the tracker announces a loopback address."""
+    from raclette.live.addresses import host_and_port, parse_host_port
+    from raclette.live.peer_addresses import hosts_to_dial
+
+    if not record.get("host"):
+        return linked_at
+    host = record["host"]
+    with suppress(ConfigError):  # the link has no address
+        host = hosts_to_dial(host, "", parse_host_port(linked_at or "")[0])[0]
+    return host_and_port(host, record["port"])
+
+
 async def _peers(client: RpcClient) -> list[dict[str, Any]]:
     """Return `raclette_peers` plus `version`, `address` (listening, else source), `roundTripUs` and `account`.
 
     Unknown values are None. A node of the first release does not know its peers' versions, and up to 0.20
     `raclette_peers` has the name that a peer wanted, even if the tracker lists it under another.
     """
-    from raclette.live.addresses import host_and_port
-
     peers = await client.call("raclette_peers")
     host = (await client.call("raclette_nodeInfo"))["host"] if peers else {}
     links = {f"0x{link['node_id']}": link for link in host.get("links", ())}
@@ -274,7 +286,7 @@ async def _peers(client: RpcClient) -> list[dict[str, Any]]:
     found = []
     for peer in peers:
         link, record = links.get(peer["nodeId"], {}), tracked.get(peer["nodeId"], {})
-        address = host_and_port(record["host"], record["port"]) if record.get("host") else link.get("address")
+        address = _peer_address(record, link.get("address"))
         about = {"address": address, "roundTripUs": link.get("round_trip_us"), "account": accounts.get(peer["nodeId"])}
         found.append(peer | about | {"name": record.get("name", peer["name"]), "version": link.get("version")})
     return found
@@ -348,6 +360,7 @@ def votes(
     json: bool = Json,
     height: Annotated[int | None, typer.Argument(min=1, help="Show the election at this height.")] = None,
     last: Annotated[int | None, typer.Option(min=1, max=1_000, help="Show the elections of so many heights.")] = None,
+    wallet: Folder = None,
 ) -> None:
     """Show the votes that a node has counted for blocks that are not final yet, by height.
 
@@ -355,12 +368,16 @@ def votes(
     last five heights. Under senate and hybrid it shows their leaders and committees, with seats, and stakes or mined
     blocks. With HEIGHT or --last it shows only such past heights, and --json lists them.
     """
+
+    def show(elections: Sequence[Mapping[str, Any]]) -> None:
+        print_elections(elections, at_node(rpc, lambda client: account_labels(client, Wallet(wallet), elections)))
+
     if height or last:
         elections = at_node(rpc, lambda client: fetch_elections(client, height, last or 1))
         if json:
             print_json(elections)
         elif elections:
-            print_elections(elections)
+            show(elections)
         elif current := at_node(rpc, fetch_current):
             console.print(f"no block {height or 1:,} yet: the chain ends at block {current['next']['block'] - 1:,}")
         else:
@@ -371,7 +388,7 @@ def votes(
         print_json(found)
     elif at_node(rpc, fetch_current):
         if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
-            print_elections(elections)
+            show(elections)
         else:
             console.print("no block yet; `raclette chain leader` shows who will vote on the first")
         if found:
@@ -381,7 +398,7 @@ def votes(
     elif isinstance(found, int):
         with suppress(RpcError):  # an earlier release lacks the method
             if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
-                print_elections(elections)
+                show(elections)
         console.print(f"Votes: {found} in the round that is open")
     elif found:
         print_pairs("", found)
