@@ -78,3 +78,28 @@ def test_enroll_is_refused_without_stake_or_node_key(shell: Shell, people: Walle
     assert "which does not use stake" in shell.refusal(5, "enroll", str(tmp_path / "node.key"))
     assert "accepted: the key of a node, or --leave" in shell.refusal(2, "enroll")
     assert "No such file" in shell.refusal(2, "enroll", "none.key")
+
+
+class WithoutFinality(MiningBackend):
+    """Backend of a `ballot` chain with the default quorum."""
+
+    def mine(self, *arguments: Any, **options: Any) -> Any:
+        return super().mine(*arguments, **options | {"final": False})
+
+    def consensus(self) -> dict[str, Any]:
+        return super().consensus() | {"protocol": "ballot", "quorum": "1/3", "by_stake": True}
+
+
+@pytest.mark.slow
+def test_enroll_promises_neither_a_missing_finality_nor_a_vote_without_money(
+    shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    shell("node", "--id")
+    genesis = Genesis("ballot", "bank", 4242, alloc=even_alloc(1, BALANCE), base_fee=0)
+    for world in serve(backend=WithoutFinality(genesis)):
+        shell.env |= {"RACLETTE_RPC": world.url, "COLUMNS": "200"}
+        assert "the new node has no vote" in shell("enroll", "data/node.key", "--from", "bob", "--fee", "0").out
+        left = shell("enroll", "--leave", "--drain", "--from", "bob", "--fee", "0").out
+        assert "After block 2, the node can be switched off. No election on this chain is final" in left
+        assert world.backend.finalized.number == 0

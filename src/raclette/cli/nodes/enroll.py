@@ -1,6 +1,7 @@
 """Command `raclette node enroll`: assignment of an account's stake to a voting node."""
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -9,16 +10,17 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key
-from raclette.cli.output import Json, one_line_errors
+from raclette.cli.output import Json, errors, one_line_errors
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import declaration_of, find_protocol
 from raclette.wallet import operations
-from raclette.wallet.client import RpcClient
+from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.sending import Keeper
 
@@ -49,7 +51,8 @@ def enroll(
     """Let a node vote with an account's stake, under `senate` and `ballot`. Each account has at most one node.
 
     Keep the account's former node running until the block that the command names is final: its votes are counted until
-    then, and the chain may halt without them.
+    then, and the chain may halt without them. Under `ballot` with a quorum below 2/3 no election is final, so the
+    former node is needed only until the transaction is in a block.
     """
     if leave == (key_file is not None):
         raise ConfigError("accepted: the key of a node, or --leave")
@@ -59,7 +62,7 @@ def enroll(
     sending = Sender("enroll", wallet, wait, again, payment_id)
     key, bid = signing_key(Wallet(wallet), sender, rpc), bidding(fee)
 
-    async def work(client: RpcClient) -> dict[str, Any]:
+    async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
         state = await client.call("raclette_consensusState")
         protocol = str(state["protocol"])
         if not find_protocol(protocol).enrolls:
@@ -70,15 +73,20 @@ def enroll(
 
         found = await sending.send(client, key, (None if node is None else node.public_key,), submit)
         if not found.get("succeeded"):
-            return found
+            return found, []
         needed_until = found["block"] + _delay(state)
-        if drain:
+        rules = declaration_of(protocol).election_rules(state)
+        has_finality = rules is None or rules.is_final
+        if drain and has_finality:
             await _wait_until_final(client, needed_until)
-        return found | {"needed_until": needed_until}
+        advice = [_former_node(needed_until, leave=leave, drained=drain, has_finality=has_finality)]
+        if not leave:
+            advice.append(await _new_node(client, key.address, needed_until + 1))
+        return found | {"needed_until": needed_until}, advice
 
     what = "no node votes for it" if node is None else f"node {node.public_key.hex()} votes for it"
-    found = at_node(rpc, work)
-    tell(found, what, json, [_advice(found["needed_until"], leave, drain)] if "needed_until" in found else [])
+    found, advice = at_node(rpc, work)
+    tell(found, what, json, advice)
 
 
 def _delay(state: dict[str, Any]) -> int:
@@ -86,16 +94,35 @@ def _delay(state: dict[str, Any]) -> int:
     return int(state.get("stake_age", declaration_of(state["protocol"]).enroll_delay_max))
 
 
-def _advice(needed_until: int, leave: bool, drained: bool) -> str:
-    """Describe when the former node can stop and the new one starts voting."""
+def _former_node(needed_until: int, *, leave: bool, drained: bool, has_finality: bool) -> str:
+    """Say when the account's former node can stop."""
     former = "the node" if leave else "the account's former node, if it had one,"
+    if not has_finality:
+        return (
+            f"After block {needed_until}, {former} can be switched off. No election on this chain is final, so a fork "
+            "can still undo the change."
+        )
     if drained:
         return f"Block {needed_until} is final: {former} can be switched off."
-    advice = f"Keep {former} running until block {needed_until} is final: until then its votes are needed."
-    return advice if leave else f"{advice} The new one votes from block {needed_until + 1} on."
+    return f"Keep {former} running until block {needed_until} is final: until then its votes are needed."
+
+
+async def _new_node(client: RpcClient, account: bytes, first_block: int) -> str:
+    """Say when the enrolled node starts voting."""
+    with suppress(RpcError):  # a custom ledger may have stake without balances
+        if not int(await client.call("eth_getBalance", checksum_address(account), "latest"), 16):
+            return "The account has no money, so the new node has no vote until the account gets some."
+    return f"The new one votes from block {first_block} on."
 
 
 async def _wait_until_final(client: RpcClient, number: int) -> None:
-    """Return as soon as the node holds this block final."""
-    while (await client.call("raclette_status"))["finalized"]["number"] < number:
+    """Return as soon as the node holds this block final. Announce a wait, since an idle chain can make it long."""
+
+    async def is_final() -> bool:
+        return bool((await client.call("raclette_status"))["finalized"]["number"] >= number)
+
+    if await is_final():
+        return
+    errors.print(f"Waiting until block {number} is final; an idle chain may need transactions to get there.")
+    while not await is_final():
         await asyncio.sleep(LOOK_S)
