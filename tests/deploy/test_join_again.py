@@ -61,11 +61,19 @@ def test_join_leaves_folder_and_port_to_a_chain_that_is_no_sample(shell):
     assert join(shell, make_genesis(Path("shop"))).json["rpc"] != USUAL_RPC
 
 
-@pytest.mark.parametrize(
-    ("chain_id", "options"), [(8, ()), (7, ("--folder", "chain-7-mine")), (7, ("--folder", "elsewhere/chain-7"))]
-)
-def test_join_leaves_its_ports_to_a_sample_chain_that_may_run_beside_the_new_one(shell, chain_id, options):
-    assert join(shell, sample_genesis("first", chain_id=chain_id), *options).json["rpc"] == USUAL_RPC
+def test_join_gives_a_stopped_sample_chains_port_to_any_chain_and_warns_on_return(shell):
+    sample = sample_genesis("monday")
+    assert join(shell, sample).json["rpc"] == USUAL_RPC
+    lasting = join(shell, make_genesis(Path("cheese"), chain_id=8)).json
+    assert lasting["rpc"] == USUAL_RPC
+    with served(sample, role=Role.TRACKER) as address:
+        assert "To sign for this one there: raclette wallet pin" in shell("join", address, "--no-start").out
+    assert f"0x{Pins(Path('wallet')).chain_at(USUAL_RPC).hex()}" == lasting["fingerprint"]
+
+
+@pytest.mark.parametrize("folder", ["chain-7-mine", "elsewhere/chain-7"])
+def test_join_leaves_its_ports_to_a_sample_chain_that_may_run_beside_the_new_one(shell, folder):
+    assert join(shell, sample_genesis("first"), "--folder", folder).json["rpc"] == USUAL_RPC
     assert join(shell, sample_genesis("second")).json["rpc"] != USUAL_RPC
 
 

@@ -132,7 +132,7 @@ def join_network(
             raise ConfigError(f"{folder} has a node that lacks a reset of this chain: see `raclette validators reset`")
         _check_resets(source, joined.resets, f"give it to `raclette validators reset --file` for {folder}")
         joined = _follow_source(joined, source, user)
-        _take_address_back(joined, wallet)
+        _take_address_back(joined, wallet, user)
         for warning in _address_warnings(joined, source):
             user.say(f"warning: {warning}")
         return _synced(joined, source, sync, user)
@@ -172,8 +172,7 @@ def join_network(
         is_taken = pins.keeps_for_another(url, chain.genesis_hash)
         pins.add(chain.genesis_hash, rules, [] if is_taken else [url], [reset.encode() for reset in resets])
         if is_taken:
-            command = f"raclette wallet pin 0x{chain.genesis_hash.hex()} --node {url}"
-            user.say(f"warning: the wallet knows another chain at {url}. To sign for this one there: {command}")
+            user.say(_taken_address_warning(url, chain.genesis_hash))
     except (ConfigError, OSError) as error:
         user.say(f"warning: the wallet has not pinned this chain: {error}")
     return _synced(joined, source, sync, user)
@@ -504,12 +503,19 @@ def _replace_string(file: Path, old: str, new: str) -> bool:
     return count > 0
 
 
-def _take_address_back(joined: Joined, wallet: Wallet) -> None:
+def _taken_address_warning(url: str, fingerprint: bytes) -> str:
+    command = f"raclette wallet pin 0x{fingerprint.hex()} --node {url}"
+    return f"warning: the wallet knows another chain at {url}. To sign for this one there: {command}"
+
+
+def _take_address_back(joined: Joined, wallet: Wallet, user: Dialogue) -> None:
     """Let the wallet expect a pinned chain at its node's address again, if a sample chain has had that meanwhile."""
     pins, url, fingerprint = Pins(wallet.folder), f"http://{joined.config.rpc.listen}", joined.chain.genesis_hash
     with suppress(ConfigError, OSError):  # the commands that need the pins report it
         is_displaced = pins.find(fingerprint) is not None and pins.chain_at(url) not in (None, fingerprint)
-        if is_displaced and not pins.keeps_for_another(url, fingerprint):
+        if pins.keeps_for_another(url, fingerprint):
+            user.say(_taken_address_warning(url, fingerprint))
+        elif is_displaced:
             pins.add(fingerprint, urls=[url])
 
 

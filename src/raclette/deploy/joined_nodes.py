@@ -1,10 +1,12 @@
 """The nodes that a machine already has, and the folder and ports that they leave to a new one.
 
 Each `raclette up` without a folder starts another sample chain with the same id. A laptop follows one at a time, so
-their nodes get separate folders but the same ports, at which commands look by default.
+their nodes get separate folders but the same ports, at which commands look by default. The next chain that
+the laptop joins gets these ports too, whether or not it is a sample chain.
 """
 
 import os
+import re
 from contextlib import suppress
 from pathlib import Path
 
@@ -23,6 +25,7 @@ GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
 JOINED = "joined"
 # Digits of the fingerprint in a folder's name.
 _FINGERPRINT_DIGITS = 8
+_DEFAULT_FOLDER = re.compile(rf"chain-(?P<id>[0-9]+)(-[0-9a-f]{{{_FINGERPRINT_DIGITS}}})?")
 
 
 def default_folder(chain: ChainIdentity) -> Path:
@@ -34,7 +37,7 @@ def default_folder(chain: ChainIdentity) -> Path:
     own = Path(f"{usual}-{chain.genesis_hash.hex()[:_FINGERPRINT_DIGITS]}")
     if not own.exists() and not _has_other_sample(usual, chain):
         return usual
-    for folder in _default_folders(Path(), chain):
+    for folder in _default_folders(Path(), chain.chain_id):
         if (process := lock_holder(folder / DATA / "db")) and _has_other_sample(folder, chain):
             raise StoreRefused(
                 f"the node in {folder} still runs on another sample chain, as {process_called(process)}; stop it with "
@@ -46,13 +49,13 @@ def default_folder(chain: ChainIdentity) -> Path:
 def reserved_ports(wallet: Path, place: Path, successor: ChainIdentity | None) -> set[int]:
     """Return the ports of nodes that may be stopped now: those beside `place`, and those joined with this wallet.
 
-    Other sample chains in the default folders of a `successor` leave their ports to it.
+    Other sample chains in default folders beside `place` leave their ports to a `successor`.
     """
     files, ports = set(visible(place.parent, f"*/{CONFIG}")), set()
     with suppress(OSError):
         files |= {Path(os.fsdecode(line), CONFIG) for line in (wallet / JOINED).read_bytes().splitlines()}
     if successor is not None:
-        folders = _default_folders(place.parent, successor)
+        folders = _default_folders(place.parent)
         files -= {folder / CONFIG for folder in folders if _has_other_sample(folder, successor)}
     for file in files:
         with suppress(OSError, ValueError, ConfigError):
@@ -62,10 +65,10 @@ def reserved_ports(wallet: Path, place: Path, successor: ChainIdentity | None) -
     return ports
 
 
-def _default_folders(parent: Path, chain: ChainIdentity) -> list[Path]:
-    """Return the folders that `default_folder` may have chosen for chains with this id."""
-    usual = f"chain-{chain.chain_id}"
-    return [parent / usual, *visible(parent, f"{usual}-{'[0-9a-f]' * _FINGERPRINT_DIGITS}")]
+def _default_folders(parent: Path, chain_id: int | None = None) -> list[Path]:
+    """Return the folders that `default_folder` may have chosen for chains with this id, or with any."""
+    matches = (_DEFAULT_FOLDER.fullmatch(folder.name) for folder in visible(parent, "chain-*"))
+    return [parent / match[0] for match in matches if match and chain_id in (None, int(match["id"]))]
 
 
 def _has_other_sample(folder: Path, chain: ChainIdentity) -> bool:
