@@ -98,6 +98,7 @@ def test_commands_follow_a_payment_that_loses_its_funding_and_returns(shell: She
         assert "(erin to bob, 7)" in history.err
         assert "can still be executed" in row["note"]
     assert rent.hash.hex() not in shell("wallet", "history", "alice").err
+    assert shell("wallet", "history", "erin").out.rstrip().endswith("removed by a fork")
 
     forks.extend(paid)
     assert shell(*asked, "--json").json["depth"] == 1

@@ -4,12 +4,13 @@ import json
 from pathlib import Path
 
 import pytest
+import typer
 from eth_account import Account
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
 from raclette.primitives.keys import checksum_address
-from raclette.wallet.folder import Wallet
+from raclette.wallet.folder import Wallet, typed_passphrase
 
 
 def test_a_new_account_is_a_keystore_that_other_wallets_open(shell: Shell, tmp_path: Path) -> None:
@@ -193,3 +194,12 @@ def test_empty_wallet_points_to_the_exports_of_up(shell: Shell, node) -> None:
     for said in (shell.refusal(2, "send", "bob", "1"), shell("wallet", "list").out, shell("balance").out):
         assert "`raclette up`" in said
         assert "raclette wallet new NAME" in said
+
+
+def test_ctrl_c_at_the_passphrase_interrupts_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(*arguments: object, **options: object) -> str:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("getpass.getpass", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        typed_passphrase(lambda: typer.prompt("Passphrase", hide_input=True))

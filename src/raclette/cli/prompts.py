@@ -34,12 +34,12 @@ def ask(what: str, *, is_hidden: bool = False) -> str:
     return line.strip()
 
 
-def confirm(question: str) -> None:
-    """Ask on standard error, and exit unless the answer is yes."""
+def confirm(question: str, refusal: str = NOT_CONFIRMED) -> None:
+    """Ask on standard error, and exit with `refusal` unless the answer is yes. The default advises --yes."""
     with suppress(typer.Abort):
         if typer.confirm(question, err=True):
             return
-    fail(NOT_CONFIRMED)
+    fail(refusal)
 
 
 def ask_which(title: str, choices: Sequence[str]) -> int:

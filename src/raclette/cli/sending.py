@@ -129,7 +129,7 @@ async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: Keepe
             f"executed: {', '.join(released)}; `raclette chain tx HASH` shows what each pays"
         )
         if prompts.is_terminal():
-            prompts.confirm("Send it, and the older ones with it?")
+            prompts.confirm("Send it, and the older ones with it?", "not confirmed, so this transaction was not sent")
     return await step(keeper)
 
 

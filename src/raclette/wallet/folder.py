@@ -299,7 +299,9 @@ def typed_passphrase(ask: Callable[[], str]) -> str:
             if not sys.stdin.isatty():  # nothing is echoed where there is no terminal
                 warnings.simplefilter("ignore", GetPassWarning)
             return _checked(ask())
-    except typer.Abort:
+    except typer.Abort as abort:
+        if isinstance(abort.__context__, KeyboardInterrupt):  # a prompt aborts alike on Ctrl-C and at the input's end
+            raise KeyboardInterrupt from None
         raise ConfigError(f"no passphrase: type it, or set ${PASSPHRASE_VARIABLE}") from None
 
 

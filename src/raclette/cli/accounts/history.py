@@ -98,7 +98,8 @@ def history(
     else:
         units = at_node(rpc, lambda client: _units_in(client, entries))
         shown = [entry for entry in entries if entry["kind"] != "fee" or int(entry["amount"])] or entries
-        rows = [_row(entry, currency, units, period.zone) for entry in reversed(shown)]
+        oldest_first = sorted(shown[::-1], key=lambda entry: entry["block"])
+        rows = [_row(entry, currency, units, period.zone) for entry in oldest_first]
         columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")
         print_rows(columns, rows, numbers=("block", "amount", "depth"))
 
@@ -181,6 +182,8 @@ def _row(
     value, token = int(entry["amount"]), entry["token"]
     amount = show_tokens(value, token, entry["tokenId"], units.get(token)) if token else show_money(value, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
+    if entry["kind"] == "note":
+        kind, amount = "removed by a fork" if "removed" in entry else kind, ""
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
     moment = format_time(entry["time"], WITHOUT_ZONE, zone)
     depth = "" if entry["depth"] is None else f"{entry['depth']:,}"
