@@ -14,8 +14,10 @@ CLASSROOM = (DOCS / "study" / "classroom.md").read_text("utf-8")
 # Design -> the commands for the server, and those for each laptop.
 ROWS = {
     design: [re.findall("`([^`]+)`", cell) for cell in cells]
-    for design, *cells in re.findall(r"^\| ([A-E]) \| (.*) \| (.*) \|$", CLASSROOM, re.M)
+    for design, *cells in re.findall(r"^\| ([A-E]) \| (.*) \| (.*) \|$", CLASSROOM.partition("## Get money")[0], re.M)
 }
+# The designs and the console's line of each step of a lesson.
+LESSON = re.findall(r"^\| ([AB, ]+) \| `([^`]+)`", CLASSROOM.partition("## Hold the lesson")[2], re.M)
 
 
 @pytest.fixture
@@ -79,6 +81,30 @@ def test_design_b_pays_a_peer_by_name_with_a_message(hosts):
     for line in ("chain mine", "send cem 1 --message 'for the cheese'", "chain mine"):
         ann.run(f"raclette {line}")
     soon(lambda: "for the cheese" in cem.run("raclette inbox"), "the message")
+
+
+def test_lesson_of_design_b_follows_that_of_design_a(room):
+    server, ann, ben = room.add("server"), room.add("ann"), room.add("ben")
+
+    def hold_lesson(design, get_money):
+        nodes = [host.start(typed(ROWS[design][1][0], host)).shows("Linked with") for host in (ann, ben)]
+        for host in (ben, ann):
+            host.run(typed(get_money, host))
+        lines = [line for designs, line in LESSON if design in designs]
+        console = "".join(f"{typed(line, ann, 'ben')}\n" for line in lines)
+        assert "error" not in ann.run(f"sh -c 'echo \"{console}\" | raclette console 2>&1'")
+        soon(lambda: "hello" in ben.run("raclette inbox"), "the message")
+        for node in nodes:
+            node.interrupt()
+
+    up = server.start(f"{ROWS['A'][0][0]} --nodes 1").shows("After a kill")
+    hold_lesson("A", "raclette register NAME --from NAME --fund 10")
+    up.interrupt()
+    create, tracker, own = ROWS["B"][0]
+    server.run(typed(create, server) + " --set initial_difficulty=100000")
+    server.start(tracker).shows("listening")
+    server.start(own).shows("JSON-RPC")
+    hold_lesson("B", "raclette chain mine")
 
 
 def test_design_b_reaches_the_teacher_behind_forwarded_ports(room):
