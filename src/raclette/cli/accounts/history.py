@@ -98,8 +98,8 @@ def history(
     else:
         units = at_node(rpc, lambda client: _units_in(client, entries))
         shown = [entry for entry in entries if entry["kind"] != "fee" or int(entry["amount"])] or entries
-        oldest_first = sorted(shown[::-1], key=lambda entry: entry["block"])
-        rows = [_row(entry, currency, units, period.zone) for entry in oldest_first]
+        newest_first = sorted(shown, key=lambda entry: -entry["block"])
+        rows = [_row(entry, currency, units, period.zone) for entry in reversed(newest_first)]
         columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount", "depth")
         print_rows(columns, rows, numbers=("block", "amount", "depth"))
 
