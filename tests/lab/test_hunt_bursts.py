@@ -12,10 +12,10 @@ from raclette.sim.network import Network
 CERTIFIED = [name for name in PROTOCOLS if has_bursts(name)]
 
 
-def test_hunt_of_each_protocol_with_certificates_has_bursts():
+def test_hunt_of_each_protocol_has_bursts():
     assert sorted(CERTIFIED) == ["hotstuff", "mysticeti", "pbft", "simplex"]
     for protocol in PROTOCOLS:
-        assert any(tactic_of(protocol, seed).name == "bursts" for seed in range(300)) == (protocol in CERTIFIED)
+        assert any(tactic_of(protocol, seed).name == "bursts" for seed in range(300))
 
 
 def test_schedule_survives_json_and_is_checked():

@@ -364,7 +364,7 @@ class Host:
                     self._held.appendleft((number, when, effects[i + 1 :]))
                     return
             elif kind is SetTimer:
-                self._set_timer(effect.name, when + self._delay(effect.delay))  # type: ignore[union-attr]
+                self._set_timer(effect.name, when + self._delay(effect))  # type: ignore[union-attr, arg-type]
             elif kind is CancelTimer:
                 self._cancel_timer(effect.name)  # type: ignore[union-attr]
             elif isinstance(effect, _NOTICES):
@@ -410,8 +410,10 @@ class Host:
 
     # Timers
 
-    def _delay(self, delay: int) -> int:
+    def _delay(self, timer: SetTimer) -> int:
         """Convert a delay on the node's clock to true time, rounded up: an early timer could be set again forever."""
+        hook = self._world.timer_delay
+        delay = timer.delay if hook is None else hook(timer.name, timer.delay)
         if not self.drifts:
             return delay
         return -(-delay * MILLION // max(1, MILLION + sum(ppm for _, ppm in self.drifts)))

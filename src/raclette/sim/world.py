@@ -117,6 +117,8 @@ class World:
         self.watcher: Watcher | None = None
         # Hook that may replace a frame on arrival; normally it returns the frame unchanged.
         self.tamper: Callable[[Frame], Sequence[Frame]] | None = None
+        # Hook that returns the delay of a node's timer, from its name and the delay that the node asked for.
+        self.timer_delay: Callable[[str, int], int] | None = None
         # Subject of the current log entry: an arriving frame, or the header of a mined block.
         self.subject: Frame | Header | None = None
         self.hosts: list[Host] = []

@@ -1,15 +1,20 @@
-"""Tactic `bursts`: validators with slow uplinks get many transactions at once, and nothing else goes wrong.
+"""Tactic `bursts`: whole nodes get many transactions, and nothing goes wrong.
 
-The links *need* the time in which a node that got transactions sends them to all others. The invariant `efficiency`:
+Most seeds draw a run of the package `healthy`. This module has the others, in which validators with slow uplinks get
+large transactions at once. The links *need* the time in which a node that got transactions sends them to all others.
+The invariant `efficiency`:
 
 - all transactions are final at every node within `TIME_FACTOR` times that time, or within `LEAST_S` seconds;
 - no node sends more than `BYTES_FACTOR` times the bytes of the busiest node's share.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
+from raclette.lab.hunt.healthy.run_schedule import play_healthy
+from raclette.lab.hunt.healthy.schedule import HealthySchedule, draw_healthy
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Schedule, Sink
@@ -25,6 +30,7 @@ from raclette.sim.simulate import Simulation
 from raclette.sim.upkeep import running_nodes
 
 _STREAM = 253
+_STREAM_KIND = 258
 TIME_FACTOR, LEAST_S, BYTES_FACTOR = 3, 15, 2
 # Data of one transaction, up to the most that a pool takes. It is zeros, which cost least gas.
 SIZES = (3_000, 12_000, 48_000, 120_000)
@@ -80,6 +86,25 @@ class BurstSchedule(Schedule):
 def has_bursts(protocol: str) -> bool:
     """Return whether this is a built-in protocol with certificates."""
     return protocol in PROTOCOLS and has_terms(PROTOCOLS[protocol])
+
+
+def draw_schedule(protocol: str, seed: int) -> Schedule:
+    """Draw a healthy run, or for a third of the seeds of a protocol with certificates, a burst over slow uplinks."""
+    has_slow_uplinks = has_bursts(protocol) and Random(seed, _STREAM_KIND).chance(1, 3)
+    return draw_burst(protocol, seed) if has_slow_uplinks else draw_healthy(protocol, seed)
+
+
+def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
+    """Read either kind of schedule from JSON. Raises ConfigError."""
+    kind = HealthySchedule if isinstance(values, Mapping) and "episodes" in values else BurstSchedule
+    return kind.from_json(protocol, values, path)
+
+
+def play(schedule: BurstSchedule | HealthySchedule, tactic: str, sink: Sink | None = None) -> Outcome:
+    """Run either kind of schedule."""
+    if isinstance(schedule, HealthySchedule):
+        return play_healthy(schedule, tactic, sink)
+    return play_burst(schedule, tactic, sink)
 
 
 def draw_burst(protocol: str, seed: int) -> BurstSchedule:

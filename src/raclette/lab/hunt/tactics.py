@@ -5,10 +5,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeAlias
 
-from raclette.lab.hunt import catching_up, ledgers, nodes
+from raclette.lab.hunt import bursts, catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
-from raclette.lab.hunt.bursts import BurstSchedule, draw_burst, has_bursts, play_burst
 from raclette.lab.hunt.catching_up.draw import draw_meetings
 from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
@@ -128,8 +127,8 @@ _ALL = (
     Tactic("borders", draw_borders, play_borders, BorderSchedule.from_json, has_borders),
     # Two whole nodes meet on a long chain, and the work of each event is counted. The first run grows the chain.
     Tactic("long-chain", draw_long_chain, play_long_chain, LongSchedule.from_json, has_long_chain),
-    # Whole validators with slow uplinks get large transactions, and time and traffic are compared with the links' need.
-    Tactic("bursts", draw_burst, play_burst, BurstSchedule.from_json, has_bursts),
+    # Whole nodes get transactions and meet no fault; their time is compared with what distances and links need.
+    Tactic("bursts", bursts.draw_schedule, bursts.play, bursts.read_schedule, PROTOCOLS.__contains__),
     # Engines alone, message by message, with a random mix of faults.
     _of_engines("engines", draw_swarm),
     # Engines of a custom protocol on the kit; one decides alone, and the others are led to another block.
@@ -187,7 +186,7 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
     tactic = TACTICS[turns[seed % len(turns)]]
     if yields_to_probes(tactic.name, seed) and has_probes(protocol) and lemmas_in(protocol, without):
         return TACTICS[PROBES]
-    if yields_to_bursts(tactic.name, seed) and has_bursts(protocol):
+    if yields_to_bursts(tactic.name, seed) and protocol in PROTOCOLS:
         return TACTICS["bursts"]
     return tactic if tactic.applies(protocol) else TACTICS["engines"]
 
