@@ -14,7 +14,7 @@ from raclette.node.view import NodeView
 from raclette.protocols import find_protocol
 from raclette.sim.block_archive import BlockArchive
 from raclette.sim.config import SimConfig
-from raclette.sim.faults import SignAgain
+from raclette.sim.faults import Move, OldMachine, SignAgain
 from raclette.sim.harness.invariants import OnNodes
 from raclette.sim.host import Host
 from raclette.sim.replay import Replayer
@@ -55,8 +55,16 @@ class Subject:
 
     @property
     def forgetful(self) -> frozenset[int]:
-        """The nodes that restart with an empty disk or a waiver, and so sign without their voting record."""
-        return self.config.wiped | {fault.node for fault in self.config.faults if isinstance(fault, SignAgain)}
+        """The nodes that sign without their whole voting record, and so may contradict their own votes.
+
+        They restart with an empty disk, with a waiver, or from the folder that a move left behind. Such a folder signs
+        until it meets a vote of its successor (TERM-58).
+        """
+        waived, moved, rebooted = (
+            {fault.node for fault in self.config.faults if isinstance(fault, kind)}
+            for kind in (SignAgain, Move, OldMachine)
+        )
+        return self.config.wiped | waived | (moved & rebooted)
 
 
 class RunChecker(Protocol):
