@@ -4,7 +4,10 @@ import pytest
 
 from raclette.lab.hunt.healthy.schedule import Episode, HealthySchedule, Site, draw_healthy
 from raclette.lab.hunt.tactics import TACTICS
+from raclette.node.peers.gossip_handler import GossipHandler
+from raclette.node.pool.early_transactions import EarlyTransactions
 from raclette.primitives.errors import ConfigError
+from raclette.protocols import PROTOCOLS
 
 TACTIC = TACTICS["bursts"]
 ONE_DISTANT = (Site(), Site(), Site(), Site(position_ms=40))
@@ -32,9 +35,32 @@ def test_healthy_schedule_survives_json_and_is_checked():
 
 
 @pytest.mark.slow
-@pytest.mark.xfail(strict=True, reason="the relay waits for a repair timer")
 @pytest.mark.parametrize("case", CASES)
 def test_relay_needs_no_repair_timer(case):
     outcome = TACTIC.run(CASES[case])
     assert outcome.happened["healthy-payments"] > 0
     assert outcome.breaches == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("case", "bug"),
+    [
+        ("change overtakes its parent", (EarlyTransactions, "keep", lambda *_: None)),
+        ("leader lacks the block with the money", (EarlyTransactions, "keep", lambda *_: None)),
+        ("block is decided before the request arrives", (GossipHandler, "_answer", GossipHandler._send_whole)),
+    ],
+)
+def test_bound_notices_a_wait_for_a_repair_timer(monkeypatch, case, bug):
+    monkeypatch.setattr(*bug)
+    assert "distances and links allow" in TACTIC.run(CASES[case]).breaches[0].detail
+
+
+# The three chosen seeds need a resumed sync, a chain of early change, and an unpruned link.
+SEEDS = dict.fromkeys(PROTOCOLS, 7) | {"simplex": 21, "hotstuff": 59, "nakamoto": 80}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "seed"), SEEDS.items())
+def test_drawn_healthy_network_keeps_the_bound(protocol, seed):
+    assert TACTIC.run(draw_healthy(protocol, seed)).breaches == ()

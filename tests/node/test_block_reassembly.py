@@ -286,6 +286,9 @@ def test_answer_over_a_busy_link_is_awaited_for_a_bounded_time(holders: list[byt
 
 @pytest.mark.parametrize(("moving", "waits"), [({ALICE}, MOVING_MAX), ({BOB}, 1)])
 def test_offered_transactions_are_awaited_only_briefly_beside_an_idle_proposer(moving: set[bytes], waits: int) -> None:
-    assemblies, block = Assemblies(hurry=lambda short_ids: transaction(2).hash[:8] in short_ids), block_of(1, 2)
+    assemblies, block = (
+        Assemblies(hurry=lambda short_ids: [transaction(2).hash] * (transaction(2).hash[:8] in short_ids)),
+        block_of(1, 2),
+    )
     begin(assemblies, block, [1])
     assert waits_before_a_request(assemblies, block, moving) == waits

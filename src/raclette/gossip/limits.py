@@ -31,7 +31,7 @@ class TopicLimits:
     seen_age: int = 10 * MINUTE
     # Duplicates minus new items that a peer may send before it is pruned. 1 is Plumtree's rule for one source; with
     # many sources a higher value prunes only links that are useless for all (50 nodes, 8 links each, 100 items a round:
-    # 900 grafts with 1, fewer than 10 with 16; 1.4 copies per node with both).
+    # 900 grafts with 1, fewer than 10 with 16; about 1.5 copies per node with both).
     waste_max: int = 1
     # Duplicates named in a PRUNE: a sample that shows the ways they came.
     prune_ids: int = 64

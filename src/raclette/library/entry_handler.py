@@ -40,6 +40,10 @@ class EntryHandler(TransactionHandler):
         self._relayed_entries |= {one.hash: one for one in pooled if self._has_rule and self._is_out_of_place(one)}
         self._fates.revive(pooled)
 
+    def may_be_early(self, transaction: Transaction, refusal: Refused) -> bool:
+        """Return False: entries travel in their order, and their author sends the first ones again after a block."""
+        return False
+
     def _is_out_of_place(self, transaction: Transaction) -> bool:
         return transaction.hash not in self.promises or self._fates.is_contested(transaction.hash)
 

@@ -101,6 +101,13 @@ class Announced(NamedTuple):
     sizes: tuple[int, ...] = ()
 
 
+class Gone(NamedTuple):
+    """The refusal of a request: the peer does not have these transactions or blocks."""
+
+    topic: Topic
+    ids: tuple[bytes, ...]
+
+
 class GetBlockTransactions(NamedTuple):
     """Ask for what a compact body could not be filled with; no index means all."""
 
@@ -166,6 +173,11 @@ def encode_announcement(verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: S
     frame.announcement.ids.extend(ids)
     frame.announcement.sizes.extend(sizes)
     return frame.SerializeToString()
+
+
+def encode_gone(topic: Topic, ids: Sequence[bytes]) -> bytes:
+    """Encode a refusal. Older releases read it as an announcement of nothing."""
+    return Frame(announcement={"topic": topic.value, "gone": ids}).SerializeToString()
 
 
 def encode_get_headers(ask: GetHeaders) -> bytes:

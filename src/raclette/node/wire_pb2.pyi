@@ -88,7 +88,7 @@ class Transactions(_message.Message):
     def __init__(self, raw: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class Announcement(_message.Message):
-    __slots__ = ("verb", "topic", "ids", "sizes")
+    __slots__ = ("verb", "topic", "ids", "sizes", "gone")
     class Verb(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         IHAVE: _ClassVar[Announcement.Verb]
@@ -101,11 +101,13 @@ class Announcement(_message.Message):
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     SIZES_FIELD_NUMBER: _ClassVar[int]
+    GONE_FIELD_NUMBER: _ClassVar[int]
     verb: Announcement.Verb
     topic: int
     ids: _containers.RepeatedScalarFieldContainer[bytes]
     sizes: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, verb: _Optional[_Union[Announcement.Verb, str]] = ..., topic: _Optional[int] = ..., ids: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ...) -> None: ...
+    gone: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, verb: _Optional[_Union[Announcement.Verb, str]] = ..., topic: _Optional[int] = ..., ids: _Optional[_Iterable[bytes]] = ..., sizes: _Optional[_Iterable[int]] = ..., gone: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class GetHeaders(_message.Message):
     __slots__ = ("request", "locator", "count", "target")

@@ -98,7 +98,7 @@ class _Offer:
 
 
 class _Pending:
-    __slots__ = ("asked", "attempts", "idle_waits", "offers", "owner", "unheard", "waiting", "waits")
+    __slots__ = ("asked", "attempts", "awaited", "idle_waits", "offers", "owner", "unheard", "waiting", "waits")
 
     def __init__(self, owner: bytes) -> None:
         self.owner = owner
@@ -111,6 +111,8 @@ class _Pending:
         self.unheard = 0
         # Waits for announced transactions: all, and those beside an idle peer that could send them.
         self.waits = self.idle_waits = 0
+        # Hashes of the offered transactions that the present wait is for.
+        self.awaited: list[bytes] = []
 
     def messages_of(self, peer: bytes) -> int:
         return sum(waiting.peer == peer for waiting in self.waiting)
@@ -130,9 +132,9 @@ class Assemblies:
     def __init__(
         self,
         is_validator: Callable[[bytes], bool] = lambda peer: False,
-        hurry: Callable[[Container[bytes]], bool] = lambda short_ids: False,
+        hurry: Callable[[Container[bytes]], list[bytes]] = lambda short_ids: [],
     ) -> None:
-        """`hurry(short_ids)` lets gossip fetch these transactions first, and returns whether it expects any."""
+        """`hurry(short_ids)` lets gossip fetch these transactions first, and returns the hashes that it expects."""
         self._is_validator, self._hurry = is_validator, hurry
         self._pending: OrderedDict[bytes, _Pending] = OrderedDict()
 
@@ -231,9 +233,29 @@ class Assemblies:
             pending.waits += 1
             pending.idle_waits += not all(peer in moving for peer in pending.offers)
             has_time = pending.waits <= MOVING_MAX and pending.idle_waits <= IDLE_WAITS_MAX
-            if has_time and self._hurry(pending.offers[pending.owner].missing):
+            pending.awaited = self._hurry(pending.offers[pending.owner].missing) if has_time else []
+            if pending.awaited:
                 return Wait(block_hash, ANSWER_TIMEOUT)
         return self.ask(block_hash, everything=True)
+
+    def resume(self, expects: Callable[[bytes], bool]) -> list[Step]:
+        """Request the rest of each block that waits for offered transactions, of which gossip `expects` no more."""
+        steps: list[Step] = []
+        for block_hash, pending in self._pending.items():
+            if pending.awaited and not pending.attempts:
+                while pending.awaited and not expects(pending.awaited[-1]):
+                    pending.awaited.pop()
+                pending.awaited = pending.awaited or self._hurry(pending.offers[pending.owner].missing)
+                if not pending.awaited:
+                    steps.append(self.ask(block_hash))
+        return steps
+
+    def refused(self, peer: bytes, block_hash: bytes) -> Step:
+        """Ask the next holder, since the peer that was asked last lacks the block. Only a timeout repeats a round."""
+        pending = self._pending.get(block_hash)
+        if pending is None or peer != next(reversed(pending.asked), None) or pending.attempts >= len(pending.offers):
+            return None
+        return self.ask(block_hash)
 
     def ask(self, block_hash: bytes, *, everything: bool = False) -> Ask | None:
         """Ask the next peer for what is missing (on a retry, optionally `everything`); None if the block is dropped."""

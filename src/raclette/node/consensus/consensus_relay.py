@@ -32,9 +32,11 @@ from raclette.node.wire import (
     ConsensusMessage,
     FarAhead,
     GetBlockTransactions,
+    Gone,
     encode_block_transactions,
     encode_engine,
     encode_get_block_transactions,
+    encode_gone,
 )
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.hashing import keccak256
@@ -87,8 +89,10 @@ class ConsensusRelay:
         # Transactions of the latest blocks by short id, and their bytes. Blocks of other leaders may repeat them.
         self._included: OrderedDict[bytes, Transaction] = OrderedDict()
         self._included_bytes = 0
-        # The last blocks that were completed beside a busy link, for sync: the engine may have left their view.
+        # The last blocks that were completed, for sync: the engine may have left their view, or lack their parent.
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
+        # Whether a block was completed since sync last looked at these.
+        self.has_assembled = False
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
 
     @property
@@ -101,7 +105,7 @@ class ConsensusRelay:
         return self._assemblies.is_arriving(block_hash, self._links.moving)
 
     def keep_included(self, included: Sequence[Transaction]) -> None:
-        """Keep a new head's transactions for blocks that repeat them, if they are large or a link is busy."""
+        """Keep a new head's transactions for late requests and later blocks, if they are large or a link is busy."""
         least = 0 if self._links.moving else LARGE_BYTES
         for transaction in [one for one in included if len(one.raw) > least]:
             if (short_id := transaction.hash[:SHORT_ID_BYTES]) not in self._included:
@@ -109,6 +113,11 @@ class ConsensusRelay:
                 self._included_bytes += len(transaction.raw)
         while self._included_bytes > INCLUDED_BYTES_MAX:
             self._included_bytes -= len(self._included.popitem(last=False)[1].raw)
+
+    def recently_included(self, transaction_hash: bytes) -> Transaction | None:
+        """Return a transaction that `keep_included` has kept, or None."""
+        transaction = self._included.get(transaction_hash[:SHORT_ID_BYTES])
+        return transaction if transaction is not None and transaction.hash == transaction_hash else None
 
     def _by_short_id(self, short_id: bytes) -> Transaction | None:
         return self._mempool.by_short_id(short_id) or self._included.get(short_id)
@@ -255,6 +264,19 @@ class ConsensusRelay:
             self._penalties.fault(peer, fault.reason, fault.detail)
             self._act(self._assemblies.ask(answer.block_hash))
 
+    def refused(self, peer: bytes, refusal: Gone) -> None:
+        """Ask elsewhere for the transactions or the block that a peer cannot send (REP-14)."""
+        if refusal.topic is Topic.TRANSACTIONS:
+            self._gossip.pulls.refused(peer, refusal.ids)
+            self.resume()
+        else:
+            self._act(self._assemblies.refused(peer, refusal.ids[0]))
+
+    def resume(self) -> None:
+        """End the blocks' needless waits. Call after offered transactions have arrived or can no longer arrive."""
+        for step in self._assemblies.resume(self._gossip.pulls.expects):
+            self._act(step)
+
     def is_owed(self, peer: bytes) -> bool:
         """Return whether the peer has an unanswered request for transactions."""
         return peer in self._owed
@@ -275,9 +297,10 @@ class ConsensusRelay:
         self._deliver(block, self._assemblies.arrived(block))
 
     def asked(self, peer: bytes, ask: GetBlockTransactions) -> None:
-        """Answer a request for transactions of a block; ignore it if the block is unknown."""
+        """Answer a request for transactions of a block; refuse it if the block is unknown."""
         block = self._chain.block(ask.block_hash) or self._carried(ask.block_hash)
         if block is None:
+            self._out.transmit((peer,), Lane.BLOCKS, encode_gone(Topic.BLOCKS, (ask.block_hash,)), "gone")
             return
         count = len(block.transactions)
         if any(index >= count for index in ask.indexes):
@@ -327,8 +350,8 @@ class ConsensusRelay:
         elif isinstance(step, Ready):
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
             self._deliver(step.block, step.waiting)
-            if self._links.moving:
-                _keep(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
+            _keep(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
+            self.has_assembled = True
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
         for peer, message, public in waiting:

@@ -37,7 +37,7 @@ from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
 from raclette.node.peers.pulls import LARGE_BYTES, TICK, WINDOW_BYTES, Pulls
-from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement
+from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement, encode_gone
 
 # Payload frames of ids, with the kind to account them by; ids no longer held are left out.
 Payloads: TypeAlias = Callable[[Sequence[bytes]], list[tuple[bytes, str]]]
@@ -57,6 +57,8 @@ class GossipHandler:
         self._is_ticking = False
         # Return the bytes of each of these transactions; 0 for one that is not to be offered.
         self.sizes: Callable[[Sequence[bytes]], Sequence[int]] = lambda ids: [0] * len(ids)
+        # Return the frames for a request of transactions, and the ids that cannot be sent.
+        self.answer: Callable[[Sequence[bytes]], tuple[list[tuple[bytes, str]], list[bytes]]] = lambda ids: ([], [])
         self._payloads: dict[Topic, Payloads] = {}
         self._holds: dict[Topic, Callable[[bytes], bool]] = {}
         self._has_room: dict[Topic, Callable[[], bool]] = {}
@@ -93,7 +95,7 @@ class GossipHandler:
         return self._carry(GotItems(self._out.now, peer, topic, ids))
 
     def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
-        """Pass valid items on."""
+        """Pass valid items on. Those without an `origin` are our own, and go to all peers (REP-16)."""
         self._carry(Publish(self._out.now, topic, ids, origin))
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
@@ -133,6 +135,14 @@ class GossipHandler:
 
     def _send_whole(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
         for frame, kind in self._payloads[topic](ids):
+            self._out.transmit(peers, _LANES[topic], frame, kind)
+
+    def _answer(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
+        """Send the requested items, and refuse the transactions that this node no longer has (REP-14)."""
+        frames, gone = self.answer(ids) if topic is Topic.TRANSACTIONS else (self._payloads[topic](ids), [])
+        if gone:
+            self._out.transmit(peers, Lane.BLOCKS, encode_gone(topic, gone), "gone")
+        for frame, kind in frames:
             self._out.transmit(peers, _LANES[topic], frame, kind)
 
     def _control(self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes]) -> None:
@@ -191,7 +201,7 @@ class GossipHandler:
             if isinstance(effect, Deliver):
                 delivered = effect.ids
             elif isinstance(effect, SendItems):
-                send = self._send_whole if isinstance(event, GotGraft) else self.push
+                send = self._answer if isinstance(event, GotGraft) else self.push
                 send(effect.peers, effect.topic, effect.ids)
             else:
                 self._send(effect)

@@ -1,7 +1,9 @@
 """Requests for transactions that peers offer instead of pushing them: large ones, and all while a link is busy.
 
-Each peer has at most a window of bytes open. So the receiver bounds what is queued for it, and what it has got from
-elsewhere is never sent. An item is requested from one peer, with two exceptions against liars that offer and withhold:
+No further item is requested from a peer that owes a window of bytes; its other offers wait. So the receiver bounds what
+is queued for it, and what it has got from elsewhere is never sent.
+
+An item is requested from one peer, with two exceptions against liars that offer and withhold:
 
 - A request to a peer without a vote holds up no request to a validator, and no block.
 - A validator that owes nothing else is asked as well, until f + 1 validators are. One of them is honest.
@@ -12,7 +14,7 @@ Where no validators are known, all peers count as such. What a peer has withheld
 from collections.abc import Callable, Collection, Container, Mapping
 from typing import NamedTuple
 
-from raclette.chain.mempool import SHORT_ID_BYTES
+from raclette.chain.mempool import SHORT_ID_BYTES, MempoolLimits
 from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.units import KIBIBYTE, MILLISECOND
 
@@ -22,8 +24,8 @@ LARGE_BYTES = 1 * KIBIBYTE
 WINDOW_BYTES = 256 * KIBIBYTE
 # An item counts as at least so many bytes, which bounds the open requests whatever sizes a peer claims.
 ITEM_BYTES_MIN = 128
-# Offers kept for one peer. It repeats further ones later.
-OFFERS_MAX = 4_096
+# REP-15: the offers that wait for one peer's window. A node with a larger pool than the default keeps more.
+OFFERS_MAX = MempoolLimits().count_max
 # A request is given up after so many ticks of silence without a delivery, or when the slowest link has had its time.
 # On that link, a frame shows as arriving only after two records of TLS, or 2.6 s.
 TICK, SILENT_TICKS = 500 * MILLISECOND, 6
@@ -55,8 +57,9 @@ class Pulls:
         """`request(peer, ids)` sends a request."""
         self._request = request
         self.validators: Callable[[], Collection[bytes]] = tuple
+        self.offers_max = OFFERS_MAX
         self._sources: dict[bytes, _Source] = {}
-        # Each requested item with the sources that owe it.
+        # Each requested item with the sources that owe it. It mirrors the `asked` of all sources.
         self._open: dict[bytes, list[_Source]] = {}
         self._ticks = 0
 
@@ -68,7 +71,7 @@ class Pulls:
         source, validators = self._sources.setdefault(peer, _Source()), self.validators()
         source.votes = peer in validators or not validators
         for item, size in sizes.items():
-            if len(source.offers) < OFFERS_MAX and item not in source.asked:
+            if len(source.offers) < self.offers_max and item not in source.asked:
                 source.offers[item] = min(max(size, ITEM_BYTES_MIN), WINDOW_BYTES)
         self._fill(peer)
 
@@ -87,14 +90,28 @@ class Pulls:
             if answered or not source.offers:
                 self._fill(peer)
 
-    def hurry(self, short_ids: Container[bytes]) -> bool:
-        """Request these transactions of a block before others; return whether a validator has offered any of them."""
-        is_awaited = False
+    def hurry(self, short_ids: Container[bytes]) -> list[bytes]:
+        """Request these transactions of a block before others; return those that a validator has offered."""
+        awaited: list[bytes] = []
         for source in (source for source in self._sources.values() if source.votes):
             if first := {item: size for item, size in source.offers.items() if item[:SHORT_ID_BYTES] in short_ids}:
                 source.offers = first | source.offers
-            is_awaited |= bool(first) or any(item[:SHORT_ID_BYTES] in short_ids for item in source.asked)
-        return is_awaited
+            awaited += [item for item in (*source.asked, *first) if item[:SHORT_ID_BYTES] in short_ids]
+        return awaited
+
+    def expects(self, item: bytes) -> bool:
+        """Return whether a validator still offers or owes the item."""
+        return any(
+            source.votes and (item in source.asked or item in source.offers) for source in self._sources.values()
+        )
+
+    def refused(self, peer: bytes, items: Collection[bytes]) -> None:
+        """Close the requests that a peer has refused, and ask the items' other holders."""
+        source = self._sources.get(peer)
+        if source is not None and (owed := source.asked.keys() & items):
+            self._release(source, owed)
+            for other in list(self._sources):
+                self._fill(other)
 
     def down(self, peer: bytes) -> None:
         """Forget a peer, and request from others what it owed."""
