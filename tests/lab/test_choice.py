@@ -271,3 +271,12 @@ def test_advice_names_timeouts_and_failed_runs() -> None:
     assert "2.1 s with pbft (timeout 2 s)" in said
     assert "Not measured: simplex with a faulty leader: it died." in said
     assert "not final" not in said
+
+
+def test_choice_gives_no_latency_if_a_transaction_is_counted_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+    def run(trial: Trial, portions: int, items: int, pace: int) -> Outcome:
+        return Outcome(((1, items), *((n * pace + 1, items) for n in range(portions))), items, pace)
+
+    monkeypatch.setattr(Trial, "run", run)
+    found = Trial(Comparison(), "pbft", HERE).measure()
+    assert (found.loads, found.why) == ((), "the final blocks counted 25 transactions, although 24 were sent")

@@ -323,6 +323,9 @@ class Trial:
         if not deep and idle.count < schedule.single:
             why = f"only {idle.count} of {schedule.single} transactions became final in an idle network"
             return Curve(self.protocol, self.place, why=why)
+        if not deep and idle.count > schedule.single:  # waits are matched by their order, and would be too short
+            why = f"the final blocks counted {idle.count} transactions, although {schedule.single} were sent"
+            return Curve(self.protocol, self.place, why=why)
         limit = min(full.speed or self.place.most, self.place.most)
         span = schedule.span * fmean(idle.waits) or full.ends[-1][0]
         # In a shorter run, a single pause would look like an overload.
