@@ -85,6 +85,12 @@ def test_payments_behind_gaps_do_not_starve_a_proposer_with_room_for_one() -> No
     assert run_schedule(replay.tactic, replace(replay.schedule, config=config)).breaches == ()
 
 
+@pytest.mark.slow
+def test_folder_that_a_move_left_behind_is_not_convicted_as_honest() -> None:
+    replay = read_replay(Path(__file__).with_name("regressions") / "old-folder-changes-the-view.json", "pbft")
+    assert run_schedule(replay.tactic, replay.schedule).breaches == ()
+
+
 def drop_replacements(handler, replaced):
     handler.promises.settle([new.hash for _, new in replaced])
 

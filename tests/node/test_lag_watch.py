@@ -24,7 +24,9 @@ class Watched:
         self.node, self.watch = node, LagWatch()
 
     def look(self, awaits_peers=True):
-        return self.watch.look(self.node.view.height_evidence(), (), awaits_peers=awaits_peers)
+        return self.watch.look(self.node.view.height_evidence(), (), awaits_peers=awaits_peers)._replace(
+            evidence_age_ms=None
+        )
 
 
 def lie(cluster, index, liar, head=INVENTED, first=0):
@@ -59,13 +61,13 @@ def test_restarted_node_doubts_then_is_behind_until_it_has_the_last_block(missed
     assert watched.look() == Horizon(0, missed, missed)
 
 
-def test_node_stays_behind_when_its_peers_leave():
+def test_node_doubts_when_its_peers_leave():
     cluster, watched = returned(2)
     cluster.run(1_000)
     assert watched.look().is_behind
     for other in range(3):
         cluster.crash(other)
-    assert watched.look().highest == 2
+    assert watched.look() == Horizon(0, 0, 0, "it has had evidence of block 2")
 
 
 @pytest.mark.slow
@@ -174,5 +176,5 @@ def test_halted_chain_has_no_lag_and_a_lone_validator_of_four_only_a_doubt():
         for other in range(1, replicas):
             cluster.crash(other)
         found = watch.look(cluster.node(0).view.height_evidence(), isolated, awaits_peers=False)
-        assert found == Horizon(0, 1, 1, doubt)
+        assert found[:4] == (0, 1, 1, doubt)
         assert Horizon.from_json(found.to_json()) == found

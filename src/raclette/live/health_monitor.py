@@ -75,7 +75,6 @@ class HealthMonitor:
         self._past: FolderMetadata | None = None
         self._names: dict[bytes, str] = {}  # of validators and forked peers, as they last reported them
         self._has_joined = False  # at the tracker, which told us of all others
-        self._height_before = 0
         self._noted: FolderMetadata | None = None
         self._counted_at = 0
         self._votes_sent = 0
@@ -121,6 +120,7 @@ class HealthMonitor:
         """Return the part of the chain that the node's answers cover now; None for a host without a chain."""
         if self._view is None:
             return None
+        self._recall_once()
         standing = self.conditions.standing
         awaits_peers = not self.facts.now or any(condition.name == JOINING for condition in standing)
         return self._lag.look(self._view.height_evidence(), standing, awaits_peers=awaits_peers)
@@ -170,10 +170,16 @@ class HealthMonitor:
             return
         former = past.former_id if past.former_id in facts.voters or not facts.now else b""
         stamp = past.stamp if self._stamper is None else self._stamper.after(self._host.effects.syncs)
-        now = past._replace(final=max(past.final, view.finalized.number), former_id=former, stamp=stamp)
+        lost = past.final if self._past is None else self._lag.lost_height
+        now = past._replace(final=max(lost, view.finalized.number), former_id=former, stamp=stamp)
         if now != self._noted:
             write_past(folder, now)
             self._noted = now
+
+    def _recall_once(self) -> None:
+        if self._past is None and self._view is not None:
+            self._past = self._recall(self._view)
+            self._lag.recall(self._past.final, self._view.height_evidence())
 
     def _recall(self, view: NodeView) -> FolderMetadata:
         """Read the data folder's metadata, and warn if the node's key has changed."""
@@ -199,9 +205,7 @@ class HealthMonitor:
     def _gather(self, now: int) -> Facts:
         host = self._host
         facts = Facts(peers=len(host.transport.links())) if self._view is None else self._view.facts()
-        if self._past is None and self._view is not None:
-            self._past = self._recall(self._view)
-            self._height_before = self._past.final
+        self._recall_once()
         # Dialled: peers, and the tracker while it does not answer.
         obstacles = {}
         if isinstance(host.transport, TlsTransport):
@@ -227,7 +231,7 @@ class HealthMonitor:
             tracker=self._tracker(obstacles),
             names=self._names_of(facts, obstacles),
             former_id=b"" if self._past is None else self._past.former_id,
-            height_before=self._height_before,
+            height_before=self._lag.lost_height,
             disk_free=free,
             disk_size=size,
             stood_still=self._stood_still,

@@ -7,14 +7,16 @@ from typing import Any, NamedTuple
 class Horizon(NamedTuple):
     """The node has the blocks from `first` to `head`, and knows that the chain has reached `highest`.
 
-    `highest` is above `head` only if the node is known to be behind: blocks in transit and unproven claims do not
-    count. `doubt` says why the node cannot tell whether later blocks exist, or cannot get them.
+    `highest` is above `head` only if the node is known to be behind: blocks in transit do not count (`lag_watch`).
+    `doubt` says why the node cannot tell whether later blocks exist, or cannot get them. `evidence_age_ms` is the time
+    since the node was last known to be current; None if it has no such evidence, as on a mined chain.
     """
 
     first: int
     head: int
     highest: int
     doubt: str = ""
+    evidence_age_ms: int | None = None
 
     @property
     def is_behind(self) -> bool:
@@ -33,9 +35,12 @@ class Horizon(NamedTuple):
     def to_json(self) -> dict[str, Any]:
         """Return the JSON form, in which an empty text is null."""
         heights = {"first": self.first, "head": self.head, "highest": self.highest}
-        return heights | {"behind": self.is_behind, "doubt": self.doubt or None, "note": self.note or None}
+        verdict = {"behind": self.is_behind, "doubt": self.doubt or None, "note": self.note or None}
+        return heights | verdict | {"evidence_age_ms": self.evidence_age_ms}
 
     @classmethod
     def from_json(cls, found: Mapping[str, Any]) -> "Horizon":
         """Read the result of `to_json`."""
-        return cls(int(found["first"]), int(found["head"]), int(found["highest"]), str(found["doubt"] or ""))
+        heights = int(found["first"]), int(found["head"]), int(found["highest"])
+        age_ms = found.get("evidence_age_ms")  # 0.23 gives none
+        return cls(*heights, str(found["doubt"] or ""), None if age_ms is None else int(age_ms))

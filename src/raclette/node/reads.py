@@ -218,7 +218,7 @@ class NodeReads(BlockReads):
 
     def height_evidence(self) -> HeightEvidence:
         """Return what the node knows of later blocks."""
-        return evidence_of(self._node)
+        return evidence_of(self._node, self.clock())
 
     def facts(self) -> Facts:
         """Return the node's inputs to the health checks."""

@@ -60,6 +60,14 @@ class HeightEvidence(NamedTuple):
     is_heard: bool = True
     is_pruned_away: bool = False
     is_indispensable: bool = False
+    # The age of the node's assurance (`health.assurance`); None where no quorum decides blocks.
+    age_ms: int | None = None
+    # Whether the node is a validator, and the validators that it cannot reach are a quorum.
+    misses_quorum: bool = False
+    # The node's monotonic time in ns; the number of its `safe` block; and the latest time at which that was made.
+    now: int = 0
+    safe: int = 0
+    safe_made_at: int = 0
 
 
 @runtime_checkable

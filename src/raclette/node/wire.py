@@ -27,6 +27,8 @@ WEIGHT_BYTES_MAX = 40
 HASH_BYTES = 32
 # Most validators in a peer's list of its neighbours: a node keeps fewer links than that.
 NEIGHBOURS_MAX = 2_048
+# The greatest age in a status, which stands for no evidence at all.
+NO_EVIDENCE_MS = 2**32 - 1
 
 # First byte of a frame -> its content, for responses, which are accepted only after a request. Protobuf writes fields
 # in the order of their numbers, each after its number and wire type 2.
@@ -66,6 +68,8 @@ class Status(NamedTuple):
     first: int = 0
     # The sender signs no consensus message (TERM-57).
     silent: bool = False
+    # The age of the sender's assurance (`health.assurance`); None if it gives none.
+    evidence_age_ms: int | None = None
 
 
 class ConsensusMessage(NamedTuple):
@@ -132,6 +136,8 @@ def encode_status(status: Status) -> bytes:
     frame.status.finalized = status.finalized
     frame.status.first = status.first
     frame.status.silent = status.silent
+    if status.evidence_age_ms is not None:
+        frame.status.evidence_age_ms = max(1, status.evidence_age_ms)
     if status.neighbours is not None:
         frame.status.neighbours.ids.extend(sorted(status.neighbours.ids)[:NEIGHBOURS_MAX])
         frame.status.neighbours.all_but = status.neighbours.all_but

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18raclette/node/wire.proto\x12\rraclette.node\"\xca\x04\n\x05\x46rame\x12\'\n\x06status\x18\x01 \x01(\x0b\x32\x15.raclette.node.StatusH\x00\x12.\n\x06\x65ngine\x18\x02 \x01(\x0b\x32\x1c.raclette.node.EngineMessageH\x00\x12\x33\n\x0ctransactions\x18\x03 \x01(\x0b\x32\x1b.raclette.node.TransactionsH\x00\x12\x33\n\x0c\x61nnouncement\x18\x04 \x01(\x0b\x32\x1b.raclette.node.AnnouncementH\x00\x12\x30\n\x0bget_headers\x18\x05 \x01(\x0b\x32\x19.raclette.node.GetHeadersH\x00\x12)\n\x07headers\x18\x06 \x01(\x0b\x32\x16.raclette.node.HeadersH\x00\x12.\n\nget_bodies\x18\x07 \x01(\x0b\x32\x18.raclette.node.GetBodiesH\x00\x12\'\n\x06\x62odies\x18\x08 \x01(\x0b\x32\x15.raclette.node.BodiesH\x00\x12\x45\n\x16get_block_transactions\x18\t \x01(\x0b\x32#.raclette.node.GetBlockTransactionsH\x00\x12>\n\x12\x62lock_transactions\x18\n \x01(\x0b\x32 .raclette.node.BlockTransactionsH\x00\x12\x36\n\x0epublic_message\x18\x0b \x01(\x0b\x32\x1c.raclette.node.PublicMessageH\x00\x42\t\n\x07\x63ontent\"\x9c\x01\n\x06Status\x12\x11\n\thead_hash\x18\x01 \x01(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x0e\n\x06weight\x18\x03 \x01(\x0c\x12\x11\n\tfinalized\x18\x04 \x01(\x04\x12-\n\nneighbours\x18\x05 \x01(\x0b\x32\x19.raclette.node.Neighbours\x12\r\n\x05\x66irst\x18\x06 \x01(\x04\x12\x0e\n\x06silent\x18\x07 \x01(\x08\"*\n\nNeighbours\x12\x0b\n\x03ids\x18\x01 \x03(\x0c\x12\x0f\n\x07\x61ll_but\x18\x02 \x01(\x08\"J\n\rEngineMessage\x12\x0f\n\x07payload\x18\x01 \x01(\x0c\x12(\n\x04\x62ody\x18\x02 \x01(\x0b\x32\x1a.raclette.node.CompactBody\"J\n\rPublicMessage\x12\x0f\n\x07payload\x18\x01 \x01(\x0c\x12(\n\x04\x62ody\x18\x02 \x01(\x0b\x32\x1a.raclette.node.CompactBody\" \n\x0b\x43ompactBody\x12\x11\n\tshort_ids\x18\x01 \x01(\x0c\"\x1b\n\x0cTransactions\x12\x0b\n\x03raw\x18\x01 \x03(\x0c\"\xa0\x01\n\x0c\x41nnouncement\x12.\n\x04verb\x18\x01 \x01(\x0e\x32 .raclette.node.Announcement.Verb\x12\r\n\x05topic\x18\x02 \x01(\r\x12\x0b\n\x03ids\x18\x03 \x03(\x0c\x12\r\n\x05sizes\x18\x04 \x03(\r\x12\x0c\n\x04gone\x18\x05 \x03(\x0c\"\'\n\x04Verb\x12\t\n\x05IHAVE\x10\x00\x12\t\n\x05GRAFT\x10\x01\x12\t\n\x05PRUNE\x10\x02\"M\n\nGetHeaders\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0f\n\x07locator\x18\x02 \x03(\x0c\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x0e\n\x06target\x18\x04 \x01(\x0c\"A\n\x07Headers\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0f\n\x07headers\x18\x02 \x03(\x0c\x12\x14\n\x0c\x63\x65rtificates\x18\x03 \x03(\x0c\",\n\tGetBodies\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0e\n\x06hashes\x18\x02 \x03(\x0c\"9\n\x06\x42odies\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0e\n\x06hashes\x18\x02 \x03(\x0c\x12\x0e\n\x06\x62odies\x18\x03 \x03(\x0c\";\n\x14GetBlockTransactions\x12\x12\n\nblock_hash\x18\x01 \x01(\x0c\x12\x0f\n\x07indexes\x18\x02 \x03(\r\"E\n\x11\x42lockTransactions\x12\x12\n\nblock_hash\x18\x01 \x01(\x0c\x12\x0f\n\x07indexes\x18\x02 \x03(\r\x12\x0b\n\x03raw\x18\x03 \x03(\x0c\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18raclette/node/wire.proto\x12\rraclette.node\"\xca\x04\n\x05\x46rame\x12\'\n\x06status\x18\x01 \x01(\x0b\x32\x15.raclette.node.StatusH\x00\x12.\n\x06\x65ngine\x18\x02 \x01(\x0b\x32\x1c.raclette.node.EngineMessageH\x00\x12\x33\n\x0ctransactions\x18\x03 \x01(\x0b\x32\x1b.raclette.node.TransactionsH\x00\x12\x33\n\x0c\x61nnouncement\x18\x04 \x01(\x0b\x32\x1b.raclette.node.AnnouncementH\x00\x12\x30\n\x0bget_headers\x18\x05 \x01(\x0b\x32\x19.raclette.node.GetHeadersH\x00\x12)\n\x07headers\x18\x06 \x01(\x0b\x32\x16.raclette.node.HeadersH\x00\x12.\n\nget_bodies\x18\x07 \x01(\x0b\x32\x18.raclette.node.GetBodiesH\x00\x12\'\n\x06\x62odies\x18\x08 \x01(\x0b\x32\x15.raclette.node.BodiesH\x00\x12\x45\n\x16get_block_transactions\x18\t \x01(\x0b\x32#.raclette.node.GetBlockTransactionsH\x00\x12>\n\x12\x62lock_transactions\x18\n \x01(\x0b\x32 .raclette.node.BlockTransactionsH\x00\x12\x36\n\x0epublic_message\x18\x0b \x01(\x0b\x32\x1c.raclette.node.PublicMessageH\x00\x42\t\n\x07\x63ontent\"\xb5\x01\n\x06Status\x12\x11\n\thead_hash\x18\x01 \x01(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x0e\n\x06weight\x18\x03 \x01(\x0c\x12\x11\n\tfinalized\x18\x04 \x01(\x04\x12-\n\nneighbours\x18\x05 \x01(\x0b\x32\x19.raclette.node.Neighbours\x12\r\n\x05\x66irst\x18\x06 \x01(\x04\x12\x0e\n\x06silent\x18\x07 \x01(\x08\x12\x17\n\x0f\x65vidence_age_ms\x18\x08 \x01(\r\"*\n\nNeighbours\x12\x0b\n\x03ids\x18\x01 \x03(\x0c\x12\x0f\n\x07\x61ll_but\x18\x02 \x01(\x08\"J\n\rEngineMessage\x12\x0f\n\x07payload\x18\x01 \x01(\x0c\x12(\n\x04\x62ody\x18\x02 \x01(\x0b\x32\x1a.raclette.node.CompactBody\"J\n\rPublicMessage\x12\x0f\n\x07payload\x18\x01 \x01(\x0c\x12(\n\x04\x62ody\x18\x02 \x01(\x0b\x32\x1a.raclette.node.CompactBody\" \n\x0b\x43ompactBody\x12\x11\n\tshort_ids\x18\x01 \x01(\x0c\"\x1b\n\x0cTransactions\x12\x0b\n\x03raw\x18\x01 \x03(\x0c\"\xa0\x01\n\x0c\x41nnouncement\x12.\n\x04verb\x18\x01 \x01(\x0e\x32 .raclette.node.Announcement.Verb\x12\r\n\x05topic\x18\x02 \x01(\r\x12\x0b\n\x03ids\x18\x03 \x03(\x0c\x12\r\n\x05sizes\x18\x04 \x03(\r\x12\x0c\n\x04gone\x18\x05 \x03(\x0c\"\'\n\x04Verb\x12\t\n\x05IHAVE\x10\x00\x12\t\n\x05GRAFT\x10\x01\x12\t\n\x05PRUNE\x10\x02\"M\n\nGetHeaders\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0f\n\x07locator\x18\x02 \x03(\x0c\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x0e\n\x06target\x18\x04 \x01(\x0c\"A\n\x07Headers\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0f\n\x07headers\x18\x02 \x03(\x0c\x12\x14\n\x0c\x63\x65rtificates\x18\x03 \x03(\x0c\",\n\tGetBodies\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0e\n\x06hashes\x18\x02 \x03(\x0c\"9\n\x06\x42odies\x12\x0f\n\x07request\x18\x01 \x01(\x04\x12\x0e\n\x06hashes\x18\x02 \x03(\x0c\x12\x0e\n\x06\x62odies\x18\x03 \x03(\x0c\";\n\x14GetBlockTransactions\x12\x12\n\nblock_hash\x18\x01 \x01(\x0c\x12\x0f\n\x07indexes\x18\x02 \x03(\r\"E\n\x11\x42lockTransactions\x12\x12\n\nblock_hash\x18\x01 \x01(\x0c\x12\x0f\n\x07indexes\x18\x02 \x03(\r\x12\x0b\n\x03raw\x18\x03 \x03(\x0c\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,32 +34,32 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FRAME']._serialized_start=44
   _globals['_FRAME']._serialized_end=630
   _globals['_STATUS']._serialized_start=633
-  _globals['_STATUS']._serialized_end=789
-  _globals['_NEIGHBOURS']._serialized_start=791
-  _globals['_NEIGHBOURS']._serialized_end=833
-  _globals['_ENGINEMESSAGE']._serialized_start=835
-  _globals['_ENGINEMESSAGE']._serialized_end=909
-  _globals['_PUBLICMESSAGE']._serialized_start=911
-  _globals['_PUBLICMESSAGE']._serialized_end=985
-  _globals['_COMPACTBODY']._serialized_start=987
-  _globals['_COMPACTBODY']._serialized_end=1019
-  _globals['_TRANSACTIONS']._serialized_start=1021
-  _globals['_TRANSACTIONS']._serialized_end=1048
-  _globals['_ANNOUNCEMENT']._serialized_start=1051
-  _globals['_ANNOUNCEMENT']._serialized_end=1211
-  _globals['_ANNOUNCEMENT_VERB']._serialized_start=1172
-  _globals['_ANNOUNCEMENT_VERB']._serialized_end=1211
-  _globals['_GETHEADERS']._serialized_start=1213
-  _globals['_GETHEADERS']._serialized_end=1290
-  _globals['_HEADERS']._serialized_start=1292
-  _globals['_HEADERS']._serialized_end=1357
-  _globals['_GETBODIES']._serialized_start=1359
-  _globals['_GETBODIES']._serialized_end=1403
-  _globals['_BODIES']._serialized_start=1405
-  _globals['_BODIES']._serialized_end=1462
-  _globals['_GETBLOCKTRANSACTIONS']._serialized_start=1464
-  _globals['_GETBLOCKTRANSACTIONS']._serialized_end=1523
-  _globals['_BLOCKTRANSACTIONS']._serialized_start=1525
-  _globals['_BLOCKTRANSACTIONS']._serialized_end=1594
+  _globals['_STATUS']._serialized_end=814
+  _globals['_NEIGHBOURS']._serialized_start=816
+  _globals['_NEIGHBOURS']._serialized_end=858
+  _globals['_ENGINEMESSAGE']._serialized_start=860
+  _globals['_ENGINEMESSAGE']._serialized_end=934
+  _globals['_PUBLICMESSAGE']._serialized_start=936
+  _globals['_PUBLICMESSAGE']._serialized_end=1010
+  _globals['_COMPACTBODY']._serialized_start=1012
+  _globals['_COMPACTBODY']._serialized_end=1044
+  _globals['_TRANSACTIONS']._serialized_start=1046
+  _globals['_TRANSACTIONS']._serialized_end=1073
+  _globals['_ANNOUNCEMENT']._serialized_start=1076
+  _globals['_ANNOUNCEMENT']._serialized_end=1236
+  _globals['_ANNOUNCEMENT_VERB']._serialized_start=1197
+  _globals['_ANNOUNCEMENT_VERB']._serialized_end=1236
+  _globals['_GETHEADERS']._serialized_start=1238
+  _globals['_GETHEADERS']._serialized_end=1315
+  _globals['_HEADERS']._serialized_start=1317
+  _globals['_HEADERS']._serialized_end=1382
+  _globals['_GETBODIES']._serialized_start=1384
+  _globals['_GETBODIES']._serialized_end=1428
+  _globals['_BODIES']._serialized_start=1430
+  _globals['_BODIES']._serialized_end=1487
+  _globals['_GETBLOCKTRANSACTIONS']._serialized_start=1489
+  _globals['_GETBLOCKTRANSACTIONS']._serialized_end=1548
+  _globals['_BLOCKTRANSACTIONS']._serialized_start=1550
+  _globals['_BLOCKTRANSACTIONS']._serialized_end=1619
 # @@protoc_insertion_point(module_scope)
-# sha256 of the .proto: 5005a0b6592c4a34c22779c92b67849977837b8cde6223de1fa8caa66beae6b0
+# sha256 of the .proto: 1dc2ad702a99d29c230b776f8f29ffa6c9ef04e63498093891a81ba927603e58

@@ -34,7 +34,7 @@ class Frame(_message.Message):
     def __init__(self, status: _Optional[_Union[Status, _Mapping]] = ..., engine: _Optional[_Union[EngineMessage, _Mapping]] = ..., transactions: _Optional[_Union[Transactions, _Mapping]] = ..., announcement: _Optional[_Union[Announcement, _Mapping]] = ..., get_headers: _Optional[_Union[GetHeaders, _Mapping]] = ..., headers: _Optional[_Union[Headers, _Mapping]] = ..., get_bodies: _Optional[_Union[GetBodies, _Mapping]] = ..., bodies: _Optional[_Union[Bodies, _Mapping]] = ..., get_block_transactions: _Optional[_Union[GetBlockTransactions, _Mapping]] = ..., block_transactions: _Optional[_Union[BlockTransactions, _Mapping]] = ..., public_message: _Optional[_Union[PublicMessage, _Mapping]] = ...) -> None: ...
 
 class Status(_message.Message):
-    __slots__ = ("head_hash", "height", "weight", "finalized", "neighbours", "first", "silent")
+    __slots__ = ("head_hash", "height", "weight", "finalized", "neighbours", "first", "silent", "evidence_age_ms")
     HEAD_HASH_FIELD_NUMBER: _ClassVar[int]
     HEIGHT_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
@@ -42,6 +42,7 @@ class Status(_message.Message):
     NEIGHBOURS_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
     SILENT_FIELD_NUMBER: _ClassVar[int]
+    EVIDENCE_AGE_MS_FIELD_NUMBER: _ClassVar[int]
     head_hash: bytes
     height: int
     weight: bytes
@@ -49,7 +50,8 @@ class Status(_message.Message):
     neighbours: Neighbours
     first: int
     silent: bool
-    def __init__(self, head_hash: _Optional[bytes] = ..., height: _Optional[int] = ..., weight: _Optional[bytes] = ..., finalized: _Optional[int] = ..., neighbours: _Optional[_Union[Neighbours, _Mapping]] = ..., first: _Optional[int] = ..., silent: _Optional[bool] = ...) -> None: ...
+    evidence_age_ms: int
+    def __init__(self, head_hash: _Optional[bytes] = ..., height: _Optional[int] = ..., weight: _Optional[bytes] = ..., finalized: _Optional[int] = ..., neighbours: _Optional[_Union[Neighbours, _Mapping]] = ..., first: _Optional[int] = ..., silent: _Optional[bool] = ..., evidence_age_ms: _Optional[int] = ...) -> None: ...
 
 class Neighbours(_message.Message):
     __slots__ = ("ids", "all_but")

@@ -165,6 +165,7 @@ PROPERTIES: Mapping[str, str] = {
     "rules": "A rule differs from its specification at a boundary value",
     "view-base": "A new leader left out what had been decided before",
     "equivocation": "An honest node equivocated",
+    "horizon": "A node was wrong about whether it is current",
     "left-behind": "An honest node was left behind for good",
     "livelock": "The nodes exchange messages without ever deciding",
     "memory": "A node exceeded a memory limit",

@@ -23,7 +23,7 @@ _OF_TACTICS = (
     *("accountability", "bans", "calm", "efficiency", "pace", "rules", "gossip", "work-of-event", "work-of-return"),
     *("sync-answers", "sync-back-off", "sync-serving", "sync-state"),
     *("approvals", "borders-of-terms"),
-    *("catching-up", "false-certificate", "honest-blamed", "left-behind", "left-over", "liar-unblamed"),
+    *("catching-up", "false-certificate", "honest-blamed", "horizon", "left-behind", "left-over", "liar-unblamed"),
     *(f"ledger-{part}" for part in ("admission", "execution", "form", "genesis", "input", "pool", "state", "terms")),
     *(f"undo-{part}" for part in ("blocks", "check", "index", "pool", "records", "state")),
 )

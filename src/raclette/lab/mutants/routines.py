@@ -1,13 +1,23 @@
-"""Bugs with which an operator's routine forks or halts a chain."""
+"""Bugs with which an operator's routine forks or halts a chain, or hides that a node is cut off."""
 
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, mutant
 from raclette.node.consensus import lost_record
+from raclette.node.health.assurance import EVIDENCE_AGE_MAX_MS, Assurance
 from raclette.node.peers.links import Links
+from raclette.node.wire import Status
 from raclette.protocols.pbft.view_change import ViewChanging
 from raclette.protocols.pbft.views import choose_base
 from raclette.protocols.terms.approvals import ApprovalBook
 from raclette.protocols.terms.frame import BorderAttempts
+
+_inherit = Assurance._inherit
+
+
+def _inherit_without_age(assurance: Assurance, arrival: int, status: Status) -> None:
+    if (status.evidence_age_ms or 0) <= EVIDENCE_AGE_MAX_MS:
+        _inherit(assurance, arrival, status._replace(evidence_age_ms=0))
+
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
@@ -61,5 +71,13 @@ MUTANTS: tuple[Mutant, ...] = (
         source="raclette docs terms, TERM-58",
         invariants=("agreement", "accountability", "no-honest-ban", "no-false-accusation"),
         swaps=(Swap(lost_record.VotingRecord, "notice_unknown_vote", lambda record, event, engine: False),),
+    ),
+    mutant(
+        "V76",
+        "pbft",
+        "a node takes a peer's evidence as new, so a cut-off validator and its follower keep each other current",
+        source="raclette docs repetition, REP-18",
+        invariants=("horizon",),
+        swaps=(Swap(Assurance, "_inherit", _inherit_without_age),),
     ),
 )

@@ -637,7 +637,7 @@ RULES = (
     Rule(
         "missing-links",
         _missing_links,
-        "Start those nodes, or fix their connections to this one. Meanwhile other validators relay their votes.",
+        "Start those nodes, or fix their connections to this one. After 30 s, other validators relay their votes.",
         begins_after=RESTART,
         advise=lambda facts: _help_link(facts) if facts.unreached else None,
     ),

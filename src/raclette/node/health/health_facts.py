@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
+from raclette.node.health.assurance import seats_and_quorum
 from raclette.node.health.conditions import Facts, LeaderChanges, OpenReset
 from raclette.node.health.fork_facts import fork_of
 from raclette.node.view import HeightEvidence
@@ -152,8 +153,22 @@ def highest_told(node: "Node") -> int:
     return max([node.chain.head.number, node.sync.highest(), trusted, *heights[liars : liars + 1]])
 
 
-def evidence_of(node: "Node") -> HeightEvidence:
-    """Collect what the node knows of later blocks."""
+def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
+    """Collect what the node knows of later blocks at the time `now`, or else at the time of its last event."""
+    now, safe, (seats, quorum) = max(now, node.out.now), node.view.safe, seats_and_quorum(node.engine)
+    # A follower need not be linked with any validator, so it misses none.
+    reached = {node.node_id, *node.vote_relay.reach()} if node.vote_relay.is_voter(node.node_id) else seats
+    return _heights_of(node)._replace(
+        age_ms=node.sync.assurance.age_ms(now),
+        misses_quorum=0 < quorum <= sum(weight for voter, weight in seats.items() if voter not in reached),
+        now=now,
+        safe=safe.number,
+        safe_made_at=now - time_of_day(node.chain, now) + (safe.timestamp + 1) * SECOND,
+    )
+
+
+def _heights_of(node: "Node") -> HeightEvidence:
+    """Collect the heights that sync and the peers' statuses show."""
     first, head, links, own = node.chain.first, node.chain.head.number, node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
     report, seats = _report_and_seats(node, voters)

@@ -1,19 +1,37 @@
-"""The decision whether a node is known to be behind, from the evidence that `health_facts.evidence_of` collects.
+"""Derives a node's horizon from the evidence that `health_facts.evidence_of` collects. There are two verdicts.
 
-Wallets refuse to sign at such a node, so neither a liar nor blocks in transit may cause that verdict. A healthy node
-falls behind only by proof of BEHIND_BLOCKS. A node that is catching up, as after a start, also believes claims that
-have not failed, and stays behind until it has the last block that it knew of.
+A node is *behind* if it knows of later blocks. Wallets refuse to sign there, so neither a liar beside honest peers
+nor blocks in transit may cause that verdict. A healthy node falls behind only by proof of BEHIND_BLOCKS. A node that is
+catching up, as after a start, also believes what all its peers claim, and stays behind until it has reached its goal.
+
+A node *doubts* if it cannot rule out later blocks, above all if its `assurance` is old. A doubt only warns.
 """
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
+from raclette.node.health.assurance import EVIDENCE_AGE_MAX_MS
 from raclette.node.health.condition_rules import BEHIND_BLOCKS
 from raclette.node.health.conditions import JOINING, Condition
 from raclette.node.horizon import Horizon
 from raclette.node.view import HeightEvidence
+from raclette.node.wire import NO_EVIDENCE_MS
+from raclette.primitives.units import MILLISECOND
 
 # Conditions that peers' claims alone can cause. The evidence decides instead.
 CONDITIONS_OF_CLAIMS = ("behind", "too-far-behind", JOINING)
+
+
+class _MissingBlock(NamedTuple):
+    """A block for which the node had evidence at the time `seen_at`, when its own chain ended at `head` (REP-19)."""
+
+    number: int = 0
+    head: int = 0
+    seen_at: int = 0
+
+    def is_settled(self, evidence: HeightEvidence) -> bool:
+        """Return whether the node has reached the block, or the chain has since gone on without it."""
+        return evidence.head >= self.number or (evidence.safe > self.head and evidence.safe_made_at >= self.seen_at)
 
 
 class LagWatch:
@@ -22,34 +40,67 @@ class LagWatch:
     def __init__(self) -> None:
         # The node is catching up while its head is below this block. None until it knows where the chain is.
         self._goal: int | None = None
-        # The last height with evidence. It outlasts the peers that gave it, and a mere claim does not.
-        self._known = 0
+        # The highest block that made the node behind. It outlasts the peers that proved it, and a mere claim does not.
+        self._unfetched = _MissingBlock()
+        self._lost = _MissingBlock()
 
-    def look(self, seen: HeightEvidence, conditions: Sequence[Condition], *, awaits_peers: bool) -> Horizon:
+    @property
+    def lost_height(self) -> int:
+        """The height that the node's database has lost and may still get back; else 0."""
+        return self._lost.number
+
+    def recall(self, height_before: int, evidence: HeightEvidence) -> None:
+        """Note the final height that the node had before this start, which a restored database may lack."""
+        self._lost = _MissingBlock(height_before, evidence.head, evidence.now)
+
+    def look(self, evidence: HeightEvidence, conditions: Sequence[Condition], *, awaits_peers: bool) -> Horizon:
         """Return the horizon. `awaits_peers`: the node has just started, and expects a peer to report its height."""
-        known = self._known = seen.known if seen.is_heard else max(seen.known, self._known)
-        if self._goal is None or seen.head < self._goal or seen.is_pruned_away:
-            known = max(known, seen.believed)
-        if known - seen.head >= BEHIND_BLOCKS or seen.is_pruned_away:
+        head, known = evidence.head, evidence.known
+        if self._goal is None or head < self._goal or evidence.is_pruned_away:
+            known = max(known, evidence.believed)
+        if known - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
             self._goal = known
         elif self._goal is not None:
             self._goal = min(self._goal, known)
-        elif seen.is_heard or not awaits_peers:
+        elif evidence.is_heard or not awaits_peers:
             self._goal = known
-        is_behind = seen.head < (known if self._goal is None else self._goal)
-        doubt = "" if seen.is_indispensable else self._doubt(seen, conditions, is_behind)
-        return Horizon(seen.first, seen.head, known if is_behind else seen.head, doubt)
+        goal = known if self._goal is None else self._goal
+        self._remember(min(goal, evidence.known), evidence)
+        doubt = self._obstacle(evidence, conditions) or ("" if head < goal else self._doubt(evidence, conditions))
+        age_ms = None if evidence.age_ms == NO_EVIDENCE_MS else evidence.age_ms
+        return Horizon(evidence.first, head, known if head < goal else head, doubt, age_ms)
 
-    def _doubt(self, seen: HeightEvidence, conditions: Sequence[Condition], is_behind: bool) -> str:
-        if seen.is_pruned_away:
-            return f"its peers have pruned block {seen.head + 1:,}"
-        blocking = (one for one in conditions if not one.is_ready and one.name not in CONDITIONS_OF_CLAIMS)
-        if found := next(blocking, None):
-            return f"its health state is {found.name}"  # the detail may name peers, and public pages show this
-        if is_behind:
-            return ""
+    def _remember(self, proven: int, evidence: HeightEvidence) -> None:
+        # A newer assurance refutes what peers have shown. It cannot refute a loss: a restored node may assure itself.
+        age_ms = NO_EVIDENCE_MS if evidence.age_ms is None else evidence.age_ms
+        if self._unfetched.is_settled(evidence) or evidence.now - age_ms * MILLISECOND > self._unfetched.seen_at:
+            self._unfetched = _MissingBlock()
+        if proven > evidence.head and proven >= self._unfetched.number:
+            self._unfetched = _MissingBlock(proven, evidence.head, evidence.now)
+        if self._lost.is_settled(evidence):
+            self._lost = _MissingBlock()
+
+    def _obstacle(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
+        """Return what keeps the node from getting later blocks, or ""."""
+        if evidence.is_pruned_away:
+            return f"its peers have pruned block {evidence.head + 1:,}"
+        blocking = [one.name for one in conditions if not one.is_ready and one.name not in CONDITIONS_OF_CLAIMS]
+        # Only the name: a condition's detail may name peers, and public pages show this text.
+        return f"its health state is {blocking[0]}" if blocking and not evidence.is_indispensable else ""
+
+    def _doubt(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
+        """Return why a node that is not behind may still lack blocks, or ""."""
+        if self._lost.number:
+            return f"its database had block {self._lost.number:,} before"
+        if self._unfetched.number:
+            return f"it has had evidence of block {self._unfetched.number:,}"
         if self._goal is None:
             return "no peer has reported the chain's height yet"
-        if seen.claimed - seen.head >= BEHIND_BLOCKS:
-            return f"its peers claim block {seen.claimed:,}, and have not shown it"
+        if evidence.claimed - evidence.head >= BEHIND_BLOCKS:
+            return f"its peers claim block {evidence.claimed:,}, and have not shown it"
+        # `no-quorum` begins before the evidence is old, and without a doubt it would be read as a halt.
+        if evidence.misses_quorum and any(one.name == "no-quorum" for one in conditions):
+            return "the validators that it cannot reach are enough to make blocks"
+        if evidence.age_ms is not None and evidence.age_ms > EVIDENCE_AGE_MAX_MS:
+            return "too few validators have recently confirmed its last block"
         return ""

@@ -21,6 +21,7 @@ from raclette.sim.checkers.fair_order import FairOrder
 from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.finality import FinalityKept
 from raclette.sim.checkers.forensics import Attending, Forensics, judge_of
+from raclette.sim.checkers.horizons import Horizons
 from raclette.sim.checkers.idle_blocks import IdleBlocks
 from raclette.sim.checkers.left_behind import LeftBehind
 from raclette.sim.checkers.lemmas import LemmasOnNodes
@@ -83,6 +84,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         *([LinkReports(view_of)] if subject.config.core else []),
         *([ThinRelays(view_of)] if any(setting.name == "flood_max" for setting in subject.config.settings) else []),
         LeftBehind(subject),
+        Horizons(subject),
         MemoryBounds(subject),
         SyncRequests(view_of),
         PeriodicTimers(subject),

@@ -17,7 +17,7 @@ from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
-from raclette.sim.faults import Crash, CutLink, Fault, SkewClock, quiet_from
+from raclette.sim.faults import Crash, CutLink, Fault, Partition, SkewClock, quiet_from
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.liars import LiarSpec, censor
 from raclette.sim.settings import Setting
@@ -62,6 +62,28 @@ def _with_payments(config: SimConfig, random: Random) -> SimConfig:
 def _span(random: Random) -> int:
     """Draw a time that is mostly enough for a change of leader and a block."""
     return random.between(SECOND, 8 * SECOND)
+
+
+def _with_cut_site(config: SimConfig, random: Random) -> SimConfig:
+    """Cut a minority of the validators off with the followers, for longer than a node's evidence counts.
+
+    Meanwhile a node may restart, the majority may remove a cut-off validator, or that validator may lie.
+    """
+    validators, followers = random.choice((4, 4, 7)), random.between(1, 2)
+    nodes, at = validators + followers, SECOND + _span(random)
+    site = (*random.sample(range(validators), (validators - 1) // 3), *range(validators, nodes))
+    majority = tuple(node for node in range(nodes) if node not in site)
+    faults: list[Fault] = [Partition(at, (site, majority), random.between(55 * SECOND, 70 * SECOND))]
+    if random.chance(1, 2):
+        faults.append(Crash(at + random.below(45 * SECOND), random.below(nodes), "lose", _span(random)))
+    parameters = {**config.parameters, "idle_interval_ms": 0}
+    config = replace(config, nodes=nodes, observers=followers, faults=tuple(faults), parameters=parameters)
+    if random.chance(1, 3):
+        config = replace(config, changes=(ValidatorChange(at - SECOND + _span(random), remove=site[:1]),))
+    elif random.chance(1, 3):
+        config = replace(config, liars={site[0]: LiarSpec(random.choice(("silent", "equivocate")))})
+    # The run goes on until a doubt that outlasts the healing would be noticed.
+    return replace(_with_payments(config, random), duration=quiet_from(faults) + 20 * SECOND)
 
 
 def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
@@ -153,4 +175,5 @@ _ROUTINES = (
     _with_censor,
     _with_relief,
     with_emergency,
+    _with_cut_site,
 )

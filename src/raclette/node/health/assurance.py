@@ -1,0 +1,102 @@
+"""A node's evidence that it is current, under protocols with certificates (REP-17 and REP-18).
+
+A peer's status *confirms* the time of its arrival once this node's chain contains the status's head: at that time, the
+peer had no block that this node lacks. The node is *assured* as of the later of two times:
+
+- the time since which so many validators have confirmed that the others are no quorum;
+- a confirming peer's own assurance, less a second for the way.
+
+Each status carries the age of its sender's assurance. Ages only grow from hop to hop, so followers that are cut off
+together cannot keep each other current.
+"""
+
+from collections import deque
+from collections.abc import Mapping
+
+from raclette.chain.chain import Chain
+from raclette.engine.contract import Engine, HealthReport, optional_members
+from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.wire import NO_EVIDENCE_MS, Status
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.terms import TermsEngine
+
+# Older evidence causes a doubt. Statuses are repeated every five seconds, so this allows four followers in a row.
+EVIDENCE_AGE_MAX_MS = 30_000
+HOP_TIME = 1 * SECOND
+# A peer's statuses that wait for their heads. A busy chain sends four a second, so these cover the age above.
+UNCONFIRMED_MAX = 128
+
+
+def seats_and_quorum(engine: Engine) -> tuple[Mapping[bytes, int], int]:
+    """Return the seats of the next block's validators, and how many of them decide. Without certificates, none."""
+    if isinstance(engine, TermsEngine):
+        return engine.terms.current.record.seats, engine.terms.current.committee.quorum
+    if not engine.needs_certificate:
+        return {}, 0
+    report = (optional_members(engine).health_report or HealthReport)()
+    seats = dict.fromkeys(engine.validators(), 1) if report.seats is None else report.seats
+    return seats, report.quorum or 2 * sum(seats.values()) // 3 + 1
+
+
+class Assurance:
+    """The times that peers have confirmed, on the node's monotonic clock."""
+
+    def __init__(self, port: EnginePort, chain: Chain, node_id: bytes) -> None:
+        self._port, self._chain, self._node_id = port, chain, node_id
+        # Each peer's statuses above this node's head, with their times of arrival, by rising height.
+        self._unconfirmed: dict[bytes, deque[tuple[int, Status]]] = {}
+        # The last time that each peer has confirmed, and whether that peer signed then.
+        self._confirmed: dict[bytes, tuple[int, bool]] = {}
+        # The latest assurance that a confirming peer has passed on.
+        self._inherited = -NO_EVIDENCE_MS * MILLISECOND
+
+    def heard(self, now: int, peer: bytes, status: Status) -> None:
+        """Record a peer's status, also a repeated one."""
+        waiting = self._unconfirmed.setdefault(peer, deque(maxlen=UNCONFIRMED_MAX))
+        while waiting and waiting[-1][1].height >= status.height:
+            waiting.pop()
+        waiting.append((now, status._replace(neighbours=None)))
+        self._confirm(peer)
+
+    def head_moved(self) -> None:
+        """Count the statuses whose heads have arrived."""
+        for peer in list(self._unconfirmed):
+            self._confirm(peer)
+
+    def gone(self, peer: bytes) -> None:
+        """Forget a peer whose link has ended. What a validator has confirmed stays true, and is kept."""
+        self._unconfirmed.pop(peer, None)
+        if peer not in self._port.engine.validators():
+            self._confirmed.pop(peer, None)
+
+    def _confirm(self, peer: bytes) -> None:
+        waiting, head = self._unconfirmed[peer], self._chain.head
+        while waiting and waiting[0][1].height <= head.number:
+            arrival, status = waiting.popleft()
+            header = head if status.height == head.number else self._chain.canonical(status.height)
+            if header is not None and header.hash == status.head_hash:  # a fork has equal heights too
+                self._confirmed[peer] = arrival, not status.silent
+                self._inherit(arrival, status)
+        if not waiting:
+            del self._unconfirmed[peer]
+
+    def _inherit(self, arrival: int, status: Status) -> None:
+        # An older release gives no age. It counts as assured, so that it causes no warning.
+        self._inherited = max(self._inherited, arrival - (status.evidence_age_ms or 0) * MILLISECOND - HOP_TIME)
+
+    def age_ms(self, now: int) -> int | None:
+        """Return the age of the assurance: NO_EVIDENCE_MS without one, and None where no quorum decides blocks."""
+        seats, quorum = seats_and_quorum(self._port.engine)
+        if not seats:
+            return None
+        confirmed = self._confirmed | {self._node_id: (now, self._port.signs)}
+        latest_first = sorted(((*confirmed[peer], seats[peer]) for peer in confirmed if peer in seats), reverse=True)
+        assured, other_seats = self._inherited, sum(seats.values())
+        for count, (time, signs, weight) in enumerate(latest_first, start=1):
+            # A validator that does not sign may have lost its database, with blocks that it had voted for. So it
+            # counts only if no validator is left that could have those blocks.
+            other_seats -= weight if signs else 0
+            if other_seats < quorum or count == len(seats):
+                assured = max(assured, time)
+                break
+        return min(max(0, now - assured) // MILLISECOND, NO_EVIDENCE_MS)

@@ -1,0 +1,95 @@
+"""Checker `horizon`: a node warns if it lacks an old final block, and does not warn on a whole network (REP-17).
+
+The specification states the exceptions: blocks in flight, and faults that falsify the time of a status.
+"""
+
+from bisect import bisect_right
+
+from raclette.node.health.assurance import seats_and_quorum
+from raclette.node.health.health_facts import evidence_of
+from raclette.node.health.lag_watch import LagWatch
+from raclette.node.host import NewFinal, Notice
+from raclette.node.node import Node
+from raclette.primitives.units import SECOND
+from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.faults import DriftClock, Pause, SkewClock, SlowLink, Standstill, quiet_from
+from raclette.sim.host import Host
+from raclette.sim.world import World
+
+# A node without a warning has every block that has been final for this long.
+FINAL_FOR = 35 * SECOND
+# After the last fault, two repetitions of the status reach every node of a full mesh.
+HEALED_AFTER = 12 * SECOND
+LOOK_INTERVAL = 2 * SECOND
+
+
+class Horizons(Base):
+    """Comparison of each honest node's horizon with the true chain."""
+
+    name = "horizon"
+
+    def __init__(self, subject: Subject) -> None:
+        super().__init__(subject.view_of)
+        config = subject.config
+        # Evidence looks younger by the time that a status waits unread, or that a clock loses.
+        distorting = (DriftClock, Pause, SkewClock, SlowLink, Standstill)
+        self._allowance = FINAL_FOR + sum(fault.lasting for fault in config.faults if isinstance(fault, distorting))
+        is_whole = config.topology == "full" and not (config.core or config.liars or any(config.slowness))
+        self._quiet_from = quiet_from(config.faults) if is_whole else None
+        self._watches: dict[int, LagWatch] = {}
+        # For each node, the times at which its final height changed, with the new heights.
+        self._finals: list[list[tuple[int, int]]] = [[(0, 0)] for _ in range(config.nodes)]
+        self._warns_since: dict[int, int] = {}
+        self._next_look = 0
+
+    def booted(self, world: World, host: Host) -> None:
+        """Begin a new watch, as a new process does. The node's database may have changed meanwhile."""
+        self._watches[host.index] = LagWatch()
+        if isinstance(host.node, Node):
+            self._finals[host.index].append((world.kernel.now, host.node.chain.finalized.number))
+
+    def observe(self, world: World, host: Host, notice: Notice) -> None:
+        if isinstance(notice, NewFinal) and host.honest:
+            self._finals[host.index].append((world.kernel.now, notice.header.number))
+
+    def look(self, world: World) -> None:
+        now = world.kernel.now
+        if now < self._next_look or self.violations:
+            return
+        self._next_look = now + LOOK_INTERVAL
+        old_finals = {host.node_id: self._final_since(host, now - self._allowance) for host in world.hosts}
+        for host in world.hosts:
+            if not (host.honest and host.alive and isinstance(node := host.node, Node)):
+                continue
+            evidence = evidence_of(node, max(host.now, node.out.now))
+            if evidence.age_ms is None:
+                continue
+            if note := self._watches[host.index].look(evidence, (), awaits_peers=False).note:
+                self._check_warning(world, host, note)
+                continue
+            self._warns_since.pop(host.index, None)
+            if evidence.head < max(old_finals.values()) and not _is_in_flight(node, old_finals):
+                age = f"which has been final for over {self._allowance // SECOND} s"
+                self.report(world, host.index, f"it has no doubt, and lacks block {evidence.head + 1}, {age}")
+
+    def _final_since(self, host: Host, time: int) -> int:
+        """Return the height that has been final at a node ever since `time`. A liar may deny every block."""
+        changes = self._finals[host.index]
+        first = max(0, bisect_right(changes, time, key=lambda change: change[0]) - 1)
+        return min(height for _, height in changes[first:]) if host.honest else 0
+
+    def _check_warning(self, world: World, host: Host, note: str) -> None:
+        """Report a warning that lasts although all nodes run, are linked and have one head."""
+        now, hosts = world.kernel.now, world.hosts
+        is_linked = all(world.network.is_up(host.index, other.index) for other in hosts if other is not host)
+        is_healed = self._quiet_from is not None and now >= self._quiet_from and is_linked
+        if not is_healed or len({self.view_of(other).head.hash for other in hosts}) > 1:
+            self._warns_since.pop(host.index, None)
+        elif now - self._warns_since.setdefault(host.index, now) >= HEALED_AFTER:
+            self.report(world, host.index, f"on a whole network, it has said for {HEALED_AFTER // SECOND} s: {note}")
+
+
+def _is_in_flight(node: Node, old_finals: dict[bytes, int]) -> bool:
+    """Return whether the node's next block was final at less than a quorum of the validators that decide it."""
+    seats, quorum = seats_and_quorum(node.engine)
+    return sum(weight for voter, weight in seats.items() if old_finals.get(voter, 0) > node.chain.head.number) < quorum
