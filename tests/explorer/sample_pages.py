@@ -12,11 +12,14 @@ from rpc_world import CHAIN_ID, FakeBackend, serve
 
 from raclette.chain.genesis import Genesis, even_alloc, sample_key
 from raclette.chain.transaction import sign_transaction
+from raclette.dev.accounts import derive_keys
 from raclette.dev.chain import DevChain
 from raclette.dev.rpc_table import Plan, make_genesis
 from raclette.explorer import Explorer
 from raclette.ledgers.community.treasury.actions import RESERVE, encode_action
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, Change, format_subject
+from raclette.primitives import rlp
+from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.http.site import PageRequest
@@ -40,6 +43,15 @@ def pay_in_vain(world):
     return world.send(to=REVERTS, value=hex(5 * 10**18), gas="0x10000")
 
 
+def authorization(account, delegate=REVERTS, *, nonce=0, chain_id=0):
+    """Return an EIP-7702 authorization in JSON, signed by the development chain's account of this number."""
+    fields = [rlp.int_to_bytes(chain_id), bytes.fromhex(delegate[2:]), rlp.int_to_bytes(nonce)]
+    key = derive_keys(Plan().phrase, account + 1)[account]
+    r, s, parity = key.sign_recoverable(keccak256(b"\x05" + rlp.encode(fields)))
+    numbers = {"chainId": chain_id, "nonce": nonce, "yParity": parity, "r": r, "s": s}
+    return {"address": delegate} | {name: hex(number) for name, number in numbers.items()}
+
+
 def development_pages(world, *, extreme):
     """Fill a development chain, and return its URLs by kind of page."""
     ann, ben, cem, dee = world.accounts[:4]
@@ -53,6 +65,8 @@ def development_pages(world, *, extreme):
     call(world, vault, vault_abi, "deposit", value=hex(25 * 10**17))
     moved = call(world, token, abi, "transfer", cem, 12_345_678 * 10**12)
     failed = call(world, token, abi, "transfer", cem, 10**22, gas="0x30000")
+    signed = [authorization(5), authorization(5), authorization(6, "0x" + "00" * 20)]
+    delegating = call(world, token, abi, "transfer", cem, 10**22, gas="0x30000", authorizationList=signed)
     block = int(pay_in_vain(world)["blockNumber"], 16)
     world.send(to=dee, value=hex(199 * 10**12))
     world.ask("evm_setAutomine", False)
@@ -64,6 +78,8 @@ def development_pages(world, *, extreme):
         "tx": f"tx/{paid}",
         "tx-token": f"tx/{moved}",
         "tx-failed": f"tx/{failed}",
+        "tx-delegating": f"tx/{delegating}",
+        "address-delegated": f"address/{world.accounts[5]}",
         "tx-pending": f"tx/{pending}",
         "address": f"address/{ann}",
         "token": f"token/{other if extreme else token}?function=totalSupply()",

@@ -57,6 +57,7 @@ class Change(NamedTuple):
     is_new: bool
     slots: list[tuple[str, str, str]]
     more: int
+    has_new_code: bool = False
 
 
 def values_of(named: Decoded) -> list[NamedValue]:
@@ -135,6 +136,7 @@ def _change(address: str, before: Mapping[str, Any] | None, after: Mapping[str, 
         before is None,
         [(slot, _word(old, slot), _word(after, slot)) for slot in sorted(slots)[:SLOTS_MAX]],
         max(0, len(slots) - SLOTS_MAX),
+        has_new_code="code" in after,
     )
 
 

@@ -13,7 +13,7 @@ from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.reader import Reader
 from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_stories import SELECTOR_BYTES, call_of, is_for_reserve, story_of
-from raclette.explorer.transaction_summaries import AccountRef, Coins, Story, Tokens, is_letter
+from raclette.explorer.transaction_summaries import AccountRef, Coins, Story, Tokens, is_letter, only_authorizes
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.coins.transaction import Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
@@ -90,6 +90,8 @@ async def _method(reader: Reader, transaction: Transaction) -> str:
         return _PARTS[detail.to]
     if is_letter(transaction):
         return "Message"
+    if only_authorizes(detail):
+        return "Authorization"
     if len(detail.data) < SELECTOR_BYTES:
         return "Payment"
     asked = await call_of(reader, detail)

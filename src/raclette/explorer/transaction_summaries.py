@@ -162,6 +162,11 @@ def is_letter(transaction: Transaction) -> bool:
     return isinstance(transaction.detail, EthereumTransaction) and is_sealed(transaction.detail.data)
 
 
+def only_authorizes(detail: EthereumTransaction) -> bool:
+    """Return whether the transaction carries EIP-7702 authorizations, and neither money nor call data."""
+    return bool(detail.authorizations) and not detail.value and not detail.data
+
+
 def letter_bytes(transaction: Transaction) -> int:
     """Return the plaintext length of an encrypted message."""
     return len(transaction.detail.data) - MEMO_OVERHEAD_BYTES
@@ -188,6 +193,9 @@ def _tell_ethereum(
     if is_sealed(detail.data):
         letter: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
         return (*payment, ", with an encrypted message") if detail.value else letter
+    if only_authorizes(detail):
+        carried = "an authorization" if len(detail.authorizations) == 1 else "authorizations"
+        return (f" sent {carried} to set or revoke an account's delegate",)
     if not detail.data:
         return payment
     if asked is not None and token is not None and not detail.value:

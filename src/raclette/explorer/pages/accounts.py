@@ -13,6 +13,7 @@ from raclette.explorer.rendering import PageContent
 from raclette.ledgers.coins.limits import OUTPUTS_SHOWN_MAX
 from raclette.ledgers.evm.abi import Entry, decode, encode
 from raclette.ledgers.evm.abi.typed import values_of
+from raclette.ledgers.evm.addresses import delegate_of
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
 from raclette.primitives.keys import checksum_address
@@ -65,11 +66,12 @@ async def show(reader: Reader, name: str) -> PageContent:
             raise _no_account(name)
         return show_meanings(name, meanings)
     code = reader.code(address)
+    delegate = delegate_of(code)
     known = await reader.contract(address) if code else None
     token = await reader.token(address) if code else None
     history = await gather(reader, address, is_contract=bool(code))
     profile = await reader.kept.tokens.profile(reader.context, address) if token or history["has_transfers"] else None
-    called, kind = reader.name(address), "Token" if profile else "Contract" if code else "Account"
+    called, kind = reader.name(address), "Token" if profile else "Contract" if code and not delegate else "Account"
     values = {
         "address": address,
         "name": called,
@@ -79,7 +81,8 @@ async def show(reader: Reader, name: str) -> PageContent:
         "registered": reader.registered_name(address),
         "balance": reader.ask("balance", address) or 0,
         "nonce": reader.ask("nonce", address),
-        "code": code,
+        "code": b"" if delegate else code,
+        "delegate": delegate,
         "pieces": _pieces(reader, address),
         "contract": known,
         "token": profile,

@@ -8,6 +8,7 @@ import orjson
 from raclette.chain.address_index import END, Place
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
+from raclette.explorer.authorizations import read_authorizations
 from raclette.explorer.decoding import Call, Change, NamedValue, read_calls, read_changes, read_event, values_of
 from raclette.explorer.history import read_cursor, read_transfer
 from raclette.explorer.reader import NotFound, Reader, as_bytes
@@ -92,6 +93,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     outcome = None if where is None else await _outcome(reader, where, transaction)
     asked = None if detail is None else await call_of(reader, detail)
     ran = None if outcome is None else outcome["ran"]
+    may_replay = outcome is not None and (outcome["is_early"] or "inside" in reader.visit.query)
     values = {
         "transaction": transaction,
         "detail": detail,
@@ -106,6 +108,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "unrecorded": UNRECORDED,
         "is_final": where is not None and where.header.number <= reader.view.finalized.number,
         "outcome": outcome,
+        "authorizations": await read_authorizations(reader, transaction, replay=may_replay),
         "inside": await _inside(reader, transaction, outcome),
     }
     return PageContent("transaction.html", "Transaction", values)

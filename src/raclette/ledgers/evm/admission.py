@@ -7,7 +7,7 @@ Source: Ethereum Yellow Paper, 6.2, and the EIPs named.
 
 from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.addresses import delegate_of
-from raclette.ledgers.evm.contract import AccountRecord, Environment, Message, Refusal
+from raclette.ledgers.evm.contract import AccountRecord, Authorization, Environment, Message, Refusal
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.schedule import (
     GAS_ACCESS_ADDRESS,
@@ -128,3 +128,21 @@ def explain(reason: str, message: Message, fork: Fork, code_max: int = 0) -> str
         NOT_PERMITTED: explain_refusal(message.sender, DEPLOY),
     }
     return words.get(reason, reason)
+
+
+def authorization_flaw(authorization: Authorization, chain_id: int) -> str | None:
+    """Return in words why this chain skips an authorization (EIP-7702) in every state, or None."""
+    if authorization.authority is None:
+        return "its signature is invalid"
+    if authorization.chain_id not in (0, chain_id):
+        return "it is signed for another chain"
+    return "its nonce is too large" if authorization.nonce > NONCE_MAX else None
+
+
+def authority_obstacle(authorization: Authorization, nonce: int, code: bytes) -> str | None:
+    """Return in words why an authorization is skipped if its signer's account has this nonce and code, or None."""
+    if code and delegate_of(code) is None:
+        return "the account is a contract"
+    if nonce != authorization.nonce:
+        return f"it is signed for nonce {authorization.nonce}, and the account's nonce was {nonce}"
+    return None

@@ -43,6 +43,11 @@ class Authorization(NamedTuple):
     nonce: int
     authority: bytes | None
 
+    @property
+    def is_revocation(self) -> bool:
+        """Whether it names the zero address, which ends a delegation."""
+        return not any(self.address)
+
 
 class _Message(NamedTuple):
     sender: bytes

@@ -2,9 +2,16 @@
 
 from collections.abc import Mapping
 
-from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.addresses import DELEGATION, created_address, delegate_of
-from raclette.ledgers.evm.admission import blob_gas, flaw, floor_gas, intrinsic_gas, obstacle
+from raclette.ledgers.evm.admission import (
+    authority_obstacle,
+    authorization_flaw,
+    blob_gas,
+    flaw,
+    floor_gas,
+    intrinsic_gas,
+    obstacle,
+)
 from raclette.ledgers.evm.contract import (
     INTERRUPTED,
     Authorization,
@@ -178,16 +185,16 @@ class PlainMachine:
 
     def _authorize(self, authorization: Authorization) -> None:
         """Apply an authorization if valid (EIP-7702). It persists even if the transaction fails."""
-        world, (chain_id, address, nonce, authority) = self._world, authorization
-        if chain_id not in (0, self._environment.chain_id) or nonce > NONCE_MAX or authority is None:
+        world, (_, address, nonce, authority) = self._world, authorization
+        if authority is None or authorization_flaw(authorization, self._environment.chain_id):
             return
         world.warm[authority] = True
         code = world.code(authority).raw
-        if (code and delegate_of(code) is None) or world.account(authority).nonce != nonce:
+        if authority_obstacle(authorization, world.account(authority).nonce, code):
             return
         if world.accounts[authority] is not None:
             world.refund += REFUND_AUTHORIZATION
-        world.change(authority, nonce=nonce + 1, code=DELEGATION + address if any(address) else b"")
+        world.change(authority, nonce=nonce + 1, code=b"" if authorization.is_revocation else DELEGATION + address)
 
     def _call(self, message: Message, price: int) -> CallResult:
         """Execute the outermost call or creation."""
