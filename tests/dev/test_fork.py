@@ -486,3 +486,19 @@ def test_fork_of_an_old_block_uses_the_hard_fork_of_its_time(between, tmp_path):
     assert fork.send(to=SOMEBODY, gasPrice="0x0")["status"] == "0x0"
     assert fork.ask("eth_getBlockByNumber", "latest", False)["baseFeePerGas"] == "0x0"
     fork.close()
+
+
+@pytest.mark.parametrize("later_fields", [{}, {"blockAccessListHash": "0x" + "5d" * 32, "slotNumber": "0x1"}])
+def test_fork_warns_of_a_block_with_newer_rules(later_fields, between, tmp_path):
+    word = "0x" + "5b" * 32
+    block = {"number": "0x10", "hash": word, "parentHash": word, "timestamp": "0x607f0000", **later_fields}
+    block |= {"gasUsed": "0x0", "gasLimit": "0xe4e1c0", "miner": "0x" + "5c" * 20}
+    known = {"eth_chainId": hex(11_155_111), "eth_getBlockByNumber": block, "eth_getCode": "0x"}
+    between.trouble = lambda calls: (
+        200,
+        {},
+        [{"id": i, "result": known.get(each["method"], "0x0")} for i, each in enumerate(calls)],
+    )
+    warnings = []
+    continued(between.url, tmp_path / "memory.db", told=warnings).close()
+    assert any("Amsterdam" in line and "Osaka" in line for line in warnings) == bool(later_fields)

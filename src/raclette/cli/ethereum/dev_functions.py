@@ -1,4 +1,4 @@
-"""Names of the contract functions that transactions on `raclette dev` call, from the files that its explorer reads."""
+"""The ABIs of the contracts that transactions on `raclette dev` call, from the files that its explorer reads."""
 
 import threading
 from collections.abc import Iterable, Sequence
@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from raclette.explorer.known_contracts import ArtifactIndex
+    from raclette.ledgers.evm.abi import Interface
 
 
 class FunctionNames:
-    """Lookup of functions in compiler artifacts, else in the standard token ABI. Thread-safe; loaded on first use."""
+    """Lookup of functions and errors in compiler artifacts, else in the token ABI. Thread-safe; loads on first use."""
 
     def __init__(self, folders: Sequence[Path] = (), keep_in: Path | None = None) -> None:
         """Take the folders of artifacts, and the one in which the explorer keeps verified uploads."""
@@ -18,16 +19,15 @@ class FunctionNames:
         self._index: ArtifactIndex | None = None
         self._lock = threading.Lock()
 
-    def of(self, calls: Iterable[tuple[bytes, bytes]]) -> list[str]:
-        """Return the function's name, or "", for each pair of contract code and call data. May search the disk."""
-        return [self._name(code, data) if code and data else "" for code, data in calls]
+    def of(self, codes: Iterable[bytes]) -> "list[Interface | None]":
+        """Return the ABI for each contract code, and None for empty code. May search the disk."""
+        return [self._interface(code) if code else None for code in codes]
 
-    def _name(self, code: bytes, data: bytes) -> str:
+    def _interface(self, code: bytes) -> "Interface":
         from raclette.explorer.known_contracts import ArtifactIndex
         from raclette.explorer.tokens import STANDARD
 
         with self._lock:
             self._index = self._index or ArtifactIndex(self._folders, self._keep_in)
             known = self._index.find(code)
-        asked = (known.interface if known else STANDARD).asked(data)
-        return asked.entry.name if asked else ""
+        return known.interface if known else STANDARD

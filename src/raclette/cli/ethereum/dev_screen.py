@@ -16,6 +16,7 @@ from raclette.cli.output import console, print_json, readable
 from raclette.dev.chain import DevChain, Mined
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.plan import keys_of
+from raclette.ledgers.evm.abi import Interface
 from raclette.ledgers.evm.contract import Result
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.keys import checksum_address
@@ -43,14 +44,19 @@ class Screen:
         self._functions = functions or FunctionNames()
         # Returns the contract code at an address, on the head's state.
         self.code_at: Callable[[bytes], bytes] = lambda address: b""
-        # Blocks to print, with the contract code and call data of each transaction.
-        self._waiting: list[tuple[Mined, list[tuple[bytes, bytes]]]] = []
+        # Blocks to print, with the code of the contract that each transaction calls.
+        self._waiting: list[tuple[Mined, list[bytes]]] = []
         self._trouble = ""
+        # Programs expect the event "ready" in the first line of JSON, so earlier warnings wait for it.
+        self._is_ready = False
+        self._early_warnings: list[dict[str, str]] = []
 
     def begin(self, chain: DevChain, url: str, block_time: float | None) -> None:
         """Announce that the chain is ready."""
+        self._is_ready = True
         if self._json:
-            print_json(described(chain, url))
+            for event in (described(chain, url), *self._early_warnings):
+                print_json(event)
         else:
             how_to_use(chain, url, block_time)
 
@@ -64,20 +70,23 @@ class Screen:
         if not self._waiting:
             asyncio.get_running_loop().call_later(PRINT_S, self._print_soon)
         details = [transaction.detail for transaction in mined.executed.transactions]
-        calls = [(self.code_at(one.to) if one.to and one.data else b"", one.data) for one in details]
-        self._waiting.append((mined, calls))
+        codes = [
+            self.code_at(detail.to) if detail.to and (detail.data or result.error) else b""
+            for detail, result in zip(details, mined.results, strict=True)
+        ]
+        self._waiting.append((mined, codes))
 
     def _print_soon(self) -> None:
         """Search the contracts' artifacts in a thread, so that RPC goes on meanwhile; then print."""
-        contracts = {code: data for _, calls in self._waiting for code, data in calls if code}
-        search = asyncio.get_running_loop().run_in_executor(None, self._functions.of, contracts.items())
+        contracts = {code for _, codes in self._waiting for code in codes}
+        search = asyncio.get_running_loop().run_in_executor(None, self._functions.of, contracts)
         search.add_done_callback(lambda _: self.catch_up())
 
     def catch_up(self) -> None:
         """Print the buffered lines."""
         if self._waiting:
             blocks, self._waiting = self._waiting, []
-            lines = [part for mined, calls in blocks for part in shown(mined, self._functions.of(calls))]
+            lines = [part for mined, codes in blocks for part in shown(mined, self._functions.of(codes))]
             console.print(Segments(lines), soft_wrap=True, end="")
 
     def words(self, lines: Sequence[str]) -> None:
@@ -96,7 +105,11 @@ class Screen:
         self._trouble = line
         self.catch_up()
         if self._json:
-            print_json({"event": "trouble", "message": line})
+            event = {"event": "trouble", "message": line}
+            if self._is_ready:
+                print_json(event)
+            else:
+                self._early_warnings.append(event)
         else:
             console.print(Text(readable(line), style="yellow"), soft_wrap=True)
 
@@ -186,8 +199,8 @@ def told(mined: Mined) -> dict[str, Any]:
     }
 
 
-def shown(mined: Mined, functions: Sequence[str] = ()) -> Iterator[Segment]:
-    """Yield a block's text lines. `functions` has the name of what each transaction calls, or ""."""
+def shown(mined: Mined, interfaces: Sequence[Interface | None] = ()) -> Iterator[Segment]:
+    """Yield a block's text lines. `interfaces` has the ABI of the contract that each transaction calls, or None."""
     header = mined.executed.header
     count = len(mined.executed.transactions)
     what = f"{count} transaction{'' if count == 1 else 's'}, {header.gas_used:,} gas" if count else "empty"
@@ -195,12 +208,14 @@ def shown(mined: Mined, functions: Sequence[str] = ()) -> Iterator[Segment]:
     yield Segment(f"block {header.number}", _NUMBER)
     yield Segment(f"  {clock}  {what}\n")
     said = mined.said or [()] * count
-    rows = zip(mined.executed.transactions, mined.results, said, functions or [""] * count, strict=True)
-    for transaction, result, lines, function in rows:
+    rows = zip(mined.executed.transactions, mined.results, said, interfaces or [None] * count, strict=True)
+    for transaction, result, lines, interface in rows:
+        call = interface.asked(transaction.detail.data) if interface else None
+        function = call.entry.name if call else ""
         yield Segment(f"  {hex_data(transaction.hash[:4])}…  {what_it_does(transaction, result, function)}\n")
         for text in lines:
             yield Segment(f"{_INDENT}{readable(text)}\n", _SAID)
-        if (failure := why_failed(result)) is not None:
+        if (failure := why_failed(result, interface)) is not None:
             yield Segment(f"{_INDENT}{readable(failure)}\n", _WRONG)
 
 
@@ -217,13 +232,16 @@ def what_it_does(transaction: Transaction, result: Result, function: str = "") -
     return f"calls {called} of {_short(detail.to)}{value and ' with ' + value}, {gas}"
 
 
-def why_failed(result: Result) -> str | None:
-    """Return the failure reason, or the selector of a custom error; None on success."""
+def why_failed(result: Result, interface: Interface | None = None) -> str | None:
+    """Return the failure reason, or the selector of a custom error that `interface` lacks; None on success."""
     if result.error is None:
         return None
     said = str(failure_of(result))
     is_silent = result.error == "revert" and ":" not in said and result.output
-    return f"{said}: error {hex_data(result.output[:4])}" if is_silent else said
+    if not is_silent:
+        return said
+    decoded = interface.reason(result.output) if interface else None
+    return f"{said}: {decoded}" if decoded else f"{said}: error {hex_data(result.output[:4])}"
 
 
 def _short(address: bytes) -> str:

@@ -21,6 +21,8 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.keys import parse_address
 
 TAGS = ("latest", "safe", "finalized", "earliest")
+# Header fields of the fork after Osaka. Source: EIP-7928 and EIP-7843.
+_AMSTERDAM_FIELDS = ("blockAccessListHash", "slotNumber")
 # Contracts of an old block expect the rules of its time. Source: ethereum/execution-specs, network upgrades.
 _MAINNET = timetable_of(
     {
@@ -71,7 +73,13 @@ async def begin(
     rules = _MAINNET.at(place.number + 1, timestamp) if place.chain_id == 1 else NEWEST
     plan = replace(plan, chain_id=plan.chain_id or place.chain_id, hardfork=plan.hardfork or rules.name.lower())
     genesis = make_genesis(replace(plan, timestamp=timestamp))
-    most = GAS_LIMIT_MAX if timetable_of(plan.hardfork).forks[0] >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
+    chosen_fork = timetable_of(plan.hardfork).forks[0]
+    if any(found.get(name) is not None for name in _AMSTERDAM_FIELDS):
+        tell(
+            f"Block {place.number} has the header of the hard fork Amsterdam, which Raclette does not support. This "
+            f"chain runs the rules of {chosen_fork.name.title()}, so gas costs can differ and newer opcodes fail."
+        )
+    most = GAS_LIMIT_MAX if chosen_fork >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
     coinbase = node.data(node.field(found, "miner"), ADDRESS_BYTES)
     base_fee = quantity("baseFeePerGas") if "baseFeePerGas" in found else 0
     genesis = replace(

@@ -74,7 +74,7 @@ class ForkSchedule:
 def timetable_of(said: Any) -> ForkSchedule:
     """Parse a fork name (in any case) or geth's keys. Raises ConfigError."""
     if not isinstance(said, Mapping):
-        return ForkSchedule({_fork_called(said): (0, 0)})
+        return ForkSchedule({fork_called(said, "config.ledger.fork"): (0, 0)})
     said = respelled(said, _BEGINS)
     places = {key: quantity(said[key], f"config.{key}") for key in _BEGINS if said.get(key) is not None}
     for key in said:
@@ -97,9 +97,10 @@ def timetable_of(said: Any) -> ForkSchedule:
     return ForkSchedule(begins)
 
 
-def _fork_called(name: Any) -> Fork:
+def fork_called(name: Any, setting: str) -> Fork:
+    """Return the fork of this name, in any case. Raises ConfigError, which names the `setting` that has the name."""
     known = {fork.name.lower(): fork for fork in Fork}
     plain = str(name).strip().lower()
     if plain not in known:
-        raise ConfigError(f"config.ledger.fork is {name!r}; {did_you_mean(plain, known)}accepted: {', '.join(known)}")
+        raise ConfigError(f"{setting} is {name!r}; {did_you_mean(plain, known)}accepted: {', '.join(known)}")
     return known[plain]
