@@ -120,3 +120,26 @@ def test_a_payable_function_takes_an_amount_of_coins(world):
     assert f'data-value="{15 * 10**17:#x}"' in page.text
     assert "deposit() --send --value 1.5" in page.text.replace("&#39;", "")
     assert "'much' is not an amount" in words(world.visit(f"/account/{address}?function=deposit()&amount=much"))
+
+
+def upload(world, address, *files):
+    parts = [("files", file) for file in files]
+    return world._client.post("/explorer/contracts", data={"back": f"address/{address}"}, files=parts)
+
+
+@pytest.mark.slow
+def test_upload_of_another_contract_is_refused_with_the_reason(world):
+    answer = upload(world, world.token, ("Seven.json", json.dumps(ARTIFACT)))
+    assert answer.status_code == 400
+    assert "No contract in Seven.json matches the code" in words(answer)
+
+
+@pytest.mark.slow
+def test_sources_are_added_later_together_with_their_artifact(world):
+    address = world.send(data="0x" + CREATION.hex())["contractAddress"]
+    artifact, source = ("Seven.json", json.dumps(ARTIFACT)), ("Seven.sol", SOURCE)
+    upload(world, address, artifact)
+    assert "together with" in words(upload(world, address, source))
+    upload(world, address, artifact, source)
+    world._client.cookies.clear()
+    assert "seven, always" in words(world.visit(f"/address/{address}"))

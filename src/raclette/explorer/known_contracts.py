@@ -15,8 +15,8 @@ from time import monotonic
 from typing import NamedTuple
 
 from raclette.ledgers.evm.abi import Interface
-from raclette.ledgers.evm.compiled import Compiled, contracts_in
-from raclette.ledgers.evm.contracts import NAMES, contract_called, is_made_by
+from raclette.ledgers.evm.compiled import Compiled, bundled, contracts_in
+from raclette.ledgers.evm.contracts import NAMES
 from raclette.ledgers.evm.metadata import is_noted_in, named_in, proven_sources
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.hashing import keccak256
@@ -61,7 +61,7 @@ class ArtifactIndex:
         """Search `folders` and `keep`. Verified uploads are saved in `keep`; the operator may add files there."""
         self._folders = (*folders, keep) if keep else tuple(folders)
         self._keep_in = keep
-        self._ours = [_ours(name) for name in NAMES]
+        self._ours = [bundled(name) for name in NAMES]
         self._proven: list[Compiled] = []
         # Parsed files by path.
         self._files: dict[str, _File] = {}
@@ -91,7 +91,7 @@ class ArtifactIndex:
         files = list(self._in_folders())
         trusted = [one for file in files if not file.size for one in file.contracts]
         shown = [*self._proven, *(one for file in files if file.size for one in file.contracts)]
-        fitting = next((one for one in (*trusted, *self._ours) if is_made_by(one.code, code)), None)
+        fitting = next((one for one in (*trusted, *self._ours) if one.runtime.matches(code)), None)
         if fitting is not None and any(fitting is one for one in self._ours):
             return KnownContract(fitting.name, fitting.interface, dict(fitting.sources))
         proven = prove(code, (*trusted, *shown))
@@ -103,7 +103,10 @@ class ArtifactIndex:
         """Publish the parts of an upload that the contract's code verifies."""
         known = prove(code, shown)
         metadata = next((one.metadata for one in shown if one.metadata and is_noted_in(code, one.metadata)), "")
-        if known is None or self.find(code) not in (None, known):
+        if known is None:
+            return
+        published = self.find(code)
+        if published is not None and known.sources.keys() <= published.sources.keys():
             return
         found = Compiled(known.name, b"\0", known.interface, metadata, known.sources)
         self._proven.append(found)
@@ -213,11 +216,6 @@ def _read(path: str, changed: int, shown_bytes_max: int) -> _File:
     except (ConfigError, Misuse):
         return _File(changed, 0, [])
     return _File(changed, size if is_shown else 0, found)
-
-
-def _ours(name: str) -> Compiled:
-    ours = contract_called(name)
-    return Compiled(name, ours.code, ours.interface, sources={f"{name}.sol": ours.source})
 
 
 def sources_of(code: bytes, files: Sequence[Compiled]) -> Mapping[str, str]:

@@ -13,7 +13,6 @@ import orjson
 
 from raclette.explorer.known_contracts import KnownContract, printable, sources_of
 from raclette.ledgers.evm.compiled import Compiled
-from raclette.ledgers.evm.contracts import is_made_by
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
@@ -65,7 +64,7 @@ class Visitors:
         """Return this visitor's upload that matches the code, or None."""
         shown = self._shown.get(visitor)
         contracts = shown.contracts if shown else ()
-        fitting = next((one for one in reversed(contracts) if is_made_by(one.code, code)), None)
+        fitting = next((one for one in reversed(contracts) if one.runtime.matches(code)), None)
         if fitting is None:
             return None
         return KnownContract(printable(fitting.name), fitting.interface, dict(sources_of(code, contracts)))
@@ -77,4 +76,4 @@ def _size(one: Compiled) -> int:
     if abi > ABI_BYTES_MAX:
         raise ConfigError(f"{one.name[:40]} has an ABI of {abi} bytes; accepted: {ABI_BYTES_MAX}")
     texts = len(one.metadata) + sum(len(name) + len(text) for name, text in one.sources.items())
-    return _CONTRACT_BYTES + len(one.code) + _LETTER_BYTES * texts + _ABI_FACTOR * abi
+    return _CONTRACT_BYTES + len(one.code) + len(one.runtime.template) + _LETTER_BYTES * texts + _ABI_FACTOR * abi

@@ -288,7 +288,7 @@ def _find(
 ) -> Compiled:
     """Resolve `what` to a compiled contract. Raises ConfigError."""
     if isinstance(what, Mapping):
-        compiled = contracts_in(json.dumps(what), "the object")
+        compiled = [one for one in contracts_in(json.dumps(what), "the object") if one.code]
         if len(compiled) != 1:
             raise ConfigError(f"the object has {len(compiled)} contracts; accepted: one, with its `abi` and `bytecode`")
         return compiled[0]

@@ -10,7 +10,6 @@ from raclette.ledgers.evm.abi import Entry, Interface, Value, decode
 from raclette.ledgers.evm.abi.typed import plain_value, shown_value
 from raclette.ledgers.evm.compiled import Compiled
 from raclette.ledgers.evm.contract import Log
-from raclette.ledgers.evm.contracts import is_made_by
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import checksum_address
@@ -46,7 +45,7 @@ class TracePrinter:
         self._said: dict[str, str] = {}
         self._known = {address: _Who(name) for address, name in names.items()}
         for address, code in codes.items():
-            self._meet(address, next((each for each in contracts if is_made_by(each.code, _bytes(code))), None))
+            self._meet(address, next((each for each in contracts if each.runtime.matches(_bytes(code))), None))
 
     def _meet(self, address: str, contract: Compiled | None) -> None:
         """Name a contract; the second instance of Token becomes Token-2."""
@@ -85,7 +84,7 @@ class TracePrinter:
         return f"{told} failed: {call['error']}" + (f": {reason}" if reason else "")
 
     def _creation(self, call: dict[str, Any], data: bytes) -> str:
-        made = next((each for each in self._contracts if data.startswith(each.code)), None)
+        made = next((each for each in self._contracts if each.code and data.startswith(each.code)), None)
         name = "a contract" if made is None else made.name
         values = "" if made is None else self._group(made.interface.constructor.inputs, data[len(made.code) :])
         return f"{self._name(call['from'])} creates {name}({values}) at {self._name(call.get('to'))}"

@@ -5,7 +5,7 @@ from functools import partial
 
 from raclette.chain.address_index import CREATED
 from raclette.explorer.history import subjects
-from raclette.explorer.known_contracts import read_shown
+from raclette.explorer.known_contracts import printable, prove, read_shown
 from raclette.explorer.reader import NotFound, Reader, as_bytes
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.uploads import read_form
@@ -30,7 +30,7 @@ async def take(reader: Reader) -> PageContent:
         address = as_bytes(form.fields.get("back", "").rpartition("/")[2], 20)
         code = reader.code(address) if address else b""
         client, kept = reader.context.client, reader.kept
-        shown = await reader.context.lookup.run_throttled(client, partial(_read, form.files))
+        shown = await reader.context.lookup.run_throttled(client, partial(_read, form.files, code))
         visitor = kept.visitors.show(reader.visit.visitor, client, shown)
         if code:
             await reader.context.lookup.run_throttled(client, partial(kept.artifacts.keep, code, shown))
@@ -39,5 +39,15 @@ async def take(reader: Reader) -> PageContent:
     return PageContent("", moved=f"address/0x{address.hex()}" if address else "", visitor=visitor)
 
 
-def _read(files: Sequence[tuple[str, bytes]]) -> list[Compiled]:
-    return [found for name, content in files for found in read_shown(decode(content), name)]
+def _read(files: Sequence[tuple[str, bytes]], code: bytes) -> list[Compiled]:
+    """Parse the files. Raises ConfigError, also if the page's contract has `code` and no file belongs to it."""
+    uploads = [found for name, content in files for found in read_shown(decode(content), name)]
+    if not code or any(one.runtime.matches(code) for one in uploads) or prove(code, uploads):
+        return uploads
+    if not any(one.runtime.template for one in uploads):
+        raise ConfigError("Sources alone cannot be checked. Go back, and choose them together with the compiled file")
+    names = ", ".join(printable(name) for name, _ in files)
+    raise ConfigError(
+        f"No contract in {names} matches the code at this address. Go back, and choose the compiled file of the build "
+        "that was deployed: other sources, compiler versions or settings give other code"
+    )

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from raclette.ledgers.evm.abi import Interface
 from raclette.ledgers.evm.compiler_output import ParsedContract, contracts_of, read_contracts
 from raclette.ledgers.evm.contracts import NAMES, contract_called
+from raclette.ledgers.evm.runtime_code import RuntimePattern, parse_unlinked
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.spelling import did_you_mean, parse_hex
 from raclette.primitives.text import TextError, parse_json
@@ -20,13 +21,17 @@ _HERE = Path()
 
 
 class Compiled(NamedTuple):
-    """A contract's creation `code` and interface, with the compiler's `metadata` and `sources` if available."""
+    """A contract's creation `code` and interface, with the compiler's `metadata` and `sources` if available.
+
+    `code` is empty if the file has none, or lacks a library's address. `runtime` recognises the deployed contract.
+    """
 
     name: str
     code: bytes
     interface: Interface
     metadata: str = ""
     sources: Mapping[str, str] = MappingProxyType({})
+    runtime: RuntimePattern = RuntimePattern()
 
 
 def compiled_in(what: str, folder: Path = _HERE) -> Compiled:
@@ -43,7 +48,9 @@ def compiled_in(what: str, folder: Path = _HERE) -> Compiled:
         names = ", ".join(one.name for one in found)
         raise ConfigError(f"{file}: {names} has no code: it is an interface, an abstract contract, or a failed build")
     chosen = _choose(with_code, name, file)
-    return Compiled(chosen.name, _code(chosen.code, file), _interface(chosen, file))
+    if "__" in chosen.code:
+        raise ConfigError(f"{file}: the code lacks the address of a library: link it first, as the compiler can")
+    return _compiled(chosen, file)
 
 
 def interface_in(what: str, folder: Path = _HERE) -> Compiled:
@@ -51,9 +58,20 @@ def interface_in(what: str, folder: Path = _HERE) -> Compiled:
     file, name = _split(what, folder)
     if not (folder / file).exists():
         return _known(what, file)
-    chosen = _choose(_read(folder, file), name, file)
-    code = b"" if "__" in chosen.code else _code(chosen.code, file)
-    return Compiled(chosen.name, code, _interface(chosen, file))
+    return _compiled(_choose(_read(folder, file), name, file), file)
+
+
+def _compiled(parsed: ParsedContract, file: str) -> Compiled:
+    code = b"" if "__" in parsed.code else _code(parsed.code, file)
+    runtime = RuntimePattern.of(parse_unlinked(parsed.code), parse_unlinked(parsed.runtime_code))
+    return Compiled(parsed.name, code, _interface(parsed, file), runtime=runtime)
+
+
+def bundled(name: str) -> Compiled:
+    """Return a bundled contract with its source. Raises Misuse for an unknown name."""
+    contract = contract_called(name)
+    sources = {f"{name}.sol": contract.source}
+    return Compiled(name, contract.code, contract.interface, sources=sources, runtime=RuntimePattern.of(contract.code))
 
 
 def file_of(what: str, folder: Path) -> Path:
@@ -73,8 +91,7 @@ def _split(what: str, folder: Path) -> tuple[str, str]:
 
 def _known(what: str, file: str) -> Compiled:
     if what in NAMES:
-        ours = contract_called(what)
-        return Compiled(ours.name, ours.code, ours.interface)
+        return bundled(what)
     hint = did_you_mean(what, NAMES)
     raise ConfigError(f"there is no file {file}; {hint}contracts that come with Raclette: {', '.join(NAMES)}")
 
@@ -107,7 +124,7 @@ def _interface(found: ParsedContract, file: str) -> Interface:
 
 
 def contracts_in(text: str, file: str) -> list[Compiled]:
-    """Return every deployable contract of a JSON file, with its metadata. Raises ConfigError."""
+    """Return every contract with code in a JSON file, linked or not, with its metadata. Raises ConfigError."""
     try:
         parsed = parse_json(text)
     except TextError as error:
@@ -115,10 +132,10 @@ def contracts_in(text: str, file: str) -> list[Compiled]:
     sources = _sources(parsed)
     found = []
     for one in contracts_of(parsed, PurePath(file).stem):
-        if one.code and "__" not in one.code:
+        if one.code:
             metadata = one.entry.get("rawMetadata") or one.entry.get("metadata") or ""
             metadata = metadata if isinstance(metadata, str) else ""
-            found.append(Compiled(one.name, _code(one.code, file), _interface(one, file), metadata, sources))
+            found.append(_compiled(one, file)._replace(metadata=metadata, sources=sources))
     return found
 
 
@@ -133,8 +150,6 @@ def _sources(parsed: Any) -> Mapping[str, str]:
 
 
 def _code(text: str, file: str) -> bytes:
-    if "__" in text:
-        raise ConfigError(f"{file}: the code lacks the address of a library: link it first, as the compiler can")
     try:
         return parse_hex("".join(text.split()))
     except ValueError as error:

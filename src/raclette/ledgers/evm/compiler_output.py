@@ -4,7 +4,7 @@ Supports solc (all versions), Vyper, Foundry, Hardhat, Truffle, Brownie, Ape, Re
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePath
 from typing import Any, NamedTuple
 
@@ -24,6 +24,16 @@ _PLACES = (
     ("deploymentBytecode", "bytecode"),
     ("deploymentBytecode",),
     ("code",),
+)
+# JSON paths of the runtime code.
+_RUNTIME_PLACES = (
+    ("deployedBytecode", "object"),
+    ("deployedBytecode",),
+    ("bin-runtime",),
+    ("bytecode_runtime",),
+    ("evm", "deployedBytecode", "object"),
+    ("data", "deployedBytecode", "object"),
+    ("runtimeBytecode", "bytecode"),
 )
 _SOLC_HEADING = re.compile(r"^=======\s*(.*?)\s*=======\s*$", re.MULTILINE)
 _SOLC_PART = re.compile(r"^(Binary|Contract JSON ABI):?\s*\n(.*)$", re.MULTILINE)
@@ -50,6 +60,11 @@ class ParsedContract(NamedTuple):
     def full_name(self) -> str:
         """Name with its source, which tells two contracts of one name apart."""
         return f"{self.source}:{self.name}" if self.source else self.name
+
+    @property
+    def runtime_code(self) -> str:
+        """Runtime code in the form of `code`; empty if the file has none."""
+        return _code_of(self.entry, _RUNTIME_PLACES)
 
 
 def read_contracts(text: str, name: str) -> list[ParsedContract]:
@@ -107,7 +122,7 @@ def _within(found: Any, name: str, source: str, depth: int = 0) -> Iterator[Pars
         return
     if "abi" in found:
         own = found.get("contractName") or (PurePath(name).stem if _is_file(name) else name)
-        yield ParsedContract(str(own), source, _code_of(found), _abi_of(found["abi"]), found)
+        yield ParsedContract(str(own), source, _code_of(found, _PLACES), _abi_of(found["abi"]), found)
         return
     for key, inner in found.items():
         path, _, last = key.rpartition(":")
@@ -119,8 +134,8 @@ def _is_file(name: str) -> bool:
     return name.endswith((".sol", ".vy", ".vyi", ".yul", ".json"))
 
 
-def _code_of(entry: Mapping[str, Any]) -> str:
-    for place in _PLACES:
+def _code_of(entry: Mapping[str, Any], places: Sequence[Sequence[str]]) -> str:
+    for place in places:
         value: Any = entry
         for key in place:
             value = value.get(key) if isinstance(value, dict) else None

@@ -10,14 +10,10 @@ from importlib.resources import files
 from typing import NamedTuple
 
 from raclette.ledgers.evm.abi import Interface
+from raclette.ledgers.evm.runtime_code import RuntimePattern
 from raclette.primitives.errors import Misuse
 
 NAMES = ("Token", "Exchange", "CarelessVault", "Robber", "Vault", "Multicall", "HashChain", "RayTracer", "Sieve")
-
-# Placeholders for values set at deployment. Source: Solidity's documentation, "Immutable" and "Call Protection For
-# Libraries".
-_IMMUTABLE = b"\x7f" + bytes(32)
-_LIBRARY = b"\x73" + bytes(20)
 
 
 class Contract(NamedTuple):
@@ -41,13 +37,5 @@ def contract_called(name: str) -> Contract:
 
 
 def is_made_by(creation: bytes, code: bytes) -> bool:
-    """Return whether `creation` ends with this runtime `code`, ignoring immutables and a library's own address."""
-    template = creation[-len(code) :]
-    if not len(creation) >= len(code) > len(creation) // 4:
-        return False
-    place = len(_LIBRARY) if template.startswith(_LIBRARY) and code[:1] == _LIBRARY[:1] else 0
-    while (gap := template.find(_IMMUTABLE, place)) >= 0:
-        if template[place : gap + 1] != code[place : gap + 1]:
-            return False
-        place = gap + len(_IMMUTABLE)
-    return template[place:] == code[place:]
+    """Return whether `creation` deploys this runtime `code`, ignoring immutables and a library's own address."""
+    return RuntimePattern.of(creation).matches(code)

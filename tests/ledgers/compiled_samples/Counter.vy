@@ -1,0 +1,1 @@
+count: public(uint256)

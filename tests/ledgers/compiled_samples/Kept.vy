@@ -1,0 +1,5 @@
+OWNER: public(immutable(address))
+
+@deploy
+def __init__():
+    OWNER = msg.sender
