@@ -26,6 +26,7 @@ def test_failed_transaction_names_the_delegation_that_stays(world):
     page = page_of(world, send(world, authorization(1), to=REVERTS)).lower()
     assert f"applied delegation of {owner} to {REVERTS}" in page
     assert "does not undo" in page
+    assert "tried to" not in page
     assert "nothing else changed" not in page
     assert "code changed" in page
     account = words(world.visit(f"/address/{owner}"))

@@ -13,7 +13,9 @@ from raclette.explorer.transaction_summaries import (
     Tokens,
     as_attempt,
     is_move,
+    only_authorizes,
     tell,
+    tell_authorizations,
     tell_treasury,
 )
 from raclette.ledgers.community.treasury.actions import RESERVE
@@ -39,6 +41,9 @@ async def story_of(reader: Reader, transaction: Transaction, outcome: Outcome | 
     if outcome and outcome.succeeded:
         is_told_as_move = any(isinstance(part, Tokens) for part in story)
         return _as_logged(story, transaction, asked, outcome) if asked and is_told_as_move else story
+    if outcome and isinstance(detail, EthereumTransaction) and only_authorizes(detail):
+        # A failed call does not undo authorizations, so they were more than an attempt.
+        return story[0], *tell_authorizations(detail), "; the transaction's call failed"
     return as_attempt(story, "tried to" if outcome else "submitted a transaction to")
 
 

@@ -167,6 +167,12 @@ def only_authorizes(detail: EthereumTransaction) -> bool:
     return bool(detail.authorizations) and not detail.value and not detail.data
 
 
+def tell_authorizations(detail: EthereumTransaction) -> Story:
+    """Summarise a transaction's authorizations, without its sender and without saying whether they were applied."""
+    carried = "an authorization" if len(detail.authorizations) == 1 else "authorizations"
+    return (f" sent {carried} to set or revoke an account's delegate",)
+
+
 def letter_bytes(transaction: Transaction) -> int:
     """Return the plaintext length of an encrypted message."""
     return len(transaction.detail.data) - MEMO_OVERHEAD_BYTES
@@ -194,8 +200,7 @@ def _tell_ethereum(
         letter: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
         return (*payment, ", with an encrypted message") if detail.value else letter
     if only_authorizes(detail):
-        carried = "an authorization" if len(detail.authorizations) == 1 else "authorizations"
-        return (f" sent {carried} to set or revoke an account's delegate",)
+        return tell_authorizations(detail)
     if not detail.data:
         return payment
     if asked is not None and token is not None and not detail.value:
