@@ -13,3 +13,10 @@ def test_work_chain_keeps_grains_waiting_until_their_block_is_checked():
     assert list(register.waiting()) == waiting
     chain.check(block)
     assert list(register.waiting()) == waiting[:-1]
+
+
+def test_work_chain_takes_a_grain_once_although_two_proposers_name_it():
+    genesis = Header(parent_hash=bytes(32), number=0, timestamp=0)
+    register = BlockRegistry(genesis, Work(blocks=2, items=16))
+    grain = next(register.waiting())
+    assert WorkChain(register, 1).build(genesis, Draft(1, transactions=(grain, grain))).transactions == (grain,)

@@ -203,7 +203,9 @@ class WorkChain(NoAccounts):
         if draft.transactions is None:
             body = body_of(first, min(register.work.room, register.work.arrived(register.now) - first))
         else:
-            new = (line for line in draft.transactions if register.are_new((line,), parent.number + 1))
+            # Several proposers can name the same grain; a ledger would execute it once.
+            named = dict.fromkeys(draft.transactions)
+            new = (line for line in named if register.are_new((line,), parent.number + 1))
             # Others wait on, as where a block's gas is used up.
             body = tuple(islice(new, register.work.grains if register.work.block_items else None))
             register.drafted.update(body)
