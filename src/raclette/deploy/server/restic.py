@@ -36,12 +36,19 @@ _INCOMPLETE = 3
 _INHERITED = ("PATH", "HOME", "TMPDIR")
 _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
 _REASON_LINES = 4
+# The limit of the small requests with which every task begins. Since 0.18, restic would silently retry an unreachable
+# storage for 15 minutes. Transfers have no limit, since they may be large and the link slow.
+_CONTACT_SECONDS = 20
 # restic's only sign that the storage has failed to list the snapshots: it prints none, and exits with 0.
 _NOT_LISTED = "could not load snapshots:"
 _LOCKED = (
     "the repository is already locked by another restic, which runs or was killed. Repeat the command in 30 minutes: "
     "a backup then removes the lock of a killed one"
 )
+
+
+class _NoAnswer(StoreRefused):
+    """The storage has not answered within the time limit."""
 
 
 class TransactionBlock(NamedTuple):
@@ -130,7 +137,9 @@ class Repository:
     def open_or_create(self) -> None:
         """Create the repository, unless it exists and has this password."""
         try:
-            self._run("cat", "config", "--no-lock")
+            self._run("cat", "config", "--no-lock", seconds=_CONTACT_SECONDS)
+        except _NoAnswer:
+            raise
         except StoreRefused as unopened:
             if "wrong password" in str(unopened):
                 raise StoreRefused(f"{unopened}; it exists, so set RESTIC_PASSWORD or name a new one") from None
@@ -158,9 +167,9 @@ class Repository:
             self._run("forget", "--prune", *(one.id for one in snapshots))
 
     def listing(self, seconds: int | None = None) -> Listing:
-        """List the snapshots. Wait for at most so many `seconds` for each of two answers."""
+        """List the snapshots. Once the storage has answered, wait for at most so many `seconds` to read them."""
         # Reading takes no lock, which a lost server may hold.
-        files = set(self._run("list", "snapshots", "--no-lock", seconds=seconds).split())
+        files = set(self._run("list", "snapshots", "--no-lock", seconds=_CONTACT_SECONDS).split())
         # restic leaves out a snapshot that it cannot read, without failing.
         read = json.loads(self._run("snapshots", "--json", "--no-lock", seconds=seconds)) or []
         dated = [(datetime.fromisoformat(one["time"]), one) for one in read]
@@ -170,7 +179,7 @@ class Repository:
 
     def locks(self) -> tuple[str, ...]:
         """Return the ids of the locks. A running restic gives its lock a new id every five minutes."""
-        return tuple(sorted(self._run("list", "locks", "--no-lock").split()))
+        return tuple(sorted(self._run("list", "locks", "--no-lock", seconds=_CONTACT_SECONDS).split()))
 
     def unlock(self) -> None:
         """Remove the locks that restic takes for stale. They include live ones of a machine with this host's name."""
@@ -187,8 +196,13 @@ class Repository:
     def _run(self, *arguments: str, output: int = subprocess.PIPE, seconds: int | None = None) -> str:
         try:
             done = self._execute(*arguments, output=output, seconds=seconds)
-        except subprocess.TimeoutExpired:
-            raise StoreRefused(f"repository {self.name}: no answer within {seconds} s") from None
+        except subprocess.TimeoutExpired as late:
+            # Even in text mode, the output before a timeout comes as bytes, except on Windows.
+            errors = late.stderr.decode(errors="replace") if isinstance(late.stderr, bytes) else late.stderr or ""
+            last = _reason(errors.strip().rpartition("\n")[2])
+            cause = f"; restic says: {last}" if last else ""
+            advice = "check the address, the network and the storage's server"
+            raise _NoAnswer(f"repository {self.name}: no answer within {seconds} s{cause}; {advice}") from None
         if done.returncode or _NOT_LISTED in done.stderr:
             raise self._failure(arguments[0], done)
         return done.stdout or ""
