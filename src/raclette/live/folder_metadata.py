@@ -94,7 +94,7 @@ def note_backup(database: Path) -> None:
     """Record that a backup of this database has just been completed."""
     with suppress(OSError):
         (database / BACKUP_FILE).unlink(missing_ok=True)  # one that root has left could not be written
-        (database / BACKUP_FILE).write_bytes(b"%d" % time.time())  # a copy of the folder may change the file's own date
+        write_file(database / BACKUP_FILE, b"%d" % time.time())  # a copy of the folder may change the file's own date
 
 
 def last_backup(database: Path) -> int:
