@@ -216,7 +216,7 @@ def test_peer_is_cleared_when_the_next_block_makes_its_transactions_possible(mon
     chain_id = cluster.genesis.chain_id
     funds = sign_transfer(sample_key(1), chain_id=chain_id, nonce=0, to=sample_key(7).address, value=10**18, fee=2)
     cluster.submit(0, funds)
-    cluster.run_until(lambda: node.chain.head.number == 1)
+    cluster.run_until(lambda: node.chain.head.number >= 1)
     assert node.penalties.score(peer) == 0
 
 

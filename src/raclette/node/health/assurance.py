@@ -63,10 +63,10 @@ class Assurance:
         for peer in list(self._unconfirmed):
             self._confirm(peer)
 
-    def gone(self, peer: bytes) -> None:
+    def gone(self, peer: bytes, *, is_validator: bool) -> None:
         """Forget a peer whose link has ended. What a validator has confirmed stays true, and is kept."""
         self._unconfirmed.pop(peer, None)
-        if peer not in self._port.engine.validators():
+        if not is_validator:
             self._confirmed.pop(peer, None)
 
     def _confirm(self, peer: bytes) -> None:
