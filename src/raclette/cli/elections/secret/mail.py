@@ -113,7 +113,7 @@ def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool
     sample, count = mailing.sample(), len(mailing.remaining())
     recipient = mailing.voters[mailing.remaining()[0]].member.email
     _tell(f"From: {mailing.sender}\nTo: {recipient}\nSubject: {sample.subject}\n\n{sample.text}\n")
-    _tell(f"to send: {count:,}; sent earlier, according to {mailing.journal.path}: {len(mailing.in_state(SENT)):,}")
+    _tell(f"to send: {count:,}; sent earlier, according to {mailing.journal.path}: {mailing.sent_earlier:,}")
     if test or not yes:
         mailing.send_test(server)
         _tell(f"a test with a dummy link was sent to {mailing.sender.email}")
@@ -131,11 +131,12 @@ def _report(mailing: Mailing, skipped: int, json: bool) -> None:
     """Print what was sent, and who still lacks a message."""
     members = {account: one.member for account, one in mailing.voters.items()}
     sent = [*mailing.noted.values()].count(SENT)
-    earlier, round_ = len(mailing.in_state(SENT)) - sent, mailing.journal.round
+    earlier, round_ = mailing.sent_earlier, mailing.journal.round
     result = {"election": mailing.status["id"], "round": round_, "journal": str(mailing.journal.path)}
     result |= {"sent": sent, "sent_earlier": earlier, "skipped": skipped}
     lines = [f"sent: {sent:,}; sent earlier: {earlier:,}; links skipped as used, removed or replaced: {skipped:,}"]
-    if round_ and earlier and not sent:
+    had_nothing_to_send = not (mailing.noted or mailing.remaining())
+    if round_ and earlier and had_nothing_to_send:
         lines.append(f"for a further reminder, use --round {round_ + 1}")
     lists = {
         "without_address": [account for account, one in members.items() if not messages.is_address(one.email)],

@@ -27,7 +27,7 @@ def local_end(seconds: int) -> str:
 
 @dataclass
 class Mailing:
-    """Mail to `voters`, the unused links by account. With `is_repeat`, earlier messages to them do not count."""
+    """Mail to `voters`, the unused links by account. With `is_repeat`, earlier messages exclude none of them."""
 
     voters: Mapping[str, Invitation]
     status: Mapping[str, Any]
@@ -38,6 +38,11 @@ class Mailing:
     # The states that this run has noted, and the server's replies to refused recipients, by account.
     noted: dict[str, str] = field(default_factory=dict)
     refusals: dict[str, str] = field(default_factory=dict)
+    # The number of `voters` that the journal had as sent before this run.
+    sent_earlier: int = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.sent_earlier = sum(self.journal.states.get(account) == SENT for account in self.voters)
 
     def in_state(self, state: str | None) -> list[str]:
         """Return the accounts with a usable address in a state of the journal; None selects the untried."""
