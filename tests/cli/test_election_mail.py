@@ -349,3 +349,35 @@ def test_journal_reads_format_1_with_a_torn_line_and_refuses_other_formats_and_w
     path.write_text("raclette mail journal, format 2\n")
     with pytest.raises(ConfigError, match="later version"), open_journal(path, 0):
         pass
+
+
+@pytest.mark.slow
+def test_repeat_counts_the_earlier_message_and_next_round_waits_for_this_one(voting, tmp_path):
+    with mail_server(tmp_path) as box:
+
+        def remind(*words):
+            return voting(*MAIL, *box.options, "--yes", "--remind", *words, **box.environment)
+
+        box.quota = 2
+        remind()
+        stopped = remind().out
+        assert "sent: 0; sent earlier: 2" in stopped
+        assert "--round" not in stopped
+        box.quota = None
+        repeated = remind("--again", ADDRESSES[0])
+        assert "board-mail.journal: 1" in repeated.err
+        assert "sent: 1; sent earlier: 1" in repeated.out
+        remind()
+        assert "use --round 2" in remind().out
+
+
+@pytest.mark.slow
+def test_mail_merge_file_may_declare_its_separator_and_a_wrong_header_is_named(announced):
+    original, saved = Path("board-links/voters-1.csv"), Path("saved.csv")
+    text = "sep=;\n" + original.read_text("utf-8-sig").replace(",", ";")
+    saved.write_text(text)
+    assert read_invitations(saved) == read_invitations(original)
+    for old, new, said in (("email", "mail", "header in line 2 lacks email"), ("http", ";", "line 3 is damaged")):
+        saved.write_text(text.replace(old, new, 1))
+        with pytest.raises(ConfigError, match=said):
+            read_invitations(saved)

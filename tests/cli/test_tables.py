@@ -313,3 +313,20 @@ def test_workbook_that_is_unclear_huge_or_malformed_is_refused(tmp_path: Path, m
     with zipfile.ZipFile(path, "w") as archive:
         archive.writestr("content.xml", "<a/>")
     refused(path, "not a readable .xlsx workbook")
+
+
+@pytest.mark.parametrize("delimiter", ",;\t")
+@pytest.mark.parametrize("mark", "'’ \u00a0\u202f")
+def test_balance_may_have_thousands_marks_that_cannot_be_decimal(delimiter: str, mark: str) -> None:
+    cells = (f"1{mark}250.500", f"1{mark}250{mark}000", f"1{mark}250,50 coins")
+    assert balances(delimiter, *cells)[:3] == ["1250.5", "1250000", "1250.5"]
+    assert balances(delimiter, f"1{mark}250.50", "12.500")[:2] == ["1250.5", "12.5"]
+    for wrong in (f"12{mark}50", f"1{mark}2500", f"0{mark}250", f"1{mark}250.000,5"):
+        with pytest.raises(ConfigError, match="is not an amount"):
+            balances(delimiter, wrong)
+
+
+@pytest.mark.parametrize("cell", ["2.5E+00", "1,23E+15", "1e3"])
+def test_balance_with_an_exponent_is_refused_as_rounded(cell: str) -> None:
+    with pytest.raises(ConfigError, match=r"line 2: .* may have rounded"):
+        balances(";", cell)

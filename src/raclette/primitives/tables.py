@@ -23,6 +23,11 @@ _SHOWN_MAX = 3
 # A number with a point or comma, and one where that may also separate thousands; each may have a unit.
 _WITH_MARK = re.compile(r"\+?\d*(?P<mark>[.,])(?P<part>\d+)[^\d.,]*")
 _TWO_READINGS = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<part>\d{3})[^\d.,]*")
+# A number whose thousands are separated by apostrophes or spaces, so that its point or comma can only be decimal.
+_GROUPED = re.compile(
+    r"\+?(?P<whole>[1-9]\d{0,2}(?P<gap>['’ \u00a0\u2009\u202f])\d{3}(?:(?P=gap)\d{3})*)(?P<rest>(?:[.,]\d+)?[^\d.,]*)"
+)
+_WITH_EXPONENT = re.compile(r"\+?[\d.,]+[eE][+-]?\d+\b")
 _NAMES_SHOWN_MAX = 12
 # Rows among which the header is searched.
 _HEAD_ROWS = 12
@@ -125,21 +130,27 @@ class Table:
         """Return a cell's number with its own unit, else with `unit`. Raises TextError if either is ambiguous."""
         if self.delimiter == ";":
             self._require_one_reading(row, column, ())
-        return self._with_unit(row, column, unit)
+        return self._with_unit(self.cell(row, column), row, column, unit)
 
     def amount(self, row: Row, column: int, unit: str, decimals: int | None = None) -> str:
         """Return money as `number` does, but refuse 12.500 between any separators unless its column explains it.
 
         Another cell explains it if its mark can only be a decimal one. So do three decimals in all cells, if these are
-        the `decimals` of the currency.
+        the `decimals` of the currency. Apostrophes or spaces may separate thousands.
         """
         if column not in self._marks:
-            cells = [one.at(column) for one in self.rows]
+            cells = [_ungrouped(one.at(column)) for one in self.rows]
             found = [one for one in map(_WITH_MARK.fullmatch, cells) if one is not None]
             is_regular = len(found) == len(cells) and all(len(one["part"]) == decimals for one in found)
             self._marks[column] = {one["mark"] for one in found if is_regular or not _TWO_READINGS.fullmatch(one[0])}
         self._require_one_reading(row, column, self._marks[column])
-        return self._with_unit(row, column, unit)
+        text = self.cell(row, column)
+        if _WITH_EXPONENT.match(text):
+            said = f"{quoted(text)} has an exponent, so a spreadsheet may have rounded it"
+            raise TextError(f"{said}; format the column to show all digits, and save the file again", row.line)
+        if _GROUPED.fullmatch(text):
+            text = _ungrouped(text).replace(",", ".")
+        return self._with_unit(text, row, column, unit)
 
     def _require_one_reading(self, row: Row, column: int, decimal_marks: Collection[str]) -> None:
         text = self.cell(row, column)
@@ -149,8 +160,7 @@ class Table:
             said = f"{quoted(text)} may have a decimal or a thousands point"
             raise TextError(f"{said}; accepted: {fraction} or {whole}{part}, whichever is meant", row.line)
 
-    def _with_unit(self, row: Row, column: int, unit: str) -> str:
-        text = self.cell(row, column)
+    def _with_unit(self, text: str, row: Row, column: int, unit: str) -> str:
         if self.delimiter == ";":  # as spreadsheets write it where decimals follow a comma
             text = re.sub(r"^(\d+),(\d+[^\d.,]*)$", r"\1.\2", text)
         if text[-1].isalpha():
@@ -168,6 +178,12 @@ class Table:
             for what, columns in (("read", self.used), ("not read", filled - self.used)):
                 found += [f"columns {what}: {listing(map(self.title, sorted(columns)))}"] if columns else []
         return found + self.notes
+
+
+def _ungrouped(cell: str) -> str:
+    """Remove the apostrophes or spaces between a number's thousands."""
+    found = _GROUPED.fullmatch(cell)
+    return found["whole"].replace(found["gap"], "") + found["rest"] if found else cell
 
 
 def column_name(cell: str) -> str:
@@ -304,6 +320,13 @@ def _without_comments(text: str, known: Table | None) -> str:
     return _QUOTED_OR_COMMENT.sub(kept, text)
 
 
+def take_declared_delimiter(text: str) -> tuple[str | None, str]:
+    """Return the delimiter that a first line such as `sep=;` names, or None, and the text with that line emptied."""
+    if declared := _DECLARED_DELIMITER.match(text):
+        return declared[1], "\n" * declared[0].count("\n") + text[declared.end() :]
+    return None, text
+
+
 def _split(text: str, known: Table | None = None) -> tuple[list[Row], str, list[str]]:
     """Return the rows that are not empty, the delimiter, and notes on comments and on cells with line breaks."""
     written = text.split("\n")
@@ -311,10 +334,8 @@ def _split(text: str, known: Table | None = None) -> tuple[list[Row], str, list[
     lines = text.split("\n")
     comments = [number for number, line in enumerate(lines, 1) if not line.strip() and "#" in written[number - 1]]
     notes = [f"comment lines: {listing(comments)}"] if comments else []
-    if declared := _DECLARED_DELIMITER.match(text):
-        delimiter, text = declared[1], "\n" * declared[0].count("\n") + text[declared.end() :]
-    else:
-        delimiter = _delimiter_of(text)
+    declared, text = take_declared_delimiter(text)
+    delimiter = declared or _delimiter_of(text)
     if delimiter == " ":
         text = re.sub(r"[^\S\n]", " ", text)
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)

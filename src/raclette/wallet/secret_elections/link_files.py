@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.tables import take_declared_delimiter
 from raclette.store.files import create_file, make_folder, visible, write_file
 from raclette.store.spreadsheets import from_cell, to_csv
 from raclette.store.text_files import read_text
@@ -56,15 +57,20 @@ def _invitation(row: dict[str, str]) -> Invitation:
 
 def read_invitations(path: Path) -> list[Invitation]:
     """Read a mail-merge file. Raises ConfigError, OSError."""
-    # The header has the delimiter, which a spreadsheet program may have changed.
-    text = read_text(path)
-    header = text.partition("\n")[0].replace('"', "")
-    delimiter = next((one for one in ",;\t" if set(COLUMNS) <= set(header.split(one))), ",")
-    rows = csv.DictReader(io.StringIO(text), delimiter=delimiter, restval="")
+    declared, text = take_declared_delimiter(read_text(path))
+    table = text.lstrip("\n")
+    lines_above = len(text) - len(table)
+    header = table.partition("\n")[0].replace('"', "")
+    # A spreadsheet program may have changed the delimiter.
+    delimiter = declared or max(",;\t", key=lambda one: len(set(COLUMNS) & set(header.split(one))))
+    accepted = f"accepted: the columns {', '.join(COLUMNS)}"
+    if header and (missing := [title for title in COLUMNS if title not in header.split(delimiter)]):
+        raise ConfigError(f"{path}: the header in line {lines_above + 1} lacks {', '.join(missing)}; {accepted}")
+    rows = csv.DictReader(io.StringIO(table), delimiter=delimiter, restval="")
     try:
         found = [_invitation(row) for row in rows if any(row.values())]
     except (KeyError, ValueError, csv.Error):
-        said = f"line {rows.line_num} is damaged; accepted: the columns {', '.join(COLUMNS)}"
+        said = f"line {lines_above + rows.line_num} is damaged; {accepted}"
         raise ConfigError(f"{path}: {said}") from None
     for title in COLUMNS:
         if (rows.fieldnames or ()).count(title) > 1:
