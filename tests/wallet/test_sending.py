@@ -385,7 +385,7 @@ def test_ids_tell_equal_payments_apart_for_ever(shell: Shell, monkeypatch: pytes
     with node(shell, kind=MiningBackend):
         assert [shell(*PAY, "--id", key).code for key in ("März/../1", "april", "März/../1", "april")] == [0] * 4
         assert "another account" in shell.refusal(REFUSED, *PAY, "--id", "april", "--from", "bob")
-        for wrong in (("--id", ""), ("--id", " "), ("--id", "may", "--again")):
+        for wrong in (("--id", ""), ("--id", " "), ("--id", "\u00ad"), ("--id", "\ufe0f"), ("--id", "may", "--again")):
             assert "--id" in shell.refusal(USAGE, *PAY, *wrong)
         assert paid(shell) == 10
 

@@ -8,7 +8,7 @@ import os
 from typing import Any
 
 from raclette.primitives.errors import Misuse
-from raclette.primitives.spelling import bare
+from raclette.primitives.spelling import id_key
 
 # Text that is signed or sent as it is typed.
 FREE_TEXT = frozenset({"--message", "arguments", "data", "question"})
@@ -51,8 +51,8 @@ def _each(value: Any) -> Any:
 
 
 def _is_refused_as_empty(parameter: Any, text: str) -> bool:
-    """Return whether `text` is blank, or a list of blank entries, where a value is needed."""
+    """Return whether `text` has no visible character besides commas, where a value is needed."""
     name = parameter.opts[0]
     if name in FREE_TEXT or (name in EMPTY_IS_DEFAULT and text == parameter.default):
         return False
-    return not bare(text.replace(",", ""))
+    return not id_key(text.replace(",", ""))
