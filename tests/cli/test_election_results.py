@@ -12,7 +12,7 @@ import pytest
 from ledgers.secret_world import CLOSES, ORGANISER, Hall
 from rpc_world import CHAIN_ID
 
-from cli.shell import serve
+from cli.shell import serve, up_here
 from raclette.chain.presets import sample_key
 from raclette.explorer.site import Explorer
 from raclette.ledgers.poll import Commit, Election, Open, Reveal, Vote, commitment
@@ -120,3 +120,11 @@ def test_verify_names_only_the_parts_that_exist(shell):
         shell.env["RACLETTE_RPC"] = world.url
         assert re.search(r"verified at block \d+: the announcement\n", shell("election", "verify", "board").out)
         assert "before its key was made" in httpx.get(f"{world.url}/explorer/election/board", trust_env=False).text
+
+
+def test_opening_of_a_public_election_says_which_answers_abstain(shell, tmp_path):
+    with up_here("poll", tmp_path / "network", shell):
+        motion = ("Fee?", "-cJa", "-cNein", "-valice", "--lasting=1h")
+        assert "None of the answers counts as" in shell("election", "open", "a", *motion, "-cEnthaltungen").out
+        sealed = shell("election", "open", "b", *motion, "-cEnthaltung", "--revealing=1h")
+        assert 'Counted as an abstention: "Enthaltung".' in sealed.out

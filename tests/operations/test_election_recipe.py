@@ -70,7 +70,7 @@ def test_weighted_election_runs_over_https_and_a_wrong_row_is_caught(tmp_path, m
             browser.vote(*choices)
         close_and_decrypt(browser, office, trustees)
         browser.call("Emulation.setEmulatedMedia", media="print")
-        browser.sees("Tie for place 1", "Yes 10 4.7 % 76.9 % No 3 1.4 % 23.1 % Abstain 200 93.9 %")
+        browser.sees("Most votes: ", "Yes 10 4.7 % 76.9 % No 3 1.4 % 23.1 % Abstain 200 93.9 %")
         assert "Not for real elections" not in browser.text()
         browser.sees(f"raclette election verify {NAME} --rpc {page}")
         browser.call("Emulation.setEmulatedMedia", media="screen")

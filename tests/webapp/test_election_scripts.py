@@ -4,7 +4,6 @@ import copy
 import csv
 import json
 import os
-import re
 from pathlib import Path
 from random import Random
 
@@ -235,7 +234,8 @@ def test_page_and_command_give_the_same_result_and_csv(page):
         (result,) = results_of(status)
         lines = [(one.answer.replace("(blank)", "Blank votes"), f"{one.votes:,}", *one[2:]) for one in result.lines]
         cells = [cell for line in lines for cell in line[: 3 + result.has_abstentions]]
-        verdict = [re.sub(", (and )?", " and ", text) for text in texts[: len(result.verdict)]]
+        # An American browser writes a comma before "and".
+        verdict = [text.replace(", and ", " and ") for text in texts[: len(result.verdict)]]
         assert [*verdict, *texts[len(verdict) :]] == [*result.verdict, *cells, " ".join(result.notes)]
 
 

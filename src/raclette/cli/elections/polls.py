@@ -41,7 +41,7 @@ from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
-from raclette.ledgers.poll.results import results_of, with_results
+from raclette.ledgers.poll.results import abstention_note, results_of, with_results
 from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
@@ -500,7 +500,8 @@ def open_election(
     result = _act(sending, sender, rpc, work)
     shown, endings = (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _opened(client, election))
     what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
-    tell(result | shown, what, json, [*endings, *result.get("warnings", ())])
+    abstentions = abstention_note({"answers": [*map(same_text, choices)], "max": 1})
+    tell(result | shown, what, json, [*endings, abstentions, *result.get("warnings", ())])
 
 
 @examples("raclette election add-voters lunch -v carol", "raclette election add-voters board --voters members.csv")

@@ -4,7 +4,7 @@
 """
 
 import unicodedata
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from itertools import count as count_from
 from typing import Any, NamedTuple
 
@@ -33,7 +33,7 @@ class Result(NamedTuple):
     `counted` is `decided` + `abstaining` + `empty`, in the `unit` "heads" or "weights"; `decided` and `empty` are None
     if the counts do not determine them. `ballots`, `replaced` and `unrevealed` are numbers of ballots; the last two are
     not counted. `winners` hold one of the `places`, and `tied` answers share the last one. Both are empty until
-    the result is `final`.
+    the result is `final`. `ties` has the sentence on the `tied` answers, if there are any.
     """
 
     question: str
@@ -59,10 +59,10 @@ class Result(NamedTuple):
 
     @property
     def verdict(self) -> list[str]:
-        """The sentences that name the winners and each tie; none while the count can change."""
+        """The sentences that name the winners and a tie; none while the count can change."""
         if not self.winners:
             return self.ties or ["There is no winner."] * self.final
-        names = " and ".join(self.winners)
+        names = _list_of(self.winners)
         return [f"{names} has won." if self.places == 1 else f"Most votes: {names}.", *self.ties]
 
     @property
@@ -88,6 +88,12 @@ class Result(NamedTuple):
     def as_json(self) -> dict[str, Any]:
         """Return the fields, with an object for each line."""
         return self._asdict() | {"lines": [line._asdict() for line in self.lines]}
+
+
+def _list_of(names: Sequence[str]) -> str:
+    """Join one or more names, as in "Jon, Kim and Lea"."""
+    *others, last = names
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def _plain(text: str) -> str:
@@ -116,9 +122,7 @@ def abstention_note(question: Mapping[str, Any]) -> str:
     if _hides_empty(question):
         return _EMPTY_UNKNOWN
     named = [f'"{answer}"' for answer in abstentions_of(question)] + ["a blank vote"] * _allows_empty(question)
-    return (
-        f"Counted as an abstention: {' and '.join(named)}." if named else "None of the answers counts as an abstention."
-    )
+    return f"Counted as an abstention: {_list_of(named)}." if named else "None of the answers counts as an abstention."
 
 
 def format_share(count: int, total: int) -> str:
@@ -165,14 +169,16 @@ def result_of(
     competing = ranked if final and any(votes for _, votes in ranked) else []
     unplaced = competing[places][1] if len(competing) > places else None
     is_tied = unplaced is not None and competing[places - 1][1] == unplaced
+    winners = [answer for answer, votes in competing if votes > (unplaced or 0)]
+    tied = [answer for answer, votes in competing if is_tied and votes == unplaced]
     return Result(
         question=question["question"],
         lines=lines,
         places=places,
         final=final,
-        winners=[answer for answer, votes in competing if votes > (unplaced or 0)],
-        tied=[answer for answer, votes in competing if is_tied and votes == unplaced],
-        ties=list(_ties([(answer, votes) for answer, votes in competing if votes or is_tied], places)),
+        winners=winners,
+        tied=tied,
+        ties=[f"Tie for place {len(winners) + 1}: {_list_of(tied)}."] if tied else [],
         unit="heads" if ballots is None else "weights",
         ballots=counted if ballots is None else ballots,
         counted=counted,
@@ -182,14 +188,6 @@ def result_of(
         replaced=replaced,
         unrevealed=unrevealed,
     )
-
-
-def _ties(ranked: Sequence[tuple[str, int]], places: int) -> Iterator[str]:
-    """Describe the ties for the first places."""
-    counts = [count for _, count in ranked]
-    for count in dict.fromkeys(counts[:places]):
-        if len(tied := [answer for answer, votes in ranked if votes == count]) > 1:
-            yield f"Tie for place {counts.index(count) + 1}: {' and '.join(tied)}."
 
 
 def results_of(found: Mapping[str, Any]) -> list[Result]:

@@ -16,25 +16,17 @@ const sumOf = counts => counts.reduce((sum, { votes }) => sum + votes, 0);
 const answersOf = counts => counts.map(({ answer }) => answer);
 
 /**
- * Return the winners, the answers that share the last place, and a sentence for each tie.
+ * Return the winners, the answers that share the last place, and the sentence on that tie.
  * @param {Count[]} ranked
  * @param {number} places
  */
 function outcomeOf(ranked, places) {
   const unplaced = ranked[places]?.votes;
   const isTied = unplaced !== undefined && ranked[places - 1].votes === unplaced;
-  const ties = ranked.slice(0, places).flatMap((first, i) => {
-    const equal = ranked.filter(({ votes }) => votes === first.votes);
-    const names = listOf(answersOf(equal));
-    return equal.length > 1 && equal[0] === first && (first.votes > 0 || isTied)
-      ? [t("Tie for place {number}: {names}.", { number: i + 1, names })]
-      : [];
-  });
-  return {
-    winners: answersOf(ranked.filter(({ votes }) => votes > (unplaced ?? 0))),
-    tied: answersOf(ranked.filter(({ votes }) => isTied && votes === unplaced)),
-    ties,
-  };
+  const winners = answersOf(ranked.filter(({ votes }) => votes > (unplaced ?? 0)));
+  const tied = answersOf(ranked.filter(({ votes }) => isTied && votes === unplaced));
+  const tie = t("Tie for place {number}: {names}.", { number: winners.length + 1, names: listOf(tied) });
+  return { winners, tied, ties: isTied ? [tie] : [] };
 }
 
 /**
