@@ -11,8 +11,12 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
+from ledgers.sample_actions import ANN, BO, sample_actions
 from required_programs import report_missing
 
+from raclette.ledgers import traits_of
+from raclette.ledgers.poll import POLL_ADDRESS
+from raclette.primitives.keys import checksum_address
 from raclette.store.spreadsheets import as_text
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.webapp.imports import PACKAGES
@@ -34,8 +38,8 @@ def run(tmp_path_factory):
     for target, source in {folder: STATIC, **packages}.items():
         shutil.copytree(source, target)
         (target / "package.json").write_text('{"type": "module", "main": "index.js"}')
-    # `booth/exposure.js` imports these, which need a document.
-    for name, export in (("lib/rpc.js", "call"), ("booth/polling.js", "rereader")):
+    # `booth/exposure.js` and `wallet/history.js` import these, which need a document.
+    for name, export in (("lib/rpc.js", "call"), ("booth/polling.js", "rereader"), ("lib/outbox.js", "depthOf")):
         (folder / name).write_text(f"export const {export} = () => {{}};")
     (folder / "lib/server.js").write_text("export const post = body => globalThis.post(body);")
 
@@ -189,3 +193,85 @@ def test_page_and_commands_warn_of_the_same_weights(run):
     cases = [[draw.randint(1, most) for _ in range(size)] for most in (1, 3, 200, 10**7) for size in (1, 2, 5, 9, 60)]
     found = run("(m, ...all) => m.exposureOf(all.map(weight => ({ weight })), all[0])", *cases)
     assert found == [exposure_of(weights, weights[0]) for weights in cases]
+
+
+def titles_of(run, actions, *, ledger="community", reader=ANN, **fields):
+    """Return the title of each of Ann's actions in the reader's activity. Without a `block`, they are pending."""
+    script = """async (m, row, address, capabilities) => {
+        const { Item } = await import("./wallet/history.js");
+        const { directionOf, headingOf } = await import("./wallet/item-titles.js");
+        m.useCurrency(capabilities.includes("treasury") ? { symbol: "T", decimals: 2 } : null);
+        const item = new Item(row, { address }, 1, capabilities);
+        if (row.block) item.executed(row, {});
+        return headingOf(item)?.title ?? directionOf(item);
+    }"""
+    capabilities = traits_of(ledger, {"treasury": True} if ledger == "community" else {}).capabilities
+    common = {"from": checksum_address(ANN), "value": "0", "amount": "0", "fee": "0", "block": 1, "succeeded": True}
+    # The rows that browsers have stored hold the first 65 bytes of the data.
+    rows = [common | {"to": checksum_address(to), "input": data[:65].hex()} | fields for to, data in actions.values()]
+    titles = run(script, *((row, checksum_address(reader), capabilities) for row in rows))
+    return dict(zip(actions, titles, strict=True))
+
+
+TITLES = {
+    "open": "Election opened",
+    "open timed": "Election opened",
+    "enrol": "Voters added",
+    "vote": "Vote cast",
+    "commit": "Sealed vote cast",
+    "reveal": "Vote revealed",
+    "announce": "Election opened",
+    "invite voters": "Voters added",
+    "replace": "Links replaced",
+    "restart": "Ceremony restarted",
+    "close": "Voting closed",
+    "contribute": "Ceremony step done",
+    "cast": "Secret ballot cast",
+    "decrypt": "Decryption sent",
+    "publish": "Result published",
+    "remove": "Voters removed",
+    "extend": "Voting extended",
+    "cancel election": "Election cancelled",
+    "issue": "Money issued",
+    "invite": "Invitations changed",
+    "join": "Joined the community",
+    "recover": "Recovery proposed",
+    "refuse": "Recovery refused",
+    "cancel": "Recovery cancelled",
+    "claim": "Account recovered",
+    "grant": "Permission granted",
+    "revoke": "Permission revoked",
+    "withdraw": "Money withdrawn",
+    "register": "Name registered",
+    "stamp": "File stamped",
+    "write": "Entry recorded",
+    "enter registry": "Other transaction",
+    "leave registry": "Other transaction",
+}
+
+
+def test_activity_gives_each_action_its_own_title_or_a_neutral_one(run):
+    actions = sample_actions() | {"unknown": (POLL_ADDRESS, b"\xc5\x07\x83fee")}
+    assert titles_of(run, actions) == TITLES | {"unknown": "Other transaction"}
+    of_voter = titles_of(run, actions, reader=BO)
+    assert of_voter["open"] == of_voter["enrol"] == "Invited to vote"
+
+
+@pytest.mark.parametrize("outcome", [{"succeeded": False}, {"block": None}])
+def test_activity_claims_no_effect_of_a_failed_or_pending_action(run, outcome):
+    titles = titles_of(run, sample_actions() | {"pay": (BO, b"")}, **outcome)
+    assert set(titles.values()) & set(TITLES.values()) == {"Other transaction"}
+    assert (titles["vote"], titles["pay"]) == ("Your vote", "Payment")
+    assert titles_of(run, sample_actions(), reader=BO, **outcome)["open"] == "The opening of “fee”"
+
+
+@pytest.mark.parametrize("ledger", ["bank", "evm"])
+def test_activity_names_no_action_that_the_ledger_lacks(run, ledger):
+    titles = titles_of(run, sample_actions() | {"pay": (POLL_ADDRESS, b"")}, ledger=ledger)
+    named = {label: title for label, title in titles.items() if title != "Other transaction"}
+    assert named == {"register": "Name registered", "withdraw": "Sent", "pay": "Sent"}
+
+
+def test_activity_does_not_call_a_delegation_a_cancellation(run):
+    assert titles_of(run, {"empty": (ANN, b"")}) == {"empty": "Transaction cancelled"}
+    assert titles_of(run, {"empty": (ANN, b"")}, delegates=True) == {"empty": "Other transaction"}

@@ -124,6 +124,7 @@ def _row(context: Context, hit: IndexHit, address: bytes) -> dict[str, Any]:
         "nonce": detail.nonce,
         "input": hex_data(detail.data if is_sealed(detail.data) else detail.data[:_DATA_BYTES]),
         "value": str(detail.value),
+        "delegates": bool(detail.authorizations),
         "amount": str(amount),
         "fee": str(fee),
         "time": hit.block.header.timestamp,

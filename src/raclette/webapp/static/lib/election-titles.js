@@ -5,12 +5,35 @@ import { t } from "./texts.js";
 // The first bytes in RLP of an empty string, and of the longest list whose length needs no further byte.
 const EMPTY_STRING = 0x80;
 const SHORT_LIST_MAX = 0xf7;
-const FIRST_KIND = 16;
+/** @type {Record<number, string>} By the numbers of `ledgers/poll/actions.py`; secret elections begin at 16. */
+const KINDS = {
+  1: "opening",
+  2: "enrolment",
+  3: "vote",
+  4: "commitment",
+  5: "reveal",
+  6: "opening",
+  16: "opening",
+  17: "enrolment",
+  18: "replacement",
+  19: "restart",
+  20: "closing",
+  21: "contribution",
+  22: "ballot",
+  23: "decryption",
+  24: "result",
+  25: "removal",
+  26: "extension",
+  27: "cancellation",
+};
 
-/** @type {Record<string, (name: string) => string>} In the order of the kinds' numbers in `booth/actions.js`. */
+/** @type {Record<string, (name: string) => string>} */
 const TITLES = {
   opening: name => t("The opening of “{name}”", { name }),
   enrolment: name => t("The enrolment of voters in “{name}”", { name }),
+  vote: () => t("Your vote"),
+  commitment: () => t("Your sealed vote"),
+  reveal: name => t("The reveal of your vote in “{name}”", { name }),
   replacement: name => t("The replacement of a link in “{name}”", { name }),
   restart: name => t("The restart of the ceremony of “{name}”", { name }),
   closing: name => t("The closing of “{name}”", { name }),
@@ -32,13 +55,13 @@ export function subjectOf({ from, input }) {
   const fields = data.subarray(1 + Math.max(0, data[0] - SHORT_LIST_MAX));
   const [kind, first] = fields;
   const name = first < EMPTY_STRING ? fields.subarray(1, 2) : fields.subarray(2, 2 + first - EMPTY_STRING);
-  return { from, kind: Object.keys(TITLES)[kind - FIRST_KIND] ?? "other", election: new TextDecoder().decode(name) };
+  return { from, kind: KINDS[kind] ?? "other", election: new TextDecoder().decode(name) };
 }
 
 /** @typedef {{kind: string, election?: string}} Subject */
 
 /** @param {Subject} subject */
-const shortTitle = ({ kind, election = "" }) => TITLES[kind]?.(election) ?? t("Your vote or election change");
+export const shortTitle = ({ kind, election = "" }) => TITLES[kind]?.(election) ?? t("Your vote or election change");
 
 /**
  * Name a signed act as the subject of a sentence.
@@ -52,6 +75,6 @@ export const electionTitle = record => shortTitle(subjectOf(record));
  */
 export function fullTitle(subject) {
   const title = shortTitle(subject);
-  const lacksName = ["contribution", "ballot", "decryption"].includes(subject.kind);
+  const lacksName = ["vote", "commitment", "contribution", "ballot", "decryption"].includes(subject.kind);
   return lacksName ? t("{title} in “{name}”", { title, name: subject.election }) : title;
 }

@@ -1,7 +1,8 @@
 // An account's transactions as items for the views. The browser fetches the whole history once, and then its changes.
-import { DIRECTORY, ENTRIES, NOTARY, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
-import { fromHex, toHex } from "../lib/bytes.js";
+import { DIRECTORY, ENTRIES, isName, NOTARY, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
+import { fromHex, reservedAddress, toHex } from "../lib/bytes.js";
 import * as cache from "../lib/cache.js";
+import { subjectOf } from "../lib/election-titles.js";
 import { currency } from "../lib/local-amounts.js";
 import { hasCipher, isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
@@ -11,7 +12,8 @@ import { firstGenesis, idOf, Losses } from "./losses.js";
 
 /**
  * @import {Key} from "../lib/outbox.js"
- * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string, value?: string}} Signed
+ * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string, value?: string,
+ *   delegates?: boolean}} Signed `delegates` says that it has authorizations of EIP-7702.
  * @typedef {Signed & {amount: string, fee: string, time: number, block: number, succeeded: boolean,
  *   isOfEarlierChain?: boolean, chainId?: number}} Row
  * @typedef {{rows: Row[], anchor: [number, string] | [], first: number, genesisHash?: string, chainId?: number}} Fetched
@@ -25,12 +27,13 @@ const PAGES_AT_ONCE = 10;
 const CUT = t("This page shows the newest {max} transactions. The command “raclette wallet history” has all.", {
   max: ROWS_MAX,
 });
-/** @type {Map<string | null, string>} */
-const KINDS = new Map([
-  [DIRECTORY, "name"],
-  [POLL, "vote"],
-  [NOTARY, "stamp"],
-  [ENTRIES, "entry"],
+const VALIDATOR_REGISTRY = reservedAddress("roll");
+/** @type {Map<string | null, {kind: string, capability: string}>} Without the capability, each is a plain account. */
+const SERVICES = new Map([
+  [DIRECTORY, { kind: "name", capability: "names" }],
+  [POLL, { kind: "election", capability: "elections" }],
+  [NOTARY, { kind: "stamp", capability: "stamps" }],
+  [ENTRIES, { kind: "entry", capability: "entries" }],
 ]);
 /** @type {Fetched} */
 const NOTHING = { rows: [], anchor: [], first: 0 };
@@ -43,6 +46,27 @@ export const forgetHistory = address => Promise.all([cache.remove(cacheKey(addre
 const settledRows = ({ rows, anchor: [settled = 0] }) => rows.filter(row => row.block <= settled);
 /** @type {(row: Row) => string} What a payment shares with its repetition, whose signature may differ. */
 const contentOf = ({ from, to, nonce, input, amount }) => [from, to, nonce, input, amount].join();
+
+/**
+ * Return the kind of the ledger's service that a transaction goes to, or null. No service takes money.
+ * @param {Signed} transaction
+ * @param {string[]} [capabilities] Those of its chain, if they are known.
+ */
+function serviceOf({ to, value = "0" }, capabilities) {
+  const service = SERVICES.get(to);
+  if (!service || BigInt(value)) return null;
+  return !capabilities || capabilities.includes(service.capability) ? service.kind : null;
+}
+
+/**
+ * Return an item's kind for an act in an election. Another account's act concerns only the voters that it enrols.
+ * @param {string} actKind
+ * @param {boolean} isOwn
+ */
+function kindInElection(actKind, isOwn) {
+  if (!isOwn) return ["opening", "enrolment"].includes(actKind) ? "enrolment" : "election";
+  return ["vote", "commitment", "ballot"].includes(actKind) ? "vote" : "election";
+}
 
 /** What a transaction means to the owner of a key. */
 export class Item {
@@ -57,6 +81,8 @@ export class Item {
   repeatedAt;
   /** @type {string | undefined} The sender of an act in the treasury, unless that is a ticket or a new key. */
   author;
+  /** @type {{kind: string, election: string} | undefined} The act in an election. */
+  act;
   /** @type {(() => string | null) | undefined} */
   #open;
   /** @type {string | null | undefined} */
@@ -66,15 +92,24 @@ export class Item {
    * @param {Signed} transaction With checksummed addresses.
    * @param {Key | {address: string}} key Without the secret, a message has no text.
    * @param {number} chainId
+   * @param {string[]} [capabilities] Those of the transaction's chain, if they are known.
    */
-  constructor({ hash, from, to, nonce, input, value }, key, chainId) {
+  constructor(transaction, key, chainId, capabilities) {
+    const { hash, from, to, nonce, input, value, delegates } = transaction;
     const data = fromHex(input);
     this.hash = hash;
     this.isOwn = from === key.address;
     this.peer = this.isOwn ? to : from;
-    const isDirect = to && (this.isOwn || to === key.address);
-    if ((this.isOwn && KINDS.has(to)) || to === POLL) {
-      this.kind = this.isOwn ? KINDS.get(to) : "enrolment";
+    const isDirect = to && to !== VALIDATOR_REGISTRY && (this.isOwn || to === key.address);
+    const service = serviceOf(transaction, capabilities);
+    if (service === "election") {
+      const { kind, election } = subjectOf(transaction);
+      // A failed act can have any bytes in place of a name.
+      this.act = { kind, election: isName(election) ? election : "?" };
+      this.kind = kindInElection(kind, this.isOwn);
+      this.peer = null;
+    } else if (service && this.isOwn) {
+      this.kind = service;
       this.peer = null;
       this.detail = to === DIRECTORY ? `@${new TextDecoder().decode(data.slice(33))}` : toHex(data);
     } else if (currency && (to === RESERVE || to === PERMISSIONS)) {
@@ -83,7 +118,7 @@ export class Item {
       if (!["join", "claim"].includes(this.kind)) this.author = from;
       this.peer = null;
     } else if (from === to && value === "0" && !data.length) {
-      this.kind = "cancellation"; // see `useUpNonce`
+      this.kind = delegates ? "call" : "cancellation"; // see `useUpNonce`
       this.peer = null;
     } else if (isDirect && isSealed(data)) {
       this.kind = "message";
@@ -137,12 +172,13 @@ export class History {
 
   /**
    * @param {Key} key
-   * @param {{chainId: number, genesisHash: string}} chain
+   * @param {{chainId: number, genesisHash: string, capabilities?: string[]}} chain
    * @param {History | null} earlier The account's history before the chain was restarted.
    */
-  constructor(key, { chainId, genesisHash }, earlier = null) {
+  constructor(key, { chainId, genesisHash, capabilities }, earlier = null) {
     this.key = key;
     this.chainId = chainId;
+    this.capabilities = capabilities;
     this.genesisHash = genesisHash;
     this.firstGenesis = firstGenesis(genesisHash);
     this.losses = earlier?.losses ?? new Losses(key.address);
@@ -207,9 +243,14 @@ export class History {
     if (!hasMore()) await this.#finish(reading, rows);
     // An earlier item keeps its decrypted message.
     const before = new Map(this.items.map(item => [item.hash, item]));
-    this.items = rows.map(row => (before.get(row.hash) ?? new Item(row, this.key, this.chainId)).executed(row, newest));
+    this.items = rows.map(row => (before.get(row.hash) ?? this.#itemOf(row)).executed(row, newest));
     this.balance = BigInt(newest.balance);
     this.note = this.isCut ? CUT : newest.note;
+  }
+
+  /** @param {Row} row */
+  #itemOf(row) {
+    return new Item(row, this.key, row.chainId ?? this.chainId, row.isOfEarlierChain ? undefined : this.capabilities);
   }
 
   /** @returns {Promise<Reading>} */
@@ -249,7 +290,7 @@ export class History {
     // A node that is catching up may still get those blocks. Until then, the earlier copies stay.
     const isBehind = !newest.ready && missing.some(row => !row.isOfEarlierChain && row.block > newest.safe);
     /** @param {Row} row */
-    const itemOf = row => new Item(row, this.key, row.chainId ?? this.chainId).executed(row, newest);
+    const itemOf = row => this.#itemOf(row).executed(row, newest);
     this.awaited = isBehind ? missing.map(itemOf) : [];
     const areLossesStored = await this.losses.update(isBehind ? [] : missing, present);
     if (!isBehind) {

@@ -13,6 +13,7 @@ import { dateTime, t } from "../lib/texts.js";
 import { isBackedUp, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { mayEvict } from "./eviction.js";
+import { directionOf, headingOf } from "./item-titles.js";
 import { openPay } from "./pay-form.js";
 import { actOf } from "./pending.js";
 import { badge, openName } from "./profile.js";
@@ -23,14 +24,6 @@ import { statementLinks } from "./statement-links.js";
 const ROWS_AT_ONCE = 50;
 export const NOT_LOADED = t("A part of this page could not be loaded. Check your connection, then reload.");
 const FIRST_MONEY = 25n * COIN;
-export const KINDS = {
-  name: ["at", t("Name registered")], vote: ["vote", t("Vote cast")], stamp: ["stamp", t("File stamped")],
-  enrolment: ["vote", t("Invited to vote")], entry: ["file", t("Entry recorded")], call: ["code", t("Other transaction")],
-  cancellation: ["close", t("Transaction cancelled")],
-  issue: ["plus", t("Money issued")], withdrawal: ["minus", t("Money withdrawn")], invite: ["qr", t("Invitations changed")], join: ["people", t("Joined the community")],
-  recover: ["shield", t("Recovery proposed")], refuse: ["shield", t("Recovery refused")], cancel: ["shield", t("Recovery cancelled")], claim: ["shield", t("Account recovered")],
-  grant: ["people", t("Permission granted")], revoke: ["people", t("Permission revoked")],
-};
 const STATES = { waiting: t("Sending…"), held: t("Not sent"), cancelling: t("Cancelling…"), included: t("Confirming…"), failed: t("Failed") };
 
 export const fullTime = seconds => dateTime(seconds, { dateStyle: "medium", timeStyle: "medium" });
@@ -114,26 +107,26 @@ async function askFaucet() {
   }
 }
 
-const directionOf = ({ isOwn, block }) => (!block ? t("Payment") : isOwn ? t("Sent") : t("Received"));
-
 function activityRow(item) {
-  const [picture, title] = KINDS[item.kind] ?? [];
+  const { picture, title } = headingOf(item) ?? {};
+  const named = item.act ? h("span", { translate: "no" }, item.act.election) : item.kind === "name" && item.detail;
   const direction = item.peer === session.key.address ? t("To yourself") : directionOf(item);
   return row({
     key: item.hash,
     onclick: () => openDetails(item),
     picture: title ? badge(picture) : isFaucet(item.peer) ? badge("down", "good") : identicon(item.peer),
     title: title ?? peerTitle(item.peer),
-    detail: item.author ? t("By {name}", { name: labelOf(item.author) }) : title ? item.kind === "name" && item.detail : item.text ? h("bdi", item.text) : direction,
+    detail: item.author ? t("By {name}", { name: labelOf(item.author) }) : title ? named : item.text ? h("bdi", item.text) : direction,
     end: [item.amount !== 0n && h(item.amount > 0n ? "b.good" : "b", signed(item.amount)), h("small", when(item))],
   });
 }
 
-function openDetails({ kind, author, peer, isOwn, amount, fee, text, time, block, state, hash }) {
+function openDetails(item) {
+  const { kind, act, author, peer, isOwn, amount, fee, text, time, block, state, hash } = item;
   const record = !block && unsettled(session.key.address).find(one => one.hash === hash);
-  const opened = sheet(KINDS[kind]?.[1] ?? directionOf({ isOwn, block }),
+  const opened = sheet(headingOf(item)?.title ?? directionOf(item),
     amount !== 0n && h(".stack.tight.centre.large", peer && identicon(peer), h("p.sum", signed(amount, showAmount))),
-    facts(author && [t("From"), labelOf(author)], author && [t("Address"), h("code", author)],
+    facts(act && [t("Election"), h("span", { translate: "no" }, act.election)], author && [t("From"), labelOf(author)], author && [t("Address"), h("code", author)],
       peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", { translate: "no" }, text)],
       [t("Status"), STATES[state] ?? (state === "safe" ? t("Confirmed by later blocks") : t("Final"))], time && [t("Time"), fullTime(time)], block && [t("Block"), block], fee > 0n && [t("Fee"), showAmount(fee)]),
     copyable(hash, t("Copy transaction hash")), record && choicesOf(actOf(record, () => opened.close())));

@@ -6,7 +6,8 @@ import { horizonNote } from "../lib/horizon.js";
 import { showAmount } from "../lib/local-amounts.js";
 import { dateTime, t } from "../lib/texts.js";
 import { contacts } from "./contacts.js";
-import { KINDS, NOT_LOADED, signed } from "./home.js";
+import { NOT_LOADED, signed } from "./home.js";
+import { headingOf } from "./item-titles.js";
 import { idOf } from "./losses.js";
 import { knownName, session } from "./session.js";
 
@@ -44,9 +45,10 @@ const nameOf = address =>
   null;
 
 /** @param {Item} item */
-function titleOf({ kind, peer, isOwn }) {
-  const titles = /** @type {Record<string, string[]>} */ (KINDS);
-  if (!peer || kind === "call") return (titles[kind ?? "call"] ?? titles.call)[1];
+function titleOf(item) {
+  const { peer, isOwn } = item;
+  const heading = headingOf(item);
+  if (heading || !peer) return heading?.title;
   const name = nameOf(peer) ?? shortAddress(peer);
   return isOwn ? t("Sent to {name}", { name }) : t("Received from {name}", { name });
 }
@@ -54,7 +56,7 @@ function titleOf({ kind, peer, isOwn }) {
 /** @param {Item} item */
 function lostRow(item) {
   const { amount, time = 0, repeatedAt } = item;
-  const text = item.kind === "name" ? item.detail : item.text;
+  const text = item.kind === "name" ? item.detail : (item.act?.election ?? item.text);
   const repetition = repeatedAt && t("An identical one went through on {time}.", { time: dateTime(repeatedAt) });
   return row({
     picture: null,

@@ -1,6 +1,6 @@
 // The open account's state, which polling keeps current. Views read `session`, and redraw in `onChange`.
 
-import { DIRECTORY, isName, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
+import { DIRECTORY, isName, PERMISSIONS, RESERVE } from "../lib/actions.js";
 import { dismissNote, watchNotes } from "../lib/attempts.js";
 import { shortAddress } from "../lib/bytes.js";
 import { banner, toast } from "../lib/components.js";
@@ -15,6 +15,7 @@ import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import { formerAddress } from "./contacts.js";
 import { History, Item } from "./history.js";
+import { KINDS } from "./item-titles.js";
 
 /** @import {Key, Outgoing} from "../lib/outbox.js" */
 
@@ -32,20 +33,6 @@ const FAUCET = t("Faucet of this node");
 const RESTARTED = t(
   "The chain was restarted or has lost blocks. Your key is unchanged, but earlier balances, names and messages may be gone.",
 );
-/** @type {Record<string, string>} */
-const SUBJECTS = {
-  name: t("Your name"),
-  stamp: t("Your stamp"),
-  issue: t("The issue of money"),
-  withdrawal: t("The withdrawal of money"),
-  invite: t("The change of invitations"),
-  recover: t("The proposal of a recovery"),
-  refuse: t("The refusal of a recovery"),
-  cancel: t("The cancellation of a recovery"),
-  claim: t("The takeover of an account"),
-  grant: t("The granting of a permission"),
-  revoke: t("The revocation of a permission"),
-};
 
 export const session = {
   // `startSession` sets these two before any view exists.
@@ -109,7 +96,10 @@ export function items() {
   const waiting = unsettled(key.address)
     .filter(record => record.genesisHash === chain?.genesisHash && !listed.some(item => item.hash === record.hash))
     .map(record =>
-      Object.assign(new Item(record, key, chain.chainId), { amount: -BigInt(record.value), state: record.state }),
+      Object.assign(new Item(record, key, chain.chainId, chain.capabilities), {
+        amount: -BigInt(record.value),
+        state: record.state,
+      }),
     );
   return [...waiting, ...listed];
 }
@@ -121,8 +111,9 @@ const itemsWithLost = () => [...items(), ...(session.history?.absent ?? [])];
  * @param {Outgoing} record
  */
 export function titleOf(record) {
-  if (record.to === POLL) return electionTitle(record);
-  const subject = SUBJECTS[new Item(record, { address: record.from }, 0).kind ?? ""];
+  const { kind, act } = new Item(record, { address: record.from }, 0, session.chain?.capabilities);
+  if (act) return electionTitle(record);
+  const subject = KINDS[kind]?.subject;
   if (subject) return subject;
   if ([RESERVE, PERMISSIONS].includes(record.to) && !session.chain) return t("Your action in the treasury");
   if (BigInt(record.value))

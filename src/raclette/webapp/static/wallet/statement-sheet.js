@@ -26,7 +26,8 @@ async function publicHistory(address, tell) {
   const items = [];
   const newest = await call("page_activity", address, null);
   for (let page = newest; page; page = page.next && (await call("page_activity", address, page.next))) {
-    for (const row of page.rows) items.push(new Item(row, { address }, 0).executed(row, newest));
+    for (const row of page.rows)
+      items.push(new Item(row, { address }, 0, session.chain.capabilities).executed(row, newest));
     tell(reading(items.length));
   }
   return { items, balance: BigInt(newest.balance), note: newest.note };

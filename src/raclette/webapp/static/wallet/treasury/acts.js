@@ -4,14 +4,14 @@ import { banner, minorForm, row, sheet } from "../../lib/components.js";
 import { h } from "../../lib/dom.js";
 import { call } from "../../lib/rpc.js";
 import { dateTime, listOf, t } from "../../lib/texts.js";
-import { KINDS } from "../home.js";
+import { KINDS } from "../item-titles.js";
 import { badge } from "../profile.js";
 import { fetchNames, knownName, labelOf } from "../session.js";
 import { counted } from "./invitations.js";
 import { ROLES } from "./members.js";
 import { money } from "./parts.js";
 
-/** @typedef {{author: string, words: [keyof typeof KINDS, ...string[]], time: number}} Act */
+/** @typedef {{author: string, words: string[], time: number}} Act */
 
 const ACTS_MIN = 20;
 
@@ -55,7 +55,7 @@ function subjectOf(act) {
 
 /** @param {Act} act */
 function actRow(act) {
-  const [picture, title] = KINDS[act.words[0]] ?? KINDS.call;
+  const { picture, done: title } = KINDS[act.words[0]] ?? KINDS.call;
   // The key that takes an account gets its name, but need not be the same person's.
   const name = act.words[0] === "claim" ? shortAddress(act.author) : labelOf(act.author);
   const subject = subjectOf(act).filter(Boolean).join(" · ");
