@@ -26,7 +26,7 @@ def stand_in(name, size=100):
 
 
 def flooded(peers, count, size=100):
-    early = EarlyTransactions()
+    early = EarlyTransactions(lambda: [b"validator"])
     for peer in range(peers):
         for number in range(count):
             junk = stand_in(b"%d %d" % (peer, number), size)
@@ -37,7 +37,7 @@ def flooded(peers, count, size=100):
 def fail_retries(early, arrived=()):
     """Return the transactions that a new head tries; all of them stay early."""
     tried = []
-    early.retry(arrived, lambda peer, one: tried.append(one) or one.sender, is_new_head=True)
+    early.retry(arrived, lambda peer, one: (tried.append(one) or one.sender, True), is_new_head=True)
     return tried
 
 
@@ -46,13 +46,38 @@ def test_flood_neither_evicts_nor_delays_an_honest_transaction():
     early.keep(b"honest", honest, honest.sender)
     assert len(early) == limits.BYTES_MAX // 2**17
     tried = fail_retries(early)
-    assert (tried[0], len(tried)) == (honest, limits.FAILURES_MAX)
+    assert (tried[0], len(tried)) == (honest, limits.COSTLY_MAX)
+
+
+def test_small_shares_of_strangers_do_not_use_up_the_retries_of_a_validator():
+    early, honest = flooded(peers=10, count=8), stand_in(b"honest", size=2**17)
+    early.keep(b"validator", honest, honest.sender)
+    assert fail_retries(early)[0] is honest
+
+
+def test_replacement_takes_the_place_of_an_early_transaction():
+    early, first = EarlyTransactions(), stand_in(b"ann")
+    second = SimpleNamespace(**vars(first) | {"hash": b"replacement"})
+    for transaction in (first, second):
+        early.keep(b"peer", transaction, b"ann")
+    assert (len(early), fail_retries(early)) == (1, [second])
+
+
+def test_one_turn_verifies_the_proofs_of_few_early_transactions():
+    cluster = Cluster(observers=1, accounts=4)
+    cluster.more = {"mempool": MempoolLimits(gap_max=0)}
+    node = cluster.start().node(0)
+    node.transactions._slow_check = lambda transaction, state: print
+    cluster.inject(0, STRANGER, encode_transactions([pay(cluster, nonce) for nonce in range(1, 30)]))
+    cluster.inject(0, STRANGER, encode_transactions([pay(cluster, 0)]))
+    assert len(node.mempool) == 1 + limits.PEER_COSTLY_MAX
+    cluster.run_until(lambda: node.chain.locate(keccak256(pay(cluster, 29))) is not None, ms=1_000)
 
 
 def test_worthless_transaction_costs_a_bounded_number_of_retries_and_is_forgotten():
     early = flooded(peers=1, count=20)
     tries = [len(fail_retries(early)) for _ in range(100)]
-    assert (max(tries), sum(tries)) == (limits.PEER_FAILURES_MAX, 20 * limits.QUEUE_FAILURES_MAX)
+    assert (max(tries), sum(tries)) == (limits.PEER_COSTLY_MAX, 20 * limits.QUEUE_FAILURES_MAX)
     assert len(fail_retries(early, arrived=[stand_in(b"0 7")])) == 1
     early.sweep()
     assert len(early) == 20

@@ -110,8 +110,9 @@ class Pulls:
         source = self._sources.get(peer)
         if source is not None and (owed := source.asked.keys() & items):
             self._release(source, owed)
-            for other in list(self._sources):
-                self._fill(other)
+            for other, holder in list(self._sources.items()):
+                if holder is source or not holder.offers.keys().isdisjoint(owed):
+                    self._fill(other)
 
     def down(self, peer: bytes) -> None:
         """Forget a peer, and request from others what it owed."""

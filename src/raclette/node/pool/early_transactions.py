@@ -3,23 +3,30 @@
 An honest peer's transaction is *early* if it has overtaken its parent, or the block that brings its money or makes room
 in the pool. The peer does not send it again for ten seconds, so this node keeps it and retries it.
 
-A refusal does not show whether a transaction is early or worthless, so memory and failed retries are both bounded. The
-peer with the most kept transactions loses them first and is served last, so a flood harms only its sender.
+A refusal does not show whether a transaction is early or worthless, so memory and costly retries are both bounded.
+Validators come first, and then the peers with the fewest kept bytes. A transaction that liars still crowd out waits for
+its repetition.
 """
 
-from bisect import insort
+from bisect import bisect_right
+from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
+from typing import TypeAlias
 
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
 # The bytes of all kept transactions. Each counts as at least its decoded form, so there are at most 16,384.
 BYTES_MAX, ITEM_BYTES_MIN = 16 * MEBIBYTE, 1 * KIBIBYTE
-# A call of `retry` ends after so many failures; one peer's turn ends after the second number.
-FAILURES_MAX, PEER_FAILURES_MAX = 32, 8
+# A call of `retry` ends after so many costly attempts; one peer's turn ends after the second number.
+COSTLY_MAX, PEER_COSTLY_MAX = 32, 8
 # After so many failures, a queue is retried only when its cause arrives, and no longer at each head.
 QUEUE_FAILURES_MAX = 16
+
+# Offers a peer's transaction to the pool. Returns its present cause if it is still early, and whether the attempt was
+# *costly*: it verified proofs, or checked a new transaction without making the pool larger.
+Attempt: TypeAlias = Callable[[bytes, Transaction], tuple[bytes | None, bool]]
 
 
 @dataclass(slots=True)
@@ -49,61 +56,76 @@ class _Share:
             del self.queues[cause]
 
 
+def _may_try(peer: bytes, costly: Counter[bytes]) -> bool:
+    return costly[peer] < PEER_COSTLY_MAX and costly.total() < COSTLY_MAX
+
+
 class EarlyTransactions:
     """The early transactions of all peers. Each waits for a *cause*: a parent's hash, or else its sender."""
 
-    def __init__(self) -> None:
+    def __init__(self, validators: Callable[[], Collection[bytes]] = tuple) -> None:
+        self._validators = validators
         self._shares: dict[bytes, _Share] = {}
 
     def __len__(self) -> int:
         return sum(len(share.hashes) for share in self._shares.values())
 
+    def _rank(self, peer: bytes) -> tuple[bool, int]:
+        """Return a key by which the lowest peer is served first, and the highest loses its transactions first."""
+        return peer not in self._validators(), self._shares[peer].size
+
     def keep(self, peer: bytes, transaction: Transaction, cause: bytes) -> None:
-        """Keep a refused transaction. At the limit, the largest share loses its last ones."""
+        """Keep a refused transaction, in place of the peer's earlier one with the same sender and nonce."""
         share = self._shares.setdefault(peer, _Share())
         if transaction.hash in share.hashes:
             return
-        insort(share.queues.setdefault(cause, _Queue()).transactions, transaction, key=lambda one: one.nonce or 0)
+        waiting = share.queues.setdefault(cause, _Queue()).transactions
+        index = bisect_right(waiting, transaction.nonce or 0, key=lambda one: one.nonce or 0)
+        waiting.insert(index, transaction)
         share.hashes.add(transaction.hash)
         share.size += max(transaction.size, ITEM_BYTES_MIN)
+        if index and transaction.nonce is not None and waiting[index - 1].nonce == transaction.nonce:
+            share.remove(cause, index - 1)
         while sum(one.size for one in self._shares.values()) > BYTES_MAX:
-            largest = max(self._shares.values(), key=lambda one: one.size)
-            largest.remove(next(reversed(largest.queues)), index=-1)
+            last = self._shares[max((one for one in self._shares if self._shares[one].size), key=self._rank)]
+            last.remove(next(reversed(last.queues)), index=-1)
 
-    def retry(
-        self,
-        arrived: Collection[Transaction],
-        attempt: Callable[[bytes, Transaction], bytes | None],
-        *,
-        is_new_head: bool,
-    ) -> None:
-        """Retry the transactions that waited for the `arrived` ones; after a new head, the others too.
-
-        `attempt(peer, transaction)` offers one to the pool, and returns its present cause if it is still early.
-        """
-        causes = dict.fromkeys(cause for one in arrived for cause in (one.hash, one.sender))
-        failures = 0
-        for peer, share in sorted(self._shares.items(), key=lambda item: item[1].size):
-            due = [cause for cause in causes if cause in share.queues]
-            if is_new_head:
-                others = (cause for cause, queue in share.queues.items() if queue.failures < QUEUE_FAILURES_MAX)
-                due += [cause for cause in others if cause not in causes]
-            limit = min(FAILURES_MAX, failures + PEER_FAILURES_MAX)
-            for cause in due:  # grows by the children of each settled transaction
-                while failures < limit and (queue := share.queues.get(cause)):
-                    transaction = queue.transactions[0]
-                    new_cause = attempt(peer, transaction)
-                    failures += new_cause is not None
-                    if new_cause == cause:
-                        queue.failures += 1
-                        share.queues[cause] = share.queues.pop(cause)  # the other queues come first next time
+    def retry(self, arrived: Collection[Transaction], attempt: Attempt, *, is_new_head: bool) -> None:
+        """Retry the transactions that waited for the `arrived` ones; after a new head, the others too."""
+        costly: Counter[bytes] = Counter()
+        # A chain of payments may have come from several peers, so each round can enable another.
+        while self._shares and (arrived or is_new_head):
+            causes = dict.fromkeys(cause for one in arrived for cause in (one.hash, one.sender))
+            settled: list[Transaction] = []
+            for peer in sorted(self._shares, key=self._rank):
+                queues = self._shares[peer].queues
+                due = [cause for cause in causes if cause in queues]
+                if is_new_head:
+                    due += [one for one in queues if one not in causes and queues[one].failures < QUEUE_FAILURES_MAX]
+                for cause in due:
+                    if not _may_try(peer, costly):
                         break
-                    queue.failures = queue.sweeps = 0
-                    share.remove(cause, index=0)
-                    if new_cause is None:
-                        due.append(transaction.hash)
-                    else:
-                        self.keep(peer, transaction, new_cause)
+                    settled += self._retry_queue(peer, cause, attempt, costly)
+            arrived, is_new_head = settled, False
+
+    def _retry_queue(self, peer: bytes, cause: bytes, attempt: Attempt, costly: Counter[bytes]) -> list[Transaction]:
+        """Retry a queue until its first transaction must wait on. Return those that are no longer early."""
+        share, settled = self._shares[peer], []
+        while _may_try(peer, costly) and (queue := share.queues.get(cause)):
+            transaction = queue.transactions[0]
+            new_cause, is_costly = attempt(peer, transaction)
+            costly[peer] += is_costly
+            if new_cause == cause:
+                queue.failures += 1
+                share.queues[cause] = share.queues.pop(cause)  # the other queues come first next time
+                break
+            queue.failures = queue.sweeps = 0
+            share.remove(cause, index=0)
+            if new_cause is None:
+                settled.append(transaction)
+            else:
+                self.keep(peer, transaction, new_cause)
+        return settled
 
     def sweep(self) -> None:
         """Forget the queues that have not advanced since the sweep before. Their peers have repeated them by now."""

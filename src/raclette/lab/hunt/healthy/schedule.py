@@ -101,7 +101,8 @@ class HealthySchedule(Schedule):
         within("sites.position_ms", 0, 1_000, *(site.position_ms for site in self.sites))
         within("sites.mbit_per_s", 1, 100_000, *(site.mbit_per_s for site in self.sites))
         within("observers", 0, self.places - 1, self.observers)
-        within("observer_links", 0, self.places - 1, self.observer_links)
+        if self.observer_links:
+            within("observer_links", 2, self.places - 1, self.observer_links)
         within("latency_ms", 0, 1_000, self.latency_ms)
         for number, episode in enumerate(self.episodes):
             within(f"episodes.{number}.count", 1, 30 if episode.passes_on else _COPIES_MAX, episode.count)
