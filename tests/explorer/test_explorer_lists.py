@@ -77,7 +77,7 @@ def test_every_verb_of_a_summary_can_be_worded_as_an_attempt():
     tree = ast.parse(inspect.getsource(transaction_summaries))
     texts = [node.value for node in ast.walk(tree) if isinstance(node, ast.Constant) and isinstance(node.value, str)]
     first_words = {text.split()[0] for text in texts if re.match(" [a-z]", text)}
-    others = {"an", "and", "by", "for", "from", "in", "invitation", "more", "of", "to", "voter", "voters", "with"}
+    others = {"an", "and", "by", "for", "from", "in", "invitation", "more", "of", "to", "voter", "with"}
     assert first_words - others == transaction_summaries._INFINITIVES.keys()
 
 

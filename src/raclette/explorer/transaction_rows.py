@@ -14,14 +14,14 @@ from raclette.explorer.reader import Reader
 from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_stories import SELECTOR_BYTES, call_of, is_for_reserve, story_of
 from raclette.explorer.transaction_summaries import AccountRef, Coins, Story, Tokens, is_letter, only_authorizes
-from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
-from raclette.ledgers.coins.transaction import Spend
+from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS, Entry
+from raclette.ledgers.coins.transaction import RollChange, Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
 from raclette.ledgers.community.part import PartTransaction
 from raclette.ledgers.community.treasury.actions import RESERVE, action_of, verb_of
 from raclette.ledgers.evm.addresses import created_address
-from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
+from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, permissions_of
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.rpc.errors import RpcError
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX
@@ -30,7 +30,8 @@ from raclette.rpc.state_snapshots import remembers
 ROWS_A_PAGE = 25
 # Headers read between two turns of the event loop: about a millisecond's work.
 _HEADERS_A_TURN = 100
-_METHODS = {None: "Create", DIRECTORY_ADDRESS: "Register", ROLL_ADDRESS: "Validator", PERMISSIONS_ADDRESS: "Permission"}
+_METHODS = {None: "Create", DIRECTORY_ADDRESS: "Register", ROLL_ADDRESS: "Validator"}
+_REQUESTS: dict[type, str] = {Entry: "Register", RollChange: "Validator"}
 _PARTS = {POLL_ADDRESS: "Election", ENTRIES_ADDRESS: "Entry", NOTARY_ADDRESS: "Stamp"}
 
 
@@ -65,7 +66,8 @@ async def make_row(
     named = [part.address for part in story[1:] if isinstance(part, AccountRef)]
     if isinstance(detail, Spend):
         paid = Coins(sum(part.wei for part in story if isinstance(part, Coins)))
-        return row._replace(method="Payment", to=named or [detail.owner], value=paid, fee=detail.fee)
+        method = _REQUESTS.get(type(detail.asks), "Payment")
+        return row._replace(method=method, to=named or [detail.owner], value=paid, fee=detail.fee)
     if not isinstance(detail, EthereumTransaction):
         return row
     fee = outcome.gas * detail.price(header.base_fee) if header and outcome else detail.gas * detail.max_fee
@@ -86,6 +88,8 @@ async def _method(reader: Reader, transaction: Transaction) -> str:
     detail = transaction.detail
     if detail.to in _METHODS:
         return _METHODS[detail.to]
+    if detail.to == PERMISSIONS_ADDRESS and permissions_of(reader.view.ledger) is not None:
+        return "Permission"
     if isinstance(transaction, PartTransaction):
         return _PARTS[detail.to]
     if is_letter(transaction):

@@ -37,7 +37,10 @@ async def story_of(reader: Reader, transaction: Transaction, outcome: Outcome | 
     detail = transaction.detail
     asked = await call_of(reader, detail) if isinstance(detail, EthereumTransaction) else None
     token = await reader.token(detail.to) if asked and is_move(asked) else None
-    story = tell_treasury(transaction) if is_for_reserve(reader, transaction) else tell(transaction, asked, token)
+    if is_for_reserve(reader, transaction):
+        story = tell_treasury(transaction)
+    else:
+        story = tell(transaction, asked, token, reader.view.ledger)
     if outcome and outcome.succeeded:
         is_told_as_move = any(isinstance(part, Tokens) for part in story)
         return _as_logged(story, transaction, asked, outcome) if asked and is_told_as_move else story

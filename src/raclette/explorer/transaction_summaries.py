@@ -3,14 +3,14 @@
 from contextlib import suppress
 from typing import NamedTuple, TypeAlias, assert_never
 
-from raclette.chain.ledger import Transaction
+from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.tokens import Token
-from raclette.ledgers import permissions
-from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
+from raclette.ledgers import capabilities_of, permissions
+from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.script import owner_of
-from raclette.ledgers.coins.transaction import Spend
+from raclette.ledgers.coins.transaction import Request, RollChange, Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
 from raclette.ledgers.community.part import PartTransaction
@@ -20,6 +20,7 @@ from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.poll.actions import POLL_ADDRESS, Commit, Enrol, Open, Reveal, Vote, decode_action
 from raclette.ledgers.poll.secret import actions as secret
+from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.sealed_memos import MEMO_OVERHEAD_BYTES, is_sealed
 from raclette.primitives.shared_file import SharedFile
@@ -108,15 +109,20 @@ Part: TypeAlias = str | AccountRef | Coins | Tokens | Quoted | Choice
 Story: TypeAlias = tuple[Part, ...]
 
 
-def tell(transaction: Transaction, asked: Decoded | None = None, token: Token | None = None) -> Story:
-    """Summarise a transaction. `asked` is its decoded call and `token` the contract's unit, where known."""
+def tell(
+    transaction: Transaction, asked: Decoded | None = None, token: Token | None = None, ledger: Ledger | None = None
+) -> Story:
+    """Summarise a transaction. `asked` is its decoded call and `token` the contract's unit, where known.
+
+    A `ledger` without elections or permissions treats their addresses as plain accounts. None stands for one with both.
+    """
     match transaction.detail:
         case EthereumTransaction() as detail:
-            return AccountRef(transaction.sender), *_tell_ethereum(transaction, detail, asked, token)
+            return AccountRef(transaction.sender), *_tell_ethereum(transaction, detail, asked, token, ledger)
         case Spend() as spend:
             return AccountRef(spend.owner), *_tell_spend(spend)
         case Entry() as entry:
-            told = _tell_change(change_data(transaction)) or (" wrote ", Quoted(excerpt(entry.data)))
+            told = _tell_change(change_data(transaction), ledger) or (" wrote ", Quoted(excerpt(entry.data)))
             return AccountRef(entry.author), *told
         case _:
             return AccountRef(transaction.sender), " sent a transaction"
@@ -179,17 +185,21 @@ def letter_bytes(transaction: Transaction) -> int:
 
 
 def _tell_ethereum(
-    transaction: Transaction, detail: EthereumTransaction, asked: Decoded | None, token: Token | None
+    transaction: Transaction,
+    detail: EthereumTransaction,
+    asked: Decoded | None,
+    token: Token | None,
+    ledger: Ledger | None,
 ) -> Story:
     if detail.to is None:
         return " created the contract ", AccountRef(created_address(transaction.sender, detail.nonce))
-    if detail.to == DIRECTORY_ADDRESS:
+    if detail.to == directory.DIRECTORY_ADDRESS:
         return " registered the name ", Quoted(excerpt(detail.data[33:]))
     if detail.to == ROLL_ADDRESS:
         return (" registered a validator",) if detail.data else (" deregistered a validator",)
-    if not detail.value and (change := _tell_change(permissions.change_data(transaction))):
+    if not detail.value and (change := _tell_change(permissions.change_data(transaction), ledger)):
         return change
-    if detail.to == POLL_ADDRESS:
+    if detail.to == POLL_ADDRESS and (ledger is None or ELECTIONS in capabilities_of(ledger)):
         return _tell_action(detail.data, transaction.sender)
     if isinstance(transaction, PartTransaction) and detail.to == ENTRIES_ADDRESS:
         return " wrote ", Quoted(excerpt(detail.data))
@@ -210,10 +220,12 @@ def _tell_ethereum(
     return " called ", *called, AccountRef(detail.to), *sent
 
 
-def _tell_change(data: bytes | None) -> Story:
-    """Summarise a change of permissions; () if the data is none."""
+def _tell_change(data: bytes | None, ledger: Ledger | None) -> Story:
+    """Summarise a change of permissions; () if the data is none, or the ledger has no permissions."""
+    if data is None or (ledger is not None and permissions.permissions_of(ledger) is None):
+        return ()
     try:
-        grants, names, (first, *others) = permissions.Change.decode(data or b"")
+        grants, names, (first, *others) = permissions.Change.decode(data)
     except Refused:
         return ()
     action = f" granted {', '.join(names)} to " if grants else f" revoked {', '.join(names)} from "
@@ -245,12 +257,12 @@ def _tell_action(data: bytes, sender: bytes) -> Story:
     try:
         action = decode_action(data, sender)
     except Refused:
-        return (" sent a ballot that cannot be read",)
+        return (" sent an action that cannot be read",)
     match action:
         case Open(election):
             return " opened the election ", Quoted(_text(election.question))
         case Enrol(name, voters):
-            return f" enrolled {len(voters)} voters for ", Quoted(_text(name))
+            return f" enrolled {len(voters)} voter{'s' * (len(voters) != 1)} for ", Quoted(_text(name))
         case Vote(name, choice):
             return " voted for ", Choice(_text(name), choice), " in ", Quoted(_text(name))
         case Commit(name):
@@ -286,13 +298,26 @@ def _tell_action(data: bytes, sender: bytes) -> Story:
 
 
 def _tell_spend(spend: Spend) -> Story:
-    """Summarise a UTXO payment, omitting change outputs."""
+    """Summarise a UTXO payment and its request, omitting change outputs."""
+    # Only the request can fail: its payment is made in any case. So the request has the verb for `as_attempt`.
+    request = () if spend.asks is None else _tell_request(spend.asks)
+    verb = ", paying " if request else " paid "
     paid: Story = ()
     for output in spend.outputs:
         receiver = owner_of(output.lock) if output.amount else spend.owner
         if receiver != spend.owner:
-            paid = (*paid, ", " if paid else " paid ", AccountRef(receiver), " ", Coins(output.amount))
-    return paid or (" moved own money",)
+            paid = (*paid, ", " if paid else verb, AccountRef(receiver), " ", Coins(output.amount))
+    return (*request, *paid) or (" moved own money",)
+
+
+def _tell_request(request: Request) -> Story:
+    match request:
+        case RollChange(node_id):
+            return (" registered a validator",) if node_id else (" deregistered a validator",)
+        case directory.Entry(_, name):
+            return " registered the name ", Quoted(name)
+        case _:
+            assert_never(request)
 
 
 def _text(data: bytes) -> str:
