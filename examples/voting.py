@@ -85,8 +85,8 @@ class VotingMachine:
         """Report the votes that no longer count; return whether there were any."""
         lost = [voter for voter, answer in self.added.copy().items() if self.peer.outcome(answer) == -1]
         for voter in lost:
-            del self.added[voter]
-            print(f"\nVote of {voter} is lost: another peer's vote with this voter id counts instead", flush=True)
+            if self.added.pop(voter, None) is not None:  # the other thread may have reported it
+                print(f"\nVote of {voter} is lost: another peer's vote with this voter id counts instead", flush=True)
         return bool(lost)
 
     def start_voting(self) -> None:
@@ -123,20 +123,17 @@ class VotingMachine:
     def mining(self, vote: dict[str, str]) -> None:
         """Add a vote and wait for its block."""
         answer: Answer = self.peer.add_data(vote)
-        if answer == 1:
-            self.added[vote["voter"]] = answer
-        while answer == 1 and not self.peer.wait(answer):
-            # Not in a block yet; or another peer's block had a vote with the same voter id.
-            answer = self.peer.outcome(answer)
-            if answer == 0:
-                print("Still waiting for a block")
-                return
-        if answer == 1:
-            print(f"Vote of {vote['voter']} added")
-        elif answer == -1:
-            print("Invalid/duplicate Vote!")
-        else:
+        if answer == 0:
             print(f"Try again later: {answer.reason}")
+            return
+        # Without a block, the vote is still pending, or another peer's vote with the same voter id has won.
+        outcome = self.peer.outcome(answer) if answer == 1 and not self.peer.wait(answer) else answer
+        if outcome == -1:
+            print("Invalid/duplicate Vote!")
+            return
+        print(f"Vote of {vote['voter']} added" if outcome == 1 else "Still waiting for a block")
+        self.added[vote["voter"]] = answer
+        self.report_lost()  # `watch` has missed a loss that came before the line above
 
 
 def address(text: str) -> tuple[str, int]:

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -146,6 +147,18 @@ def test_voting_programs_that_link_later_agree_and_report_the_lost_vote(tmp_path
             while "Vote of 5 is lost" not in ann.stdout.readline():
                 assert ann.poll() is None
             eventually(lambda: "tomme: 2" in tally_at(ann), "both of bob's votes")
+
+
+@pytest.mark.slow
+def test_voting_program_gives_the_loser_of_a_race_one_verdict(capsys: pytest.CaptureFixture[str]) -> None:
+    def lose_while_watched(answer: int) -> bool:
+        machine.report_lost()
+        return False
+
+    peer = SimpleNamespace(add_data=lambda vote: 1, wait=lose_while_watched, outcome=lambda answer: -1)
+    machine = runpy.run_path(str(EXAMPLES / "voting.py"))["VotingMachine"](peer)
+    machine.mining({"voter": "5", "choice": "brie"})
+    assert capsys.readouterr().out == "Invalid/duplicate Vote!\n"
 
 
 def tally_at(program: subprocess.Popen[str]) -> str:
