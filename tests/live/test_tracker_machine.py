@@ -578,3 +578,13 @@ def test_absent_members_keep_their_names_while_the_tracker_is_off() -> None:
     meeting.restart()
     meeting.run(60)
     assert meeting.join(mallory, mallory.renewed(name="alice")).refused == "name-taken"
+
+
+def test_tracker_calls_its_list_complete_after_the_time_to_rejoin_or_with_a_stored_book() -> None:
+    meeting = Meeting()
+    assert not meeting.join(Person("ann")).complete
+    assert not meeting.join(Person("bob")).complete
+    meeting.now += LIMITS.rejoin_time
+    assert meeting.join(Person("cem")).complete
+    meeting.restart()
+    assert meeting.join(Person("dua")).complete

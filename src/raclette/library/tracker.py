@@ -118,7 +118,9 @@ class Tracker:
         async with AsyncExitStack() as ending:
             ending.callback(store.close)
             random = Random(int.from_bytes(identity.seed[:8], "big"))
-            machine = TrackerMachine(store, chain.chain_id, NeighbourPolicy.parse("all"), random, TrackerLimits())
+            # No member of an earlier run knows a port that the system chooses now.
+            limits = TrackerLimits() if self._where[1] else TrackerLimits(rejoin_time=0)
+            machine = TrackerMachine(store, chain.chain_id, NeighbourPolicy.parse("all"), random, limits)
             self._transport = TlsTransport(identity.seed, chain, listen=self._where, name=self._name, role=Role.TRACKER)
             self._host = TrackerHost(machine, self._transport, store)
             ending.push_async_callback(self._host.stop)

@@ -181,16 +181,18 @@ class Join(_message.Message):
     def __init__(self, record: _Optional[_Union[PeerRecord, _Mapping]] = ..., locate: _Optional[bool] = ...) -> None: ...
 
 class Joined(_message.Message):
-    __slots__ = ("neighbours", "refused", "detail", "policy")
+    __slots__ = ("neighbours", "refused", "detail", "policy", "complete")
     NEIGHBOURS_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
     neighbours: _containers.RepeatedCompositeFieldContainer[PeerRecord]
     refused: str
     detail: str
     policy: str
-    def __init__(self, neighbours: _Optional[_Iterable[_Union[PeerRecord, _Mapping]]] = ..., refused: _Optional[str] = ..., detail: _Optional[str] = ..., policy: _Optional[str] = ...) -> None: ...
+    complete: bool
+    def __init__(self, neighbours: _Optional[_Iterable[_Union[PeerRecord, _Mapping]]] = ..., refused: _Optional[str] = ..., detail: _Optional[str] = ..., policy: _Optional[str] = ..., complete: _Optional[bool] = ...) -> None: ...
 
 class Leave(_message.Message):
     __slots__ = ("sequence", "signature")

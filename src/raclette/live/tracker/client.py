@@ -107,6 +107,8 @@ class TrackerClient:
         """
         self.membership = membership
         self.joined = False
+        # Whether the tracker said at the last join that it expects no unlisted member of an earlier run.
+        self.is_list_complete = False
         # Why the tracker refuses this peer, or the name that it was to have.
         self.refusal = ""
         self._told = ""  # the refusal with its details
@@ -338,6 +340,7 @@ class TrackerClient:
             self._rejoin = asyncio.get_running_loop().call_later(REJOIN_SECONDS, self._try_again)
             return
         self.joined, self._told = True, ""
+        self.is_list_complete = said.complete
         self.refusal = "" if self.name == self.membership.name else "name-taken"
         _log.info("tracker-joined", name=self.name, neighbours=len(said.neighbours))
         self._policy, self._unconfirmed = _read_policy(said.policy), set(self._book.listed())

@@ -62,6 +62,8 @@ class TrackerLimits:
             count_max=100_000, retry_first=2 * SECOND, retry_max=300 * SECOND, age_max=HOUR
         )
     )
+    # After a start with an empty book, the time in which members of an earlier run are expected to join again.
+    rejoin_time: int = 3 * SECOND
 
 
 class Started(NamedTuple):
@@ -166,6 +168,8 @@ class TrackerMachine:
         self._random = random
         self._links: dict[bytes, _Link] = {}
         self._now = 0
+        # From this time on, no member of an earlier run is expected that the book lacks.
+        self._complete_at = 0
         self._effects: list[TrackerEffect] = []
         self._sweeps = 0
         # (recipient, subject) -> the announcement that waits there, by its hash in the outbox.
@@ -184,6 +188,7 @@ class TrackerMachine:
         self._effects = []
         match event:
             case Started():
+                self._complete_at = event.now + (0 if len(self.book) else self.limits.rejoin_time)
                 self.book.touch_all(event.now)
                 self._carry(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
@@ -287,7 +292,8 @@ class TrackerMachine:
     def _welcome(self, peer: bytes) -> None:
         others = [other for other in self.book.listed() if other != peer]
         neighbours = [self.book.record(other).to_wire() for other in self._policy.choose(others, self._random)]
-        self._say(peer, joined=wire.Joined(neighbours=neighbours, policy=str(self._policy)))
+        is_complete = self._now >= self._complete_at
+        self._say(peer, joined=wire.Joined(neighbours=neighbours, policy=str(self._policy), complete=is_complete))
 
     def _enter(self, record: PeerRecord, *, is_news: bool) -> None:
         batch = Batch()
