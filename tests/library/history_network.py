@@ -89,6 +89,7 @@ class Program:
             self.network.world.connect((self.index, other.index))
             if is_named:
                 self.fates.deliveries.named[f"host {other.index}"] = other.node.node_id
+                self.fates.deliveries.names[other.node.node_id] = other.name
 
         def has_chain():
             said = self.node.links.status(others[0].node.node_id)

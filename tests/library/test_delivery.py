@@ -4,16 +4,20 @@ import asyncio
 import subprocess
 import sys
 import time
+from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 from waiting import PATIENCE_S, eventually
 
 from raclette import Identity, Peer, Tracker
-from raclette.library import peer_links, peer_node, peer_tracker
+from raclette.library import named_peers, peer_links, peer_node, peer_tracker
 from raclette.library.background_loop import CALL_SECONDS_MAX, Background
 from raclette.library.fates import Fate
+from raclette.live.tracker.machine import TrackerLimits
 from raclette.node.sync_handler import SyncHandler
+from raclette.primitives.units import SECOND
 
 pytestmark = pytest.mark.slow
 UNDELIVERED, NOT_SHARED = "no other peer has confirmed", "by its own chain"
@@ -168,6 +172,8 @@ def test_connect_waits_for_the_members_of_a_restarted_tracker(monkeypatch):
         ann.connect(timeout=PATIENCE_S)
         assert ann.add_data("brie")
         monkeypatch.setattr(peer_links, "REJOIN_SECONDS", PATIENCE_S)
+        patient = TrackerLimits(rejoin_time=int(PATIENCE_S * SECOND))
+        monkeypatch.setattr("raclette.library.tracker.TrackerLimits", partial(replace, patient))
         with Peer("bob", tracker=(address := first.address)) as bob:
             first.close()
             with Tracker(*address):
@@ -198,7 +204,7 @@ def test_connect_sees_a_link_that_came_before_a_long_turn(server, has_tracker, m
         time.sleep(timeout)
         await sleep(0.01)
 
-    module = peer_tracker if has_tracker else peer_links
+    module = peer_tracker if has_tracker else named_peers
     with Tracker("127.0.0.1", 0) as tracker, Peer("ann", tracker=tracker.address) as ann:
         monkeypatch.setattr(module, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": busy_once_linked}))
         name = ann.connect(*(() if has_tracker else server.address), timeout=timeout)
@@ -231,3 +237,50 @@ def test_disconnect_of_a_former_name_keeps_the_renamed_peer():
             eventually(lambda: ann.peers, "carl's link")
             assert ann.disconnect("bob") == 0
             assert ann.disconnect("carl") == 1
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+def test_warning_says_whether_the_peer_with_the_values_has_left(has_left, capsys):
+    with Peer("ann") as ann, Peer("cem", active=False) as cem:
+        with Peer("bob") as bob:
+            ann.connect(*bob.address, timeout=PATIENCE_S)
+        cem.connect(*ann.address, timeout=PATIENCE_S)
+        answer = ann.add_data("brie")
+        eventually(lambda: ann._live.read(lambda: ann._live.fates.fate(answer.hash)) is Fate.DELIVERED, "delivery")
+        if has_left:
+            cem.close()
+            eventually(lambda: not ann.peers, "the end of the link")
+        ann.close(timeout=0)
+    warning = capsys.readouterr().err
+    assert ("may be lost" in warning, "A linked peer has them" in warning) == (has_left, not has_left)
+    assert "disconnect('bob')" in warning
+
+
+def test_peers_with_one_key_at_a_tracker_both_warn(capsys):
+    with Tracker("127.0.0.1", 0) as tracker:
+        same = {"identity": Identity(), "tracker": tracker.address}
+        with Peer("ann", **same) as ann, Peer("bob", **same) as bob:
+            ann.connect(timeout=PATIENCE_S)
+            assert not ann.isolation
+            bob.connect(timeout=PATIENCE_S)
+            eventually(lambda: ann.isolation and bob.isolation, "the tracker's reports")
+            for peer in (ann, bob):
+                peer.get_data()
+                assert "copy of its folder" in capsys.readouterr().err
+
+
+def test_disconnect_takes_the_name_that_a_tracker_gives_to_a_namesake():
+    with Tracker("127.0.0.1", 0) as tracker:
+        address = tracker.address
+        with Peer("ann", tracker=address) as first, Peer("ann", tracker=address) as second:
+            for peer in (first, second):
+                peer.connect(timeout=PATIENCE_S)
+            assert first.disconnect(tracker.peer_list[1]) == 1
+
+
+def test_first_peer_does_not_wait_at_a_tracker_on_a_new_port(monkeypatch):
+    monkeypatch.setattr(peer_links, "REJOIN_SECONDS", PATIENCE_S)
+    with Tracker("127.0.0.1", 0) as tracker, Peer("ann", tracker=tracker.address) as ann:
+        began = time.monotonic()
+        ann.connect(timeout=2 * PATIENCE_S)
+        assert time.monotonic() - began < PATIENCE_S

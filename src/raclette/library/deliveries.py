@@ -13,6 +13,8 @@ class Deliveries:
         self._highest = 0
         # The peers that `connect` has named, by address: a peer without a folder has a new key after each start.
         self.named: dict[str, bytes] = {}
+        # The names of present and former named peers, for a warning or a `disconnect` after they have left.
+        self.names: dict[bytes, str] = {}
 
     def of(self, peer: bytes) -> int:
         """Return the height that a linked or named peer has confirmed."""

@@ -40,6 +40,11 @@ OTHERS_BLOCKS_MAX = 1_000
 # An entry that arrives this soon after a value was dropped may stand before it at another peer.
 _IN_FLIGHT = 1 * SECOND
 _SHOWN_LETTERS = 80
+_AT_LINKED_PEER = "A linked peer has them."
+_AT_FORMER_PEER = (
+    "A peer that is no longer linked had them, so they may be lost. Connect again to deliver them; after `close`, "
+    "this peer keeps them only in a folder."
+)
 
 
 class Fate(Enum):
@@ -160,9 +165,19 @@ class Fates:
         if left := list(self._own_above(self._delivered())):
             _log.warning("values-undelivered", name=self._name, count=len(left), value=_shown(left[0]))
             return
+        # `_delivered` counts peers that have left only while there is no link.
+        whereabouts = _AT_LINKED_PEER if len(self.node.links) else _AT_FORMER_PEER
         for address, peer in self.deliveries.named.items():
             if left := list(self._own_above(self.deliveries.of(peer))):
-                _log.warning("peer-lacks-values", name=self._name, peer=address, count=len(left), value=_shown(left[0]))
+                _log.warning(
+                    "peer-lacks-values",
+                    name=self._name,
+                    peer=address,
+                    peer_name=self.deliveries.names[peer],
+                    count=len(left),
+                    value=_shown(left[0]),
+                    whereabouts=whereabouts,
+                )
 
     def _delivered(self) -> int:
         """Return the height up to which another peer has the head's branch, as far as is known."""

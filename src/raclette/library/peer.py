@@ -201,8 +201,8 @@ class Peer(WithoutDataCrit):
         """Link with the peer at `host` and `port`, and dial it again whenever the link is lost. Return its name.
 
         Without an address, join the tracker and link with the peers that it names; return the tracker's name. Peers
-        tell each other their addresses, so one link is enough to find all. Without `node_id`, the key that answers at
-        the address is taken for the right one, and no other from then on; only a tracker may then change its key.
+        tell each other their addresses, so one link is enough to find all. Without `node_id`, any key that answers at
+        the address is accepted, also a new one after a restart. With `node_id`, the link never accepts another key.
         Raises NotConnected with the reason: no answer, another key, or a peer of another chain or rule.
 
         It returns once it has fetched the peers' chain, or after `timeout` seconds; reads and `add_data` then warn.
@@ -242,8 +242,8 @@ class Peer(WithoutDataCrit):
 
     @property
     def isolation(self) -> str:
-        """The cause and the remedy while the peer has no link, although its tracker lists others; else empty."""
-        return self._live.call(lambda: self._live.host.watch.isolation(), str)
+        """The cause and the remedy while the peer has no link, although it knows that others run; else empty."""
+        return self._live.call(self._links.isolation, str)
 
     @property
     def lag(self) -> Lag | None:

@@ -9,6 +9,7 @@ from raclette.library.background_loop import NotConnected
 from raclette.library.deliveries import Deliveries
 from raclette.library.hashes import Hash
 from raclette.library.identity import Identity
+from raclette.library.named_peers import NamedPeers
 from raclette.library.peer_lag import Lag, LagMonitor
 from raclette.library.peer_tracker import TrackerMembership, tracker_address
 from raclette.library.peer_transport import POLL_SECONDS, PeerTransport, identify
@@ -18,6 +19,7 @@ from raclette.live.host import LiveHost
 from raclette.live.logs import Logger
 from raclette.live.peer_addresses import hosts_to_dial
 from raclette.live.peer_exchange import PeerExchange
+from raclette.live.tracker.namesakes import with_id
 from raclette.live.transport.contract import ChainIdentity, LinkStatus, PeerAddress, Role
 from raclette.node.node import Node
 from raclette.primitives.errors import PeerFault
@@ -30,9 +32,12 @@ _log = Logger("peer")
 DISCONNECT_BAN = 1_000_000 * HOUR
 # Longest wait for further peers that are being dialled, or have not told their height.
 GREETING_SECONDS = 3.0
-# Longest wait for a first peer at a tracker that lists none: members look for a restarted tracker every second.
+# Longest wait for a first peer at a tracker that may have lost its members, which look for it every second.
 REJOIN_SECONDS = 3.0
-_IS_TRACKER = "is a tracker, not a peer; accepted: Peer(name, tracker=(host, port)), and then connect()"
+_SHARES_KEY = (
+    "The tracker has reported another process with this peer's key, such as one from a copy of its folder. Peers with "
+    "one key cannot link: start one of them with a new folder or identity."
+)
 
 
 class Neighbour(NamedTuple):
@@ -44,6 +49,11 @@ class Neighbour(NamedTuple):
     name: str
     node_id: bytes
     address: str
+
+
+def _designations(peer: bytes, name: str) -> tuple[str | bytes, ...]:
+    """Return what a program may call a peer: its name, its name at a tracker where that is taken, and its id."""
+    return name, with_id(name, bytes(peer)), peer, str(Hash(peer))
 
 
 class PeerLinks:
@@ -68,10 +78,9 @@ class PeerLinks:
         self._tracker_key: bytes | None = None
         # Peers that `disconnect` has banned.
         self._disconnected: set[bytes] = set()
-        # Peers that `connect` has named, which count as a node's configured ones.
-        self._named: set[bytes] = set()
-        # The names of those that have answered, for a `disconnect` after they have left.
-        self._names: dict[bytes, str] = {}
+        # Keys that a call of `connect` has dialled, which count as a node's configured peers. A later key at the same
+        # address is not among them, so it needs its own permission on a chain that restricts connections.
+        self._configured: set[bytes] = set()
         self.deliveries = Deliveries()
         self.monitor = LagMonitor()
         # Whether the peer has ever joined a tracker or had a link.
@@ -86,7 +95,7 @@ class PeerLinks:
         self._awaits_branch = False
         self.transport = PeerTransport(self._identity.seed, self._chain, listen=listen, name=self._name)
         self.transport.is_offline, self.transport.follows_tracker = self.is_offline, not self._has_host
-        self.transport.admission = node_admission(node, self._named, lambda: self._membership.tracker_id)
+        self.transport.admission = node_admission(node, self._configured, lambda: self._membership.tracker_id)
         return self.transport
 
     async def start(self, host: LiveHost, store: Store, ending: AsyncExitStack) -> None:
@@ -94,12 +103,16 @@ class PeerLinks:
         self._host = host
         host.finder = self._exchange = PeerExchange(self._chain.chain_id, self.transport, self._identity.signer)
         self._membership = TrackerMembership(self._identity, self._chain.chain_id, self.transport, host, store)
+        self._named = NamedPeers(
+            self._identity, self.transport, self.deliveries, self._disconnected, lambda: self._membership.tracker_id
+        )
         for peer in self._disconnected:
             self._ban(peer)
         await host.start()
         self._exchange.start()
         ending.callback(self._exchange.stop)
         ending.callback(self._membership.leave)
+        ending.callback(self._named.stop)
 
     def address(self, listen: tuple[str, int]) -> tuple[str, int]:
         """Return the address for others: `listen`, unless the peer has found its own. Any thread may call this."""
@@ -126,8 +139,8 @@ class PeerLinks:
         self.has_connected |= bool(host or self.tracker_at)
         self._has_caught_up = self._has_warned = False
         self._awaits_branch = True
-        # A tracker that has just started lists its members only once they have joined again.
-        rejoined = min(deadline, time.monotonic() + REJOIN_SECONDS) if self.tracker_at and not host else 0
+        awaits_members = not host and self._membership.may_lack_members
+        rejoined = min(deadline, time.monotonic() + REJOIN_SECONDS) if awaits_members else 0
         while not any(self._node.links.statuses.values()) and time.monotonic() < rejoined:
             await asyncio.sleep(POLL_SECONDS)
         while self._is_alone() and time.monotonic() < deadline:
@@ -141,15 +154,23 @@ class PeerLinks:
         """Return whether this peer has a link or dials one, not counting a tracker that knows no other peer."""
         return bool(self.neighbours() or self.transport.obstacles() or self._host.watch.isolation())
 
+    def isolation(self) -> str:
+        """Return cause and remedy if the peer has no link although others run; else ""."""
+        if self.neighbours():
+            return ""
+        if self._membership.tracker_id in self.transport.clones.witnesses():
+            return _SHARES_KEY
+        return self._named.explain_refused_key() or self._host.watch.isolation()
+
     def warn_if_stale(self, *, is_read: bool) -> None:
         """Warn if a read lacks blocks; otherwise once for each period in which the node does not share a chain."""
         if is_read and (lag := self.monitor.lag(self._node)) is not None:
             self.warn_of_lag(lag)
-        elif not self._is_alone() and not self._is_still_forked():
+        elif not self._is_alone() and not self._is_still_forked() and not self.isolation():
             self._has_warned = False
         elif not self._has_warned:
             self._has_warned = True
-            why = self._host.watch.isolation() or "No other peer is known to be on its branch."
+            why = self.isolation() or "No other peer is known to be on its branch."
             _log.warning("chain-not-shared", name=self._name, why=why)
 
     def warn_of_lag(self, lag: Lag | None) -> None:
@@ -161,7 +182,8 @@ class PeerLinks:
         """Return whether no linked peer has told its height, although the program expects one."""
         if self.is_offline or not self.has_connected or any(self._node.links.statuses.values()):
             return False
-        is_dialling_named = not self._named.isdisjoint(self.transport.obstacles())
+        named = {*self._configured, *self.deliveries.named.values()}
+        is_dialling_named = not named.isdisjoint(self.transport.obstacles())
         return bool(self.neighbours() or is_dialling_named or self._host.watch.isolation())
 
     def _is_still_forked(self) -> bool:
@@ -220,40 +242,24 @@ class PeerLinks:
         return await self._membership.join(*self.tracker_at, timeout)
 
     async def _dial(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
-        before, deadline = self.transport.counters.refusals.copy(), time.monotonic() + timeout
+        is_pinned, deadline = node_id is not None, time.monotonic() + timeout
         try:
             async with asyncio.timeout(timeout):
                 node_id = node_id or await identify(self._identity.seed, host, port)
             if node_id == self._identity.node_id:
-                raise NotConnected(f"{host}:{port} is this peer itself")
+                raise NotConnected(f"{host}:{port} is this peer itself, or has its key from a copy of its folder")
             self._readmit(node_id)
-            self._named.add(node_id)
-            self.transport.want(PeerAddress(node_id, host, port))
-            # The link is asked before the clock: it may have brought blocks that kept the thread past the deadline.
-            while (link := self.transport.live_link(node_id)) is None or link.hello is None:
-                if node_id == self.transport.dialled_tracker and node_id != self._membership.tracker_id:
-                    self._named.discard(node_id)
-                    self.transport.unwant(node_id)
-                    raise NotConnected(f"{host}:{port} {_IS_TRACKER}")
-                if why := self.transport.permanent_refusal(before, node_id):
-                    self.transport.unwant(node_id)
-                    raise NotConnected(f"{host}:{port}: {why}")
-                if time.monotonic() >= deadline:
-                    raise TimeoutError
-                await asyncio.sleep(POLL_SECONDS)
-            if link.hello.role is Role.NODE:
-                self.deliveries.named[host_and_port(host, port)] = node_id
-                self._names[node_id] = link.hello.name
-            return link.hello.name
-        except TimeoutError:
+            self._configured.add(node_id)
+            return await self._named.link(PeerAddress(node_id, host, port), deadline, is_pinned=is_pinned)
+        except TimeoutError as obstacle:
             why = ""
-            if node_id is not None:
-                if self.transport.obstacles().get(node_id, "").startswith("refused-banned"):
-                    why = ": it has disconnected or banned this peer; after a disconnect, call connect there"
-                self.transport.unwant(node_id)
+            if str(obstacle).startswith("refused-banned"):
+                why = ": it has disconnected or banned this peer; after a disconnect, call connect there"
             raise NotConnected(f"no link with {host}:{port} after {timeout:g} s{why}") from None
         except (OSError, PeerFault) as error:
             raise NotConnected(f"{host}:{port}: {error}") from None
+        finally:
+            self._configured.discard(self.transport.dialled_tracker)
 
     def _readmit(self, peer: bytes) -> None:
         """Undo `disconnect` for a peer; a ban for misbehaviour stays."""
@@ -266,16 +272,15 @@ class PeerLinks:
     def disconnect(self, who: str | bytes) -> int:
         """Ban the peers with this name or node id; return the number of links closed."""
         linked = self.neighbours()
-        cut = [bytes(one.node_id) for one in linked if who in (one.name, one.node_id, str(one.node_id))]
-        named = [peer for peer, name in self._names.items() if who in (name, str(Hash(peer)))]
+        cut = [bytes(one.node_id) for one in linked if who in _designations(one.node_id, one.name)]
+        named = [peer for peer, name in self.deliveries.names.items() if who in _designations(peer, name)]
         # A peer that is discovered but not linked yet would be dialled within a second. A linked peer answers only to
         # the name on its link, since it may have had another one before.
         absent = {*named, *self._exchange.named(who)} - {bytes(one.node_id) for one in linked}
         for peer in {*cut, *absent, *([who] if isinstance(who, bytes) else [])}:
             self._ban(peer)
             self._disconnected.add(peer)
-        awaited = self.deliveries.named
-        self.deliveries.named = {address: peer for address, peer in awaited.items() if peer not in self._disconnected}
+        self._named.forget_disconnected()
         return len(cut)
 
     def _ban(self, peer: bytes) -> None:

@@ -53,6 +53,11 @@ class TrackerMembership:
         """The node id of the tracker that the peer has joined, or is joining."""
         return None if self._client is None else self._client.tracker_id
 
+    @property
+    def may_lack_members(self) -> bool:
+        """Whether the tracker, when the peer joined it, could not rule out members that have yet to rejoin."""
+        return self._client is not None and not self._client.is_list_complete
+
     def pin(self, key: bytes | None) -> None:
         """Accept only this key of the tracker (None: any), and leave a tracker that has another."""
         self._key = key

@@ -8,8 +8,8 @@ _SENTENCES = {
     "condition-began": "{name}: {detail}. {advice}",
     "condition-ended": 'The state "{name}" has ended.',
     "tracker-joined": "This peer has joined the tracker as {name}.",
-    "tracker-name-taken": "The name {name} is taken by another key at the tracker, so this peer is called {instead}. "
-    "To keep a name, start from the same folder each time.",
+    "tracker-name-taken": "The name {name} is taken by another key at the tracker, so this peer is called {instead} "
+    "there. To keep a name, start from the same folder each time.",
     "tracker-refused": "The tracker refuses this peer ({reason}): {detail}",
     "link-up": "Linked with {name} at {address}.",
     "link-down": "The link with {name} has ended ({reason}).",
@@ -31,7 +31,8 @@ _SENTENCES = {
     "pending-not-copied": "{name} starts from the chain's blocks only, without its pending values: {count:,}. "
     "Mine them first.",
     "peer-lacks-values": "{name} leaves with values that the peer at {peer}, which `connect` has named, has not "
-    "confirmed: {count:,}, such as {value}. Another peer has them.",
+    "confirmed: {count:,}, such as {value}. {whereabouts} To leave without waiting for the named peer, first call "
+    "`disconnect({peer_name!r})`.",
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "for-study-only": "{why}",
     "unsafe-genesis": "{what}",

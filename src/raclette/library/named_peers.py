@@ -1,0 +1,134 @@
+"""The named peers of a `Peer`: those whose address the program has given to `connect`.
+
+A peer without a folder has a new key after each start. An address is therefore followed to its new key, unless the
+old key is pinned: the program has given it as `node_id`.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable, Container
+from contextlib import suppress
+
+from raclette.library.background_loop import NotConnected
+from raclette.library.deliveries import Deliveries
+from raclette.library.identity import Identity
+from raclette.library.peer_transport import CONNECT_SECONDS, POLL_SECONDS, PeerTransport, identify
+from raclette.live.addresses import host_and_port
+from raclette.live.transport.contract import PeerAddress, PeerHello, Role
+from raclette.primitives.errors import PeerFault
+
+# Interval at which the address of an unlinked peer is checked for a new key.
+KEY_CHECK_SECONDS = 1.0
+_IS_TRACKER = "is a tracker, not a peer; accepted: Peer(name, tracker=(host, port)), and then connect()"
+
+
+class NamedPeers:
+    """The links to named peers in one run of a peer's node. Call its methods on the peer's thread."""
+
+    def __init__(
+        self,
+        identity: Identity,
+        transport: PeerTransport,
+        deliveries: Deliveries,
+        disconnected: Container[bytes],
+        tracker_id: Callable[[], bytes | None],
+    ) -> None:
+        self._identity, self._transport, self._deliveries = identity, transport, deliveries
+        self._disconnected, self._tracker_id = disconnected, tracker_id
+        self._pinned: set[bytes] = set()
+        # The task that looks for a new key, by "host:port".
+        self._watches: dict[str, asyncio.Task[None]] = {}
+
+    async def link(self, address: PeerAddress, deadline: float, *, is_pinned: bool) -> str:
+        """Link with a peer by `deadline` (monotonic), keep the link, and return the name. Raises as `_dial`."""
+        where = host_and_port(address.host, address.port)
+        if is_pinned:
+            self._pinned.add(address.node_id)
+            if (watch := self._watches.pop(where, None)) is not None:
+                watch.cancel()
+                await asyncio.wait([watch])  # it withdraws its own dial, which may be of the same key
+        hello = await self._dial(address, deadline)
+        if hello.role is Role.NODE and not is_pinned and where not in self._watches:
+            self._watches[where] = asyncio.create_task(self._follow(address.host, address.port))
+        return hello.name
+
+    def forget_disconnected(self) -> None:
+        """Stop following, and delivering to, the peers that the program has disconnected."""
+        for where, peer in list(self._deliveries.named.items()):
+            if peer in self._disconnected:
+                del self._deliveries.named[where]
+                if where in self._watches:
+                    self._watches.pop(where).cancel()
+
+    def stop(self) -> None:
+        """Stop looking for new keys."""
+        for watch in self._watches.values():
+            watch.cancel()
+
+    def explain_refused_key(self) -> str:
+        """Return cause and remedy if another key answers in the place of a pinned one; else ""."""
+        obstacles = self._transport.obstacles()
+        for where, peer in self._deliveries.named.items():
+            if peer in self._pinned and obstacles.get(peer, "").startswith("wrong-peer"):
+                return (
+                    f"The peer at {where} has another key than the given `node_id`, as after a restart without a "
+                    "folder. If you trust that peer, call `connect` with its new node id."
+                )
+        return ""
+
+    async def _dial(self, address: PeerAddress, deadline: float) -> PeerHello:
+        """Link with a peer and record it as named. Raises NotConnected for a permanent refusal, or TimeoutError.
+
+        The text of the TimeoutError is the last obstacle. After a failure the peer is no longer dialled.
+        """
+        transport, peer, where = self._transport, address.node_id, f"{address.host}:{address.port}"
+        before = transport.counters.refusals.copy()
+        transport.want(address)
+        try:
+            # The link is asked before the clock: it may have brought blocks that kept the thread past the deadline.
+            while (link := transport.live_link(peer)) is None or link.hello is None:
+                if peer == transport.dialled_tracker and peer != self._tracker_id():
+                    raise NotConnected(f"{where} {_IS_TRACKER}")
+                if why := transport.permanent_refusal(before, peer):
+                    raise NotConnected(f"{where}: {why}")
+                if time.monotonic() >= deadline:
+                    raise TimeoutError(transport.obstacles().get(peer, ""))
+                await asyncio.sleep(POLL_SECONDS)
+        except BaseException:
+            transport.unwant(peer)
+            raise
+        if link.hello.role is Role.NODE:
+            self._record(address, link.hello.name)
+        return link.hello
+
+    def _record(self, address: PeerAddress, name: str) -> None:
+        """Make this the named peer at its address, and stop dialling the former key there."""
+        where = host_and_port(address.host, address.port)
+        former = self._deliveries.named.get(where, address.node_id)
+        if former != address.node_id and PeerAddress(former, address.host, address.port) in self._transport.wanted:
+            self._transport.unwant(former)
+        self._deliveries.named[where] = address.node_id
+        self._deliveries.names[address.node_id] = name
+
+    async def _follow(self, host: str, port: int) -> None:
+        """Link with each new key at the address. A key that has refused the link permanently is not dialled again."""
+        where, refusing = host_and_port(host, port), b""
+        while True:
+            await asyncio.sleep(KEY_CHECK_SECONDS)
+            if not self._may_change_key(where):
+                continue
+            with suppress(OSError, PeerFault):  # TimeoutError is an OSError
+                async with asyncio.timeout(CONNECT_SECONDS):
+                    key = await identify(self._identity.seed, host, port)
+                is_new = key not in (self._deliveries.named[where], self._identity.node_id, refusing)
+                if is_new and key not in self._disconnected and self._may_change_key(where):
+                    try:
+                        await self._dial(PeerAddress(key, host, port), time.monotonic() + CONNECT_SECONDS)
+                    except NotConnected:
+                        refusing = key
+
+    def _may_change_key(self, where: str) -> bool:
+        peer = self._deliveries.named[where]
+        # A refusal shows that the known key still answers.
+        is_refusing = self._transport.obstacles().get(peer, "").startswith("refused-")
+        return peer not in self._pinned and self._transport.live_link(peer) is None and not is_refusing
