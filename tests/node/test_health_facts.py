@@ -108,6 +108,16 @@ def test_one_of_two_linked_validators_cannot_make_a_node_report_that_it_is_behin
     assert cluster.node(0).view.syncing() is None
 
 
+@pytest.mark.slow
+def test_second_late_peer_does_not_make_a_lagging_node_ready() -> None:
+    cluster = Cluster(replicas=1, observers=2).start()
+    cluster.keep = lambda sender, receiver, sent: sent.kind == "status"
+    make_blocks(cluster, 15)
+    watched = Watched(cluster, 1)
+    watched.run(6)
+    assert (cluster.node(1).view.facts().highest, watched.conditions.is_ready) == (15, False)
+
+
 def test_only_validators_determine_the_highest_known_block() -> None:
     cluster = Cluster(observers=5).start()
     make_blocks(cluster, 1)

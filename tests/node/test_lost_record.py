@@ -2,6 +2,7 @@
 
 import pytest
 from term_cluster import TermCluster
+from test_health_facts import Watched
 
 from raclette.node.consensus import lost_record
 from raclette.node.consensus.lost_record import is_marked, mark_lost, mark_new, salt_of, waive
@@ -84,13 +85,27 @@ def test_neither_an_earlier_renewal_nor_a_reset_covers_a_second_loss(protocol):
     assert (cluster.term(3).number, cluster.node(3).votes_cast) == (2, 0)
 
 
+def test_validator_without_its_record_reports_the_validators_that_it_cannot_reach(protocol):
+    cluster = founded(protocol, 4)
+    lose(cluster, 3)
+    watched = Watched(cluster, 3)
+    watched.run(7)
+    assert [one.name for one in watched.conditions.standing] == ["lost-record"]
+    cluster.crash(0)
+    watched.run(7)
+    _, no_quorum = watched.conditions.standing
+    missing = f"this node (does not sign), {cluster.signers[0].public_key.hex()[:16]}"
+    assert no_quorum.detail == f"2 of 3 votes needed are within reach; missing: {missing}"
+    assert watched.conditions.is_ready
+
+
 def test_sole_validator_signs_only_after_its_operator_waives_the_rule(protocol):
     cluster = founded(protocol, 1)
     lose(cluster, 0)
     cluster.paid.clear()
     cluster.pay()
     facts = cluster.run(5_000).node(0).view.facts()
-    assert (facts.final, facts.can_renew) == (0, False)
+    assert (facts.final, facts.can_renew, facts.quorum) == (0, False, 0)
     cluster.crash(0)
     waive(cluster.stores[0])
     cluster.start().settle()

@@ -233,7 +233,8 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
         return None
     # An isolated node cannot know the state of the others.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
-        missing = _named(facts, facts.silent + facts.unlinked)
+        itself = "this node (does not sign)" if facts.has_seat and not facts.has_vote else ""
+        missing = ", ".join(filter(None, (itself, _named(facts, facts.silent + facts.unlinked))))
         return f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {missing}"
     return _stalled(facts, past)
 
@@ -301,7 +302,7 @@ def _help_stall(facts: Facts) -> str | None:
     """Return the advice where starting validators does not help: some do not sign, all run, or mining is slow."""
     if facts.is_mined:
         return "Start the miners (and voters, where these elect) that are down, or give them more processor time."
-    if facts.silent:
+    if facts.silent or (facts.has_seat and not facts.signs and not facts.unlinked):
         return "Run `raclette status` at the validators that do not sign, and start those that are down."
     if facts.has_vote and facts.reach >= facts.quorum and not (facts.unlinked or facts.mines_slowly):
         if any(peer in facts.voters for peer in facts.busy_links):

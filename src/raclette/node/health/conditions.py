@@ -155,7 +155,7 @@ class Facts:
     fork: Fork | None = None
     # Names of the validators that have one, and why they are unreachable.
     names: Mapping[bytes, str] = field(default_factory=dict)
-    # For a validator: the unlinked validators, the reachable votes including its own, and the quorum.
+    # For a validator: the unlinked validators, the reachable votes (its own if it signs), and the quorum.
     unlinked: tuple[bytes, ...] = ()
     reach: int = 0
     quorum: int = 0

@@ -40,7 +40,10 @@ def facts_of(node: "Node") -> Facts:
     may_vote = bool(voters) and not is_excused and not is_silenced
     silent = tuple(filter(links.is_silent, voters))
     signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
-    reached = {me, *node.vote_relay.reach()}.difference(silent) if has_vote else ()
+    # A validator needs the others whether or not it signs, unless a renewal or a reset has ended its seat.
+    has_left = node.record.silence.is_replaced or node.reset_ahead is not None
+    counts_reach = has_vote or (me in voters and len(voters) > 1 and not has_left)
+    reached = {*node.vote_relay.reach(), *([me] if has_vote else [])}.difference(silent) if counts_reach else ()
     due_since = min((since for since in (node.idle.due_since(), report.due_since) if since is not None), default=None)
     # Such a node may be on a chain where users mine each block by a command.
     awaits_request = node.config.active and node.config.mines_on_request and optional_members(engine).mines_on_request
@@ -48,7 +51,7 @@ def facts_of(node: "Node") -> Facts:
     return Facts(
         height=head.number,
         final=node.chain.finalized.number,
-        highest=highest_told(node),
+        highest=max(highest_told(node), _heights_of(node).known),
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
         offered=_offered(node),
         heard=bool(links.told()),
@@ -71,9 +74,9 @@ def facts_of(node: "Node") -> Facts:
         mines_slowly=report.mines_slowly,
         is_forked=report.is_forked,
         fork=fork_of(node.sync.forks.findings, engine, me),
-        unlinked=node.vote_relay.missing() if has_vote else (),
+        unlinked=node.vote_relay.missing() if counts_reach else (),
         reach=sum(weights.get(voter, alone) for voter in reached),
-        quorum=report.quorum if has_vote else 0,
+        quorum=report.quorum if counts_reach else 0,
         turn=LeaderChanges(base if report.counted_from is None else report.counted_from, report.leaders_given_up),
         has_seat=me in voters,
         seats=seats,
