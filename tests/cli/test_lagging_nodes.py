@@ -12,8 +12,10 @@ from raclette.cli import lagging_nodes
 from raclette.cli.connection import at_node
 from raclette.cli.output import REFUSED
 from raclette.node.horizon import Horizon
+from raclette.primitives.errors import Refused
 from raclette.wallet import horizons
 from raclette.wallet.horizons import horizon_in
+from raclette.wallet.secret_elections import session
 
 BEHIND, DOUBT = Horizon(0, 5, 700), Horizon(0, 5, 5, "its health state is isolated")
 
@@ -58,6 +60,40 @@ def test_doubt_leaves_a_payment_alone_and_explains_a_refusal(shell, people, node
     paid = shell("send", "bob", "1", "--json")
     assert (paid.code, paid.err, "horizon" in paid.json) == (0, "", False)
     assert shell("send", "nobody", "1").err.startswith(f"warning: {DOUBT.note}\nerror: unknown")
+
+
+@pytest.mark.slow
+def test_payment_that_awaits_no_block_prints_the_doubt(shell, people, node, monkeypatch):
+    report(node.backend, monkeypatch, lambda: DOUBT)
+    sent = shell("send", "bob", "1", "--no-wait", "--json")
+    assert (sent.code, sent.err, sent.json["horizon"]) == (0, f"warning: {DOUBT.note}\n", DOUBT.to_json())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("horizon", [Horizon(0, 5, 5), DOUBT, BEHIND])
+def test_status_calls_the_chain_halted_only_at_a_current_node(shell, node, monkeypatch, horizon):
+    health = {"conditions": [{"name": "no-quorum", "detail": "why", "helps": ""}], "horizon": horizon.to_json()}
+    monkeypatch.setattr(node.backend, "host_info", lambda: dict(health))
+    printed = shell("status", "--check").out
+    assert "troubleshooting#the-chain-makes-no-blocks" in printed
+    assert ("has halted" in printed) == shell("status", "--json").json["halted"] == (not horizon.note)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_page", [False, True])
+def test_elections_wait_ends_with_the_cause_of_a_stall(shell, people, monkeypatch, is_page):
+    monkeypatch.setattr(session, "STALL_PATIENCE_S", 0)
+
+    async def pause(client):
+        await session.BlockWait(session.Session(client, "board", interval=0)).pause("the ballot")
+
+    with founded(shell, is_page=is_page) as town:
+        report(town.backend, monkeypatch, lambda: DOUBT)
+        at_node(shell.env["RACLETTE_RPC"], pause)  # a doubt alone ends no wait
+        health = town.backend.host_info() | {"conditions": [{"name": "no-quorum", "detail": "no-quorum"}]}
+        monkeypatch.setattr(town.backend, "host_info", lambda: dict(health))
+        with pytest.raises(Refused, match=r"no-quorum\. The chain may be going on"):
+            at_node(shell.env["RACLETTE_RPC"], pause)
 
 
 @pytest.mark.slow

@@ -52,8 +52,10 @@ def test_commands_and_metrics_follow_a_change(tmp_path, shell):
         )
         net.agree([2, 3], *words)
         net.await_term(1)
+        eventually(lambda: not run(new, "status", "--json").json["term"]["unlinked"], "the newcomer's links")
         assert run(new, "status", "--json").json["term"] == {
             "silent": [],
+            "unlinked": 0,
             "number": 1,
             "role": "validator",
             "validators": 3,

@@ -18,6 +18,7 @@ from raclette.cli.nodes.validators import signing
 from raclette.deploy.kept_network import PersistentNetwork, as_kept
 from raclette.deploy.local_network import NetworkPlan
 from raclette.node.health.conditions import LEVEL
+from raclette.node.horizon import Horizon
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import Approvals, Term, approve
@@ -120,6 +121,15 @@ def test_approve_takes_no_earlier_change_for_a_withdrawn_proposal(pair, monkeypa
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_follower", [False, True])
+def test_approval_and_withdrawal_print_their_nodes_doubt(pair, monkeypatch):
+    doubt = Horizon(0, 0, 0, "it is cut off")
+    monkeypatch.setattr(pair.running[0].host.watch, "horizon", lambda: doubt)
+    for words in (["add", GHOST], ["withdraw"]):
+        (done,) = pair.agree([0], *words, "--json")
+        assert (done.err.count(doubt.note), done.json["horizon"]) == (1, doubt.to_json())
+
+
+@pytest.mark.slow
 def test_withdrawal_names_the_validators_that_it_may_not_reach(pair, has_follower):
     pair.agree([0, 1], "add", GHOST)
     linked = pair.agree([1], "withdraw")[0].out

@@ -119,10 +119,21 @@ def test_pages_take_lag_from_the_horizon_and_not_from_a_peers_claim(node):
     assert SLOW["detail"] in read(node)
 
 
-def test_condition_that_the_note_names_is_not_repeated(node):
+def test_note_and_condition_form_one_notice(node):
     isolated = {"name": "isolated", "detail": "no peer for 10 s", "ready": False}
-    node.health = {"conditions": [isolated], "horizon": Horizon(0, 1, 1, "isolated: no peer for 10 s").to_json()}
-    assert read(node).count("no peer for 10 s") == 1
+    node.health = {"conditions": [isolated], "horizon": Horizon(0, 1, 1, "its health state is isolated").to_json()}
+    assert (
+        "at block 1. This node reports the problem isolated"
+        in httpx.get(f"{node.explorer}/blocks", trust_env=False).text
+    )
+
+
+@pytest.mark.parametrize("place", ["", "network"])
+def test_only_a_current_node_calls_the_chain_halted(node, place):
+    node.health = {"conditions": [HALTED]}
+    assert "The chain has halted" in read(node, place)
+    node.health["horizon"] = Horizon(0, 1, 1, "it is cut off").to_json()
+    assert "halted" not in read(node, place)
 
 
 def test_pending_page_promises_no_block(node):

@@ -13,6 +13,7 @@ from raclette.chain.presets import even_alloc, sample_key
 from raclette.cli import prompts
 from raclette.cli.connection import at_node
 from raclette.cli.output import REFUSED, UNREACHABLE, WAITS
+from raclette.node.horizon import Horizon
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.wallet import coins, operations, pending_transactions, send_records
@@ -68,10 +69,26 @@ def test_send_reports_a_payment_that_waits_with_the_nodes_reason(shell: Shell, h
     assert sent.err == ""
     assert f"3 to bob: sent, and waits for a block: {REASON}" in sent.out
     assert "do not send it again" in sent.out
+    assert "The chain has halted: see `raclette docs troubleshooting#" in sent.out
     described = shell("send", "alice", "4", "--from", "bob", "--json")
     assert described.code == WAITS
     assert described.json["waits"] == REASON
     assert _waiting(halted) == 2
+
+
+@pytest.mark.slow
+def test_send_prints_a_doubt_that_begins_while_it_waits(shell: Shell, halted: World, monkeypatch) -> None:
+    backend, usual, doubt = halted.backend, halted.backend.host_info, Horizon(0, 0, 0, "it is cut off")
+    monkeypatch.setattr(
+        backend, "host_info", lambda: usual() | ({"horizon": doubt.to_json()} if backend.pooled_transactions(1) else {})
+    )
+    sent = shell("send", "bob", "3", "--id", "rent")
+    assert (sent.code, sent.err) == (WAITS, f"warning: {doubt.note}\n")
+    assert "The chain may be going on without this node" in sent.out
+    assert "or be dropped: repeat the command later" in sent.out
+    repeated = shell("send", "bob", "3", "--id", "rent", "--json").json
+    assert (repeated["halted"], repeated["horizon"]["note"], _waiting(halted)) == (False, doubt.note, 1)
+    assert "repeat" not in shell("send", "alice", "4", "--from", "bob", "--again").out
 
 
 @pytest.mark.slow

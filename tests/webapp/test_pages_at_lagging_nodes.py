@@ -57,6 +57,13 @@ def test_port_names_the_condition_but_no_peer(port):
     assert histories[0]["note"] == "", "the banner says it, in the page's language"
 
 
+def test_port_calls_the_chain_halted_only_at_a_current_node(port):
+    health = {"conditions": [{"name": "lost-record"}, {"name": "no-quorum"}]}
+    assert port(health, "page_chain")["halted"]
+    for horizon in (DOUBT, BEHIND):
+        assert not port(health | {"horizon": horizon.to_json()}, "page_chain")["halted"]
+
+
 def test_digest_changes_with_the_banners_and_not_with_the_lag(port):
     healths = [{}, {"conditions": [{"name": "no-quorum"}]}, {"horizon": BEHIND.to_json()}, {"horizon": DOUBT.to_json()}]
     digests = [port(health, "page_digest", ADDRESS) for health in healths]
@@ -127,9 +134,10 @@ def test_wallet_refuses_to_pay_only_while_its_node_is_behind(browser, proxy, inv
         browser.sees("Balance after")
         browser.press("Escape")
 
-    report(proxy, DOUBT)
+    report(proxy, DOUBT, condition="no-quorum")
     may_pay_under(MAY_BE_BEHIND)
-    report(proxy, condition="no-quorum")
+    assert browser.ask("document.querySelectorAll('.node-notices .banner').length") == 1
+    report(proxy, condition="no-quorum", halted=True)
     may_pay_under(HALTED)
     report(proxy, ready=False)  # as beside a peer that lies about its height
     may_pay_under()

@@ -13,13 +13,15 @@ from raclette.node.horizon import Horizon
 class CommandHorizon:
     """Whether the command `signs`, the nodes that it has `asked`, and the horizon that it has `warned` of.
 
-    `doubted` is a horizon with a doubt, of which a signing command warns only if it fails.
+    `doubted` is a horizon with a doubt, of which a signing command warns at its end. A command that succeeds omits
+    that warning if the doubt `is_outdated`: it has ended, or a block has the command's transaction.
     """
 
     signs: bool = False
     asked: set[str] = field(default_factory=set)
     warned: Horizon | None = None
     doubted: Horizon | None = None
+    is_outdated: bool = False
 
 
 # Tasks get a copy of the context, and share the record.

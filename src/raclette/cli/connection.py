@@ -6,10 +6,12 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar
 
+from raclette.cli.command_horizon import command_horizon
 from raclette.cli.destination import warn_of_other_chain
-from raclette.cli.lagging_nodes import check_horizon
+from raclette.cli.lagging_nodes import check_horizon, update_doubt
 from raclette.cli.output import errors
 from raclette.primitives.amounts import format_amount
+from raclette.primitives.errors import Refused
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import pin_first_use
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, last_node
@@ -48,7 +50,13 @@ def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
         async with client:
             try:
                 await check_horizon(client)
-                return await work(client)
+                result = await work(client)
+                if command_horizon().doubted is not None:
+                    await update_doubt(client)
+                return result
+            except Refused:
+                await update_doubt(client)
+                raise
             except RpcError as error:
                 raise _in_coins(error) from None
             except FalseAnswer as error:

@@ -29,14 +29,16 @@ def moment(unix_s: int) -> str:
     return format_time(unix_s)
 
 
-def term_in_figures(term: Mapping[str, Any]) -> str:
-    """Describe the `term` of a status."""
+def term_in_figures(term: Mapping[str, Any], *, with_links: bool = False) -> str:
+    """Describe the `term` of a status; `with_links`, also how many validators may be offline already."""
     seats = f" of {term['seats']} seats" if term["seats"] != term["validators"] else ""
     line = f"{term['number']}: validators {term['validators']}, quorum {term['quorum']}{seats}"
     if silent := term.get("silent"):
         line += f", {len(silent)} not signing, {term['may_be_offline']} more may be offline"
     else:
         line += f", {term['may_be_offline']} may be offline"
+    if with_links and term.get("unlinked"):
+        line += f", but this node has no link to {term['unlinked']}"
     if term["proposals"]:
         line += f"; open proposals {term['proposals']}: see `raclette validators`"
     # Nodes of earlier releases do not say what a proposal waits for.

@@ -1,6 +1,6 @@
 """A command's reaction to a node that lags: one that reads warns, and one that signs waits."""
 
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import cache, partial
 
 from raclette.cli.command_horizon import CommandHorizon, command_horizon
@@ -10,6 +10,7 @@ from raclette.cli.signing_commands import warn_of_lag
 from raclette.node.horizon import Horizon
 from raclette.wallet import horizons
 from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import Unreachable
 
 # Seconds of a wait that pass without a message, and between two lines of progress without a terminal.
 QUIET_S, LINE_S = 1.0, 10.0
@@ -29,6 +30,18 @@ async def check_horizon(client: RpcClient) -> None:
         record.doubted = horizon if horizon is not None and horizon.doubt else None
     else:
         client.before_first_request = partial(_ask_and_warn, client, record)
+
+
+async def update_doubt(client: RpcClient) -> None:
+    """Ask the node of a signing command again: a doubt can begin or end while the command waits."""
+    record = command_horizon()
+    if not record.signs or client.url not in record.asked:
+        return
+    with suppress(Unreachable):
+        if (horizon := await horizons.horizon_of(client)) is not None:
+            record.is_outdated = not horizon.note
+            if horizon.note:
+                record.doubted = horizon
 
 
 async def _ask_and_warn(client: RpcClient, record: CommandHorizon) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -10,8 +11,10 @@ from typing import Any, TypeVar
 import typer
 
 from raclette.cli import prompts
+from raclette.cli.command_horizon import command_horizon
 from raclette.cli.connection import at_node
 from raclette.cli.destination import is_new_destination, remember_chain
+from raclette.cli.lagging_nodes import update_doubt
 from raclette.cli.output import (
     REFUSED,
     WAITS,
@@ -21,6 +24,7 @@ from raclette.cli.output import (
     print_json,
 )
 from raclette.cli.sent_transactions import note_sent
+from raclette.cli.signing_commands import warn_of_doubt
 from raclette.cli.verified import warn
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, Refused
@@ -30,7 +34,15 @@ from raclette.wallet.chain_facts import mines_on_request
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.nonce_gaps import released_by_next
-from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
+from raclette.wallet.pending_transactions import (
+    LOOK_FIRST,
+    AlreadyPending,
+    NotIncluded,
+    Sent,
+    explain_stall,
+    included,
+    stall_of,
+)
 from raclette.wallet.pins import Pins, parse_fingerprint
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.send_records import IdTaken, Record
@@ -150,11 +162,21 @@ async def awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool =
             return sent
         receipt = await included(client, sent["hash"], raw=sent.raw if isinstance(sent, Sent) else b"")
     except NotIncluded as waits:
-        return sent | {"waits": str(waits)} | ({"unanswered": True} if waits.is_unanswered else {})
+        return sent | {"waits": str(waits)} | ({"unanswered": True} if waits.is_unanswered else await _diagnose(client))
     except asyncio.CancelledError:  # by Ctrl-C
         errors.print(f"sent as {sent['hash']}, and waits for a block: do not send it again", soft_wrap=True)
         raise
     return sent | {"block": int(receipt["blockNumber"], 16), "succeeded": receipt["status"] == "0x1"}
+
+
+async def _diagnose(client: RpcClient) -> dict[str, bool]:
+    """Note the node's doubt after a wait in vain. Return the field `halted` if the node stalls or doubts."""
+    await update_doubt(client)
+    with suppress(RpcError, Unreachable):
+        if stall := await stall_of(client):
+            return {"halted": stall.is_halted}
+    record = command_horizon()
+    return {} if record.doubted is None or record.is_outdated else {"halted": False}
 
 
 async def _mines_on_request(client: RpcClient) -> bool:
@@ -167,6 +189,10 @@ async def _mines_on_request(client: RpcClient) -> bool:
 
 def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
     """Print a result, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
+    if "block" in result and "waits" not in result:
+        command_horizon().is_outdated = True
+    else:
+        warn_of_doubt()
     if result.get("succeeded", True):
         for line in () if json else (*_told(result, what), *notes):
             console.print(line, soft_wrap=True, markup=False)
@@ -189,8 +215,15 @@ def _told(result: dict[str, Any], what: str) -> list[str]:
         return [f"{what}: {where}", result["hash"], *(before if "sent_before" in result else ())]
     if "unanswered" in result:
         return [f"{what}: {result['waits']}", result["hash"], f"{LOOK_FIRST[0].upper()}{LOOK_FIRST[1:]}."]
+    # Without an id, a repetition pays again with --again, or in a script after a long pause.
+    advice = (
+        "repeat the command later, which pays once with this --id and wallet"
+        if "id" in result
+        else "do not send it again before `raclette chain tx HASH` at a current node shows what became of it"
+    )
     return [
         f"{what}: sent, and waits for a block: {result['waits']}",
         result["hash"],
-        "A block will contain it when the chain goes on: do not send it again.",
+        *([explain_stall(is_halted=result["halted"])] if "halted" in result else []),
+        f"The transaction may still be executed, or be dropped: {advice}.",
     ]

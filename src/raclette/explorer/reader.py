@@ -361,13 +361,17 @@ class Reader:
         return self.context.horizon()
 
     @cached_property
+    def chain_notice(self) -> str:
+        """That the chain has halted, or what the node lacks of it; empty if neither holds."""
+        return "The chain has halted." if self.context.is_halted() else self.horizon.note
+
+    @cached_property
     def notices(self) -> list[str]:
-        """What every page says of the node: the horizon's note, and the worst condition unless that note names it."""
-        notices = [self.horizon.note] if self.horizon.note else []
+        """What every page says of the node. The worst condition often explains `chain_notice`, so they form one."""
         worst = worst_condition(self.context)
-        if worst and not self.horizon.doubt.startswith(f"{worst['name']}:"):
-            notices.append(f"This node reports the problem {worst['name']}: {worst['detail']}.")
-        return notices
+        problem = f"This node reports the problem {worst['name']}: {worst['detail']}." if worst else ""
+        notice = f"{self.chain_notice} {problem}".strip()
+        return [notice] if notice else []
 
 
 def as_bytes(text: str, size: int) -> bytes | None:

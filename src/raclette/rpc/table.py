@@ -153,6 +153,16 @@ class Context:
             return Horizon.from_json(found)
         return Horizon(self.view.first, self.view.head.number, self.view.head.number)
 
+    def is_halted(self, host: Mapping[str, Any] | None = None) -> bool:
+        """Return whether the node knows that its chain has halted. `host` is as for `horizon`.
+
+        A node that is cut off finds no quorum either, but its horizon has a note.
+        """
+        host = self.backend.host_info() if host is None else host
+        # `no-stake` takes the place of `no-quorum` where no validator is left.
+        lacks_quorum = any(one["name"] in ("no-quorum", "no-stake") for one in host.get("conditions", ()))
+        return lacks_quorum and not self.horizon(host).note
+
 
 class MethodTable:
     """Methods by name, in the order they were added."""

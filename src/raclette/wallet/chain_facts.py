@@ -3,7 +3,7 @@
 A community's members know only the page's address. It serves neither status nor blocks, but `page_chain`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -20,6 +20,17 @@ async def status_of(client: RpcClient) -> dict[str, Any]:
     """Return `raclette_status`; at a page's port, only its `capabilities`, `finalized` and `first`."""
     shared = ("capabilities", "finalized", "first")
     return dict(await _call(client, lambda page: {key: page[key] for key in shared}, "raclette_status"))
+
+
+async def health_of(client: RpcClient) -> dict[str, Any]:
+    """Return `raclette_status`; at a page's port, only `halted` and the worst of its `conditions`."""
+
+    def of_page(page: Mapping[str, Any]) -> dict[str, Any]:
+        name = page.get("condition")
+        conditions = [{"name": name, "detail": f"the node's health state is {name}"}] if name else []
+        return {"conditions": conditions, "halted": page.get("halted", False)}
+
+    return dict(await _call(client, of_page, "raclette_status"))
 
 
 async def genesis_of(client: RpcClient) -> str:

@@ -10,7 +10,7 @@ from raclette.ledgers.coins.wallet import largest_first, read_coin
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.client import RpcClient
-from raclette.wallet.pending_transactions import LOOK_S, PATIENCE_S, POLL_S, why_halted
+from raclette.wallet.pending_transactions import LOOK_S, PATIENCE_S, POLL_S, stall_of
 from raclette.wallet.rpc_errors import RpcError
 
 # Pages of an account's coins that are read from an older node: ten thousand coins.
@@ -20,7 +20,7 @@ PAGES_MAX = 10
 async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], bytes], patience_s: float) -> bytes:
     """Call `sign` with the owner's unclaimed coins, largest first. Raises Refused if they do not suffice.
 
-    If pending payments hold the rest, wait up to `patience_s` for their change, unless the chain is halted.
+    If pending payments hold the rest, wait up to `patience_s` for their change, unless the node sees no blocks.
     """
     now = asyncio.get_running_loop().time
     until, look = now() + patience_s, now() + PATIENCE_S
@@ -32,7 +32,7 @@ async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], b
         except Refused as short:
             if not claimed:
                 raise
-            reason = await why_halted(client) if now() >= look else None
+            reason = await stall_of(client) if now() >= look else None
             look += LOOK_S if now() >= look else 0
             if reason or now() > until:
                 held = f"an earlier payment of this account waits for a block, and its change with it: {short}"

@@ -2,14 +2,14 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Any, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Output, decode_spend
 from raclette.primitives.errors import RacletteError, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
-from raclette.wallet.chain_facts import base_fee_of, status_of
+from raclette.wallet.chain_facts import base_fee_of, health_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.pruned_nodes import first_block
@@ -50,6 +50,16 @@ class Sent(dict[str, Any]):
     def __init__(self, raw: bytes, nonce: int | None) -> None:
         super().__init__(hash="0x" + keccak256(raw).hex(), nonce=nonce)
         self.raw = raw
+
+
+class Stall(NamedTuple):
+    """Why a node sees no new blocks. Unless it knows that the chain `is_halted`, other nodes may be making them."""
+
+    cause: str
+    is_halted: bool
+
+    def __str__(self) -> str:
+        return f"{self.cause}. {explain_stall(is_halted=self.is_halted)}"
 
 
 class Keep(Protocol):
@@ -143,7 +153,26 @@ async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") ->
 
 async def why_halted(client: RpcClient) -> str | None:
     """Return the node's explanation of why it sees no new blocks, or None."""
-    return condition_in(await status_of(client), _HALTING)
+    stall = await stall_of(client)
+    return None if stall is None else stall.cause
+
+
+async def stall_of(client: RpcClient) -> Stall | None:
+    """Ask the node whether it knows why it sees no new blocks."""
+    return stall_in(await health_of(client))
+
+
+def stall_in(status: Mapping[str, Any]) -> Stall | None:
+    """Read the stall from a node's status. Nodes before 0.24 cannot tell a halt, and report none."""
+    is_halted = bool(status.get("halted"))
+    cause = condition_in(status, _HALTING) or ("the node finds no quorum" if is_halted else None)
+    return None if cause is None else Stall(cause, is_halted)
+
+
+def explain_stall(*, is_halted: bool) -> str:
+    """Return the sentence that says what a node without new blocks knows of its chain, and names the manual's page."""
+    known = "The chain has halted" if is_halted else "The chain may be going on without this node"
+    return f"{known}: see `raclette docs troubleshooting#the-chain-makes-no-blocks`."
 
 
 def condition_in(status: Mapping[str, Any], names: tuple[str, ...]) -> str | None:

@@ -60,6 +60,7 @@ class PageChanges:
             horizon.is_behind,
             horizon.doubt,
             condition_of(context),
+            context.is_halted(),
             ask(context, "balance", address),
             ask(context, "nonce", address),
         ]

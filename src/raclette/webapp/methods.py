@@ -85,6 +85,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "ready": ready,
             "horizon": context.horizon().to_json(),
             "condition": condition_of(context),
+            "halted": context.is_halted(),
             "time": int(time.time()),
             "first": view.first,
             "head": hex_data(view.head.hash),

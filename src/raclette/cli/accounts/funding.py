@@ -12,7 +12,7 @@ from raclette.cli.sending import awaited
 from raclette.primitives.errors import Refused
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
-from raclette.wallet.pending_transactions import why_halted
+from raclette.wallet.pending_transactions import stall_of
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.submission import has_rival
 
@@ -40,9 +40,9 @@ async def get_funds(client: RpcClient, address: bytes, wei: int, name: str) -> d
                 if error.reason != "dropped" or grant["hash"] in dropped:
                     raise
                 dropped.add(grant["hash"])
-        if (halted := await why_halted(client)) or now() >= deadline:
-            cause = f"{_BUSY}, and no block comes: {halted}" if halted else _BUSY
-            raise Refused("faucet-busy", f"{cause}; repeat the command later: the faucet pays once")
+        if (stall := await stall_of(client)) or now() >= deadline:
+            why = f". No block comes: {stall}" if stall else ""
+            raise Refused("faucet-busy", f"{_BUSY}; repeat the command later: the faucet pays once{why}")
         if not is_repeating:
             errors.print("the faucet's payment has not gone through; asking again", markup=False, soft_wrap=True)
             is_repeating = True

@@ -40,6 +40,7 @@ from raclette.version import UNIDENTIFIED
 from raclette.wallet import recipients
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import explain_stall, stall_in
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
 from raclette.wallet.rpc_errors import RpcError
 
@@ -123,7 +124,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
         "head": f"block {height:,}" + (f", {_age(found['timestamp'])}" if height else ", the genesis"),
         "final": f"block {final:,}" + (f", {behind:,} below the head" if behind else ", the head"),
         "pruned": f"the blocks below {first:,}" if (first := first_in(found)) else "",
-        "term": term_in_figures(found["term"]) if found.get("term") else "",
+        "term": term_in_figures(found["term"], with_links=True) if found.get("term") else "",
         "role": _role(found["term"]) if found.get("term") else "",
         "peers": f"{found['peers']:,}",
         "mempool": f"{pool['pending']:,} pending" + (f", {pool['queued']:,} queued" if pool["queued"] else ""),
@@ -198,6 +199,8 @@ def _print_condition(found: dict[str, Any], word: str | None, conditions: list[d
     for condition in conditions:
         console.print(Text(condition["name"], style="bold red"), Text(readable(condition["detail"])), sep="  ")
         console.print(Text(f"  {readable(condition['helps'])}"))
+    if stall := stall_in(found | {"conditions": conditions}):
+        console.print(explain_stall(is_halted=stall.is_halted), markup=False, soft_wrap=True)
     if word is not None and not conditions:
         heights = f"block {found['height']:,}, final {found['finalized']['number']:,}, peers {found['peers']:,}"
         console.print(Text(HEALTHY if word == LEVEL else word, style="bold green"), Text(heights), sep="  ")

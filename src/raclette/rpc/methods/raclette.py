@@ -61,11 +61,12 @@ def status(context: Context) -> dict[str, Any]:
     if the protocol has no terms; else it has `number`, `validators`, `seats`, `quorum`, `may_be_offline`, the count of
     open `proposals`, and this node's `role`: `validator`, `newcomer` (in a proposal), `removed` or `follower`.
     Its `silent` lists the validators that are known not to sign; `may_be_offline` counts further ones.
-    Its `active` is this node's setting of that name.
+    Its `active` is this node's setting of that name. At a validator, `unlinked` counts the others without a link to it.
     The blocks below `first` are pruned; it is 0 if the node has all.
     `horizon` says what the node's answers cover: the blocks from `first` to `head`. If it is known to be `behind`,
     `highest` is the chain's height, and else equals `head`. `doubt` says why it cannot tell, or cannot catch up.
     `note` words both for users, and is null if the node lacks nothing of the present.
+    `halted` is true if the node finds no quorum and has no such note; with a note, it may be cut off instead.
     `capabilities` lists what the ledger offers: `payments`, `names`, `messages`, `elections`, `entries`, `stamps`,
     `contracts`, `treasury`, and the format `accounts` (Ethereum's transactions) or `outputs`.
     """
@@ -74,7 +75,7 @@ def status(context: Context) -> dict[str, Any]:
     view = context.view
     head, progress = view.head, view.syncing()
     host = _host_info(context)
-    horizon = context.horizon(host)
+    horizon, is_halted = context.horizon(host), context.is_halted(host)
     host.pop("horizon", None)
     return {
         "condition": host.pop("condition", LEVEL),
@@ -87,6 +88,7 @@ def status(context: Context) -> dict[str, Any]:
         "ledger": view.ledger.name,
         "first": view.first,
         "horizon": horizon.to_json(),
+        "halted": is_halted,
         "capabilities": list(capabilities_of(view.ledger)),
         "height": head.number,
         "head": hex_data(head.hash),

@@ -106,6 +106,7 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
         "active": facts.is_active,
         "validators": term.committee.size,
         **{key: figures[key] for key in ("seats", "quorum", "may_be_offline", "silent")},
+        "unlinked": len(facts.unlinked),
         "proposals": len(proposals),
         "waiting": [shortfall for _, shortfall in proposals if shortfall],
     }

@@ -10,10 +10,13 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
+from raclette.wallet.pending_transactions import LOOK_S, stall_of
 from raclette.wallet.proven_client import ProvenClient
 from raclette.wallet.rpc_errors import RpcError
 
 LATEST, FINAL = "latest", "finalized"
+# Seconds after which a wait ends if the node knows why no block comes. A validator that restarts is back before.
+STALL_PATIENCE_S = 15.0
 
 
 class Session:
@@ -68,16 +71,11 @@ class Session:
                 return entries
 
     async def wait_for(self, is_reached: Callable[[dict[str, Any]], object], what: str) -> dict[str, Any]:
-        """Return the status in the last final block once it passes the test. Raises Refused after `patience`."""
-        deadline = asyncio.get_running_loop().time() + self.patience
+        """Return the status in the last final block once it passes the test. Raises as `BlockWait.pause`."""
+        wait = BlockWait(self)
         while (found := await self.ask("election", block=FINAL)) is None or not is_reached(found):
-            await self._pause(deadline, what)
+            await wait.pause(what)
         return dict(found)
-
-    async def _pause(self, deadline: float, what: str) -> None:
-        if asyncio.get_running_loop().time() > deadline:
-            raise Refused("not-final", f"{what} is in no final block after {self.patience:g} s; it may still come")
-        await asyncio.sleep(self.interval)
 
     async def submit(self, key: AccountKey, make: Callable[[int], SecretAction]) -> str:
         """Send the action that `make` returns for the account's next nonce. Return the transaction's hash."""
@@ -96,7 +94,7 @@ class Session:
 
     async def confirm(self, transaction: str) -> int:
         """Wait until a transaction has succeeded in a final block, and return its height. Raises Refused."""
-        deadline = asyncio.get_running_loop().time() + self.patience
+        wait = BlockWait(self)
         while True:
             # In this order, a reorganisation between the answers cannot make a receipt look final.
             final = await self._final_height()
@@ -107,8 +105,28 @@ class Session:
                 return height
             if receipt is None and await self.client.call("eth_getTransactionByHash", transaction) is None:
                 raise Refused("dropped", f"the node has dropped {transaction}: the election has changed or closed")
-            await self._pause(deadline, transaction)
+            await wait.pause(transaction)
 
     async def send(self, key: AccountKey, action: SecretAction) -> int:
         """Submit an action and `confirm` it."""
         return await self.confirm(await self.submit(key, lambda _: action))
+
+
+class BlockWait:
+    """One wait of a session for a block, from now on."""
+
+    def __init__(self, session: Session) -> None:
+        self._session, self._now = session, asyncio.get_running_loop().time
+        self._deadline = self._now() + session.patience
+        self._next_look = self._now() + STALL_PATIENCE_S
+
+    async def pause(self, what: str, reason: str = "not-final") -> None:
+        """Sleep between two polls for `what`. Raises Refused after the session's patience, or if the node stalls."""
+        session = self._session
+        if self._now() >= self._next_look:
+            self._next_look = self._now() + LOOK_S
+            if stall := await stall_of(session.client):
+                raise Refused(reason, f"{what} is in no final block here, and may still come or be dropped: {stall}")
+        if self._now() > self._deadline:
+            raise Refused(reason, f"{what} is in no final block after {session.patience:g} s; it may still come")
+        await asyncio.sleep(session.interval)

@@ -1,6 +1,5 @@
 """What the organiser's commands share: key, saved links, and the election's roll."""
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
 from raclette.wallet.secret_elections.links import VOTER
 from raclette.wallet.secret_elections.members import Member, member_of, plain
-from raclette.wallet.secret_elections.session import Session
+from raclette.wallet.secret_elections.session import BlockWait, Session
 
 R = TypeVar("R")
 
@@ -52,11 +51,10 @@ class Desk:
 
         async def settled(client: RpcClient) -> R:
             session, nonce = Session(client, self.name), await operations.next_nonce(client, key.address)
-            for _ in range(int(session.patience / session.interval)):
-                if int(await client.call("eth_getTransactionCount", account, "latest"), 16) >= nonce:
-                    return await work(session, key)
-                await asyncio.sleep(session.interval)
-            raise Refused("waits-already", f"earlier transactions of {account} are pending: see `raclette status`")
+            wait = BlockWait(session)
+            while int(await client.call("eth_getTransactionCount", account, "latest"), 16) < nonce:
+                await wait.pause(f"an earlier transaction of {account}", "waits-already")
+            return await work(session, key)
 
         return at_node(self.rpc, settled)
 

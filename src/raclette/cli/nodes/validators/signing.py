@@ -28,6 +28,7 @@ from raclette.cli.nodes.validators.display import (
 from raclette.cli.nodes.validators.renewals import check_renewal
 from raclette.cli.output import errors, fail, print_json
 from raclette.cli.prompts import confirm
+from raclette.cli.signing_commands import warn_of_doubt
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.keyfile import load_key
@@ -164,6 +165,7 @@ class Signing:
 
     def _read_current(self, *, awaits_proposal: bool) -> Standing:
         standing = self._read(lambda seen: not seen.is_syncing and (bool(seen.proposals) or not awaits_proposal), LAG_S)
+        warn_of_doubt()  # before the operator decides, and before a wait without an end
         if standing.terms.current.problem:
             raise Refused("stopped", standing.terms.current.problem)
         return standing

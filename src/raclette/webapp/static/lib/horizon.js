@@ -3,9 +3,8 @@ import { banner } from "./components.js";
 import { fill, h } from "./dom.js";
 import { t } from "./texts.js";
 
-/** @typedef {{horizon?: {behind: boolean, note: string | null}, condition?: string | null}} Health */
+/** @typedef {{horizon?: {behind: boolean, note: string | null}, condition?: string | null, halted?: boolean}} Health */
 
-const HALTS = ["no-quorum", "no-stake"];
 const WATCH_MS = 3000;
 
 const banners = h(".node-notices", { role: "status" });
@@ -15,26 +14,22 @@ let last = {};
 let isGone = false;
 let isWatching = false;
 
-function lagBanner() {
-  if (last.horizon?.behind)
-    return banner(
-      "warn",
-      t("The node is behind. What you see may be old or missing, and you can send nothing until it has caught up."),
-    );
-  return last.horizon?.note && banner("info", t("The node may be behind. What you see may be old or missing."));
-}
-
-function conditionBanner() {
-  const { condition } = last;
-  if (!condition) return null;
-  return HALTS.includes(condition)
-    ? banner("bad", t("The chain has halted ({condition}). What you send waits until it resumes.", { condition }))
-    : banner("info", t("The node reports a problem to its operator ({condition}).", { condition }));
+/** Return one banner for the lag and the condition, since the condition is often the cause of the lag. */
+function healthBanner() {
+  const { horizon, condition, halted } = last;
+  if (halted && condition)
+    return banner("bad", t("The chain has halted ({condition}). What you send waits until it resumes.", { condition }));
+  const lag = horizon?.behind
+    ? t("The node is behind. What you see may be old or missing, and you can send nothing until it has caught up.")
+    : horizon?.note && t("The node may be behind. What you see may be old or missing.");
+  const problem = condition && t("The node reports a problem to its operator ({condition}).", { condition });
+  const text = [lag, problem].filter(Boolean).join(" ");
+  return text ? banner(horizon?.behind ? "warn" : "info", text) : null;
 }
 
 function draw() {
   if (isGone) fill(banners, banner("bad", t("No connection to the node. This page keeps trying.")));
-  else fill(banners, lagBanner(), conditionBanner());
+  else fill(banners, healthBanner());
 }
 
 /**
