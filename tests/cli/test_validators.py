@@ -50,7 +50,7 @@ def test_operators_add_replace_and_remove_validators(tmp_path, shell, protocol):
         eventually(lambda: f"Waiting: no approval of {net.id(new)}" in net.run(2).out, "the three approvals")
         net.start(new)
         net.await_term(1)
-        for repeat in net.agree([3, new], "add", net.id(new)):
+        for repeat in net.agree([3, new], "add", net.id(new)) + net.agree([3], "approve"):
             assert "is already in effect" in repeat.out
 
         heir = net.join()
@@ -111,16 +111,20 @@ def test_withdrawn_approval_stays_withdrawn_after_a_restart(pair):
 def test_approve_takes_no_earlier_change_for_a_withdrawn_proposal(pair, monkeypatch):
     earlier = pair.agree([0, 1], "change", "--set", "pipeline=2", "--json")[0].json["proposal"]
     pair.await_term(1)
+    monkeypatch.setattr(signing, "LAG_S", 0)
+    late = pair.agree([0], "approve", "--json")[0].json
+    assert (late["status"], earlier[:34] in late["warnings"][0]) == ("already", True)
+    with monkeypatch.context() as later:
+        later.setattr(signing, "LATE_APPROVAL_S", 0)
+        refusal(pair, 0, 5, "approve", "--yes")
     withdrawn = pair.agree([0], "add", GHOST, "--json")[0].json["proposal"]
     pair.agree([0], "withdraw")
-    monkeypatch.setattr(signing, "LAG_S", 0)
     for words in ([], ["--wait"], ["0x"], [earlier[:3]], [withdrawn]):
         assert f"the last change, {earlier[:34]} of 20" in refusal(pair, 0, 5, "approve", *words, "--yes")
     assert pair.agree([0], "approve", earlier[:6], "--wait", "--json")[0].json["status"] == "already"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("has_follower", [False, True])
 def test_approval_and_withdrawal_print_their_nodes_doubt(pair, monkeypatch):
     doubt = Horizon(0, 0, 0, "it is cut off")
     monkeypatch.setattr(pair.running[0].host.watch, "horizon", lambda: doubt)
@@ -130,6 +134,7 @@ def test_approval_and_withdrawal_print_their_nodes_doubt(pair, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("has_follower", [False, True])
 def test_withdrawal_names_the_validators_that_it_may_not_reach(pair, has_follower):
     pair.agree([0, 1], "add", GHOST)
     linked = pair.agree([1], "withdraw")[0].out

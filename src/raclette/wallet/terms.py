@@ -38,10 +38,13 @@ class Standing(NamedTuple):
     is_syncing: bool
     keep_history: tuple[bytes, ...] = ()
     silent: tuple[bytes, ...] = ()
+    # Whether the term has had a proposal, open or not. None: the node is too old to say.
+    has_seen_proposal: bool | None = None
 
     def described(self) -> dict[str, Any]:
         """Return the same keys as `raclette_terms`, without `proof`."""
         claims = {"syncing": self.is_syncing, "nodes": [node._asdict() for node in self.nodes.values()]}
+        claims["seen_proposal"] = self.has_seen_proposal
         claims["keep_history"] = ["0x" + node_id.hex() for node_id in self.keep_history]
         return describe_term(self.terms, self.proposals, self.certified, self.silent) | claims
 
@@ -117,7 +120,8 @@ class TermReader:
         proposals = [self._proposal(term, approvals, claimed.get(approvals.record.hash, "")) for approvals in offered]
         by_id, keep_history = {read_bytes(one.id): one for one in nodes}, map(read_bytes, said.get("keep_history", ()))
         silent = tuple(map(read_bytes, said.get("silent", ())))
-        return Standing(self._terms, proposals, header, by_id, bool(said["syncing"]), tuple(keep_history), silent)
+        is_syncing, has_seen = bool(said["syncing"]), said.get("seen_proposal")
+        return Standing(self._terms, proposals, header, by_id, is_syncing, tuple(keep_history), silent, has_seen)
 
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
         """Verify a proposal. The node's `claimed` shortfall may add to the missing approvals, not hide them."""

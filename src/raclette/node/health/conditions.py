@@ -185,6 +185,8 @@ class Facts:
     data_folder: str = ""
     # Whether voters need a stake, and none has one at the head, or in the state that decides the next block's voters.
     lacks_stake: bool = False
+    # Whether the node has got any approval or withdrawal for the next term, also one that no longer counts.
+    has_seen_proposal: bool = False
 
 
 class FactHistory(NamedTuple):

@@ -93,6 +93,7 @@ def facts_of(node: "Node") -> Facts:
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
         reset=None if term is None else _open_reset(node, term),
         lacks_stake=node.chain.needs_stake and not _has_stake(node),
+        has_seen_proposal=handler is not None and handler.engine.book.version > 0,
     )
 
 

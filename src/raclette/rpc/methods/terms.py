@@ -151,6 +151,7 @@ def terms(context: Context) -> dict[str, Any]:
     this node and its peers, each with the highest `rules` that it knows (0: too old for validator changes);
     `keep_history` has the ids of those that claim block 1. `proof` has the signed data behind the terms, for clients
     that verify them. `silent` has the validators among `nodes` that do not sign; `may_be_offline` counts further ones.
+    `seen_proposal` says whether the node knows of any proposal in this term, also of one that is no longer open.
     Error `reason`: `no-terms`.
     """
     from raclette.protocols.terms import RULES_KNOWN
@@ -163,7 +164,9 @@ def terms(context: Context) -> dict[str, Any]:
     certified = base if view.finalized.number > RETENTION.snapshot_headers else recent
     own = {"node_id": view.node_id.hex(), "name": host.get("name", ""), "version": software(), "rules": RULES_KNOWN}
     nodes = [own, *(link for link in host.get("links", ()) if link["role"] == "node")]
-    return describe_term(known, proposals, certified, _silent(view, view.facts())) | {
+    facts = view.facts()
+    return describe_term(known, proposals, certified, _silent(view, facts)) | {
+        "seen_proposal": facts.has_seen_proposal,
         "syncing": view.syncing() is not None,
         "nodes": [
             {"id": "0x" + node["node_id"], **{key: node[key] for key in ("name", "version", "rules")}} for node in nodes

@@ -191,6 +191,7 @@ def approve(
     """Approve another validator's proposal. Any one validator can open one, so with --yes give its listed id.
 
     Exit code 5 if the proposal is not open, also with --wait, unless you give the id of a change that is in effect.
+    Without an id, a change of the last ten minutes counts, if the node has seen no proposal since.
     """
     from raclette.cli.nodes.validators.signing import Signing
 

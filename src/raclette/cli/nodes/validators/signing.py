@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from raclette.cli.command_horizon import command_horizon
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import moment
 from raclette.cli.nodes.validators.changes import Change, is_in_effect
@@ -52,6 +53,8 @@ LAG_S = 3.0
 REPORT_S = 8.0
 # Digits of an id that name a past change. Fewer could by chance be those of a proposal that has expired.
 PAST_ID_DIGITS = 4
+# Seconds after a change in which an approval without an id can be one that has come after the quorum.
+LATE_APPROVAL_S = 600
 
 
 def load_settings(config: Path | None) -> NodeConfigFile:
@@ -112,6 +115,12 @@ class Signing:
         if len(found) > 1:
             ids = ", ".join(short_id(one.record.hash.hex()) for one in found)
             raise ConfigError(f"{len(found)} proposals are open: name one of {ids}; `raclette validators` shows them")
+        if not found and not digits and _means_last_change(standing):
+            named = _last_change(standing.terms.current)
+            if self.json:
+                self._warnings.append(f"no proposal is open, so this approval is taken to mean {named}")
+            self._run(standing, None, f"{named},")
+            return
         if not found:
             _check_in_effect(standing.terms, digits)
         if found and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in found[0].signers:
@@ -173,7 +182,7 @@ class Signing:
     def _run(self, standing: Standing, record: TermRecord | None, done: str) -> None:
         """Approve the record; without one, report that `done` is in effect."""
         if record is None:
-            self._warnings = [SYNCING] * standing.is_syncing
+            self._warnings += [SYNCING] * standing.is_syncing
             self._say(*(f"warning: {warning}" for warning in self._warnings))
             self._report(standing, None, "already", f"Nothing to sign: {done} is already in effect.")
             return
@@ -282,11 +291,20 @@ def _shortfall(standing: Standing, record: TermRecord) -> str | None:
     return next((one.shortfall for one in standing.proposals if one.record == record), None)
 
 
-def _check_in_effect(terms: Terms, digits: str) -> None:
-    """Raise Refused unless `digits` begin the id of a past proposal whose change is still in effect.
+def _means_last_change(standing: Standing) -> bool:
+    """Return whether approvals have just begun the term, and a current node has seen no proposal since."""
+    term = standing.terms.current
+    if term.border is None or term.border.is_reset or command_horizon().doubted is not None:
+        return False
+    return standing.has_seen_proposal is False and abs(time.time() - term.base.timestamp) < LATE_APPROVAL_S
 
-    Without an id, nothing tells whether the proposal that the operator means has begun a term or has expired.
-    """
+
+def _last_change(term: Term) -> str:
+    return f"the last change, {short_id(term.record.hash.hex())} of {moment(term.base.timestamp)}"
+
+
+def _check_in_effect(terms: Terms, digits: str) -> None:
+    """Raise Refused unless `digits` begin the id of a past proposal whose change is still in effect."""
     current, candidates = terms.current, terms.all[1:] if len(digits) >= PAST_ID_DIGITS else ()
     begun = [term.record for term in candidates if term.record.hash.hex().startswith(digits)]
     if any(is_in_effect(record, current.record) for record in begun):
@@ -295,8 +313,7 @@ def _check_in_effect(terms: Terms, digits: str) -> None:
     if begun:
         cause = f"it began term {begun[-1].number}, and a later change has replaced it"
     elif current.border is not None and not current.border.is_reset:
-        last = f"{short_id(current.record.hash.hex())} of {moment(current.base.timestamp)}"
-        cause = f"the last change, {last}, began term {current.number}; if you mean another, {cause}"
+        cause = f"{_last_change(current)}, began term {current.number}; if you mean another, {cause}"
     start = "`raclette validators add`, `remove`, `replace` or `change` makes one"
     raise Refused("no-proposal", f"no proposal {f'0x{digits} ' if digits else ''}is open: {cause}; {start}")
 
