@@ -145,6 +145,7 @@ def test_explorer_shows_a_failed_receipt_of_any_ledger_as_failed(ledger, verb, m
     visitor.read("txs")
     digests = re.findall(r'href="/explorer/tx/(\w+)"', visitor.page)
     assert visitor.page.count(">failed<") == len(digests) > 0
+    assert ("unpaid" in visitor.page) is (ledger in ("bank", "evm"))
     assert re.search(f"Transaction failed .* tried to {verb} ", visitor.read(f"tx/{digests[0]}"))
 
 

@@ -56,6 +56,11 @@ class TransactionRow(NamedTuple):
         """Whether it was executed without success."""
         return self.outcome is not None and not self.outcome.succeeded
 
+    @property
+    def is_unpaid(self) -> bool:
+        """Whether a failure has kept its value from moving. On `coins`, only a request beside the payment can fail."""
+        return self.has_failed and not isinstance(self.transaction.detail, Spend)
+
 
 async def make_row(
     reader: Reader, transaction: Transaction, header: Header | None = None, outcome: Outcome | None = None
