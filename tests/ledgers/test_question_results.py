@@ -72,3 +72,11 @@ def test_tally_query_keeps_abstentions_out_of_the_winners():
 def test_standings_keep_their_three_fields():
     ((question, lines, ties),) = standings_of({"questions": [MOTION], "result": [[1, 1, 0]], "voted_weight": 2})
     assert (question, lines[0], ties) == ("?", ("Yes", 1, "50.0 %", "50.0 %"), ["Tie for place 1: Yes and No."])
+
+
+@pytest.mark.parametrize(
+    ("counts", "ties"),
+    [([2, 2, 1], ["Tie for place 1: Ida and Jon."]), ([1, 1, 1], ["Tie for place 1: Ida and Jon and Kim."])],
+)
+def test_json_names_each_tie_in_the_released_words(counts, ties):
+    assert result_of(SEATS, counts, sum(counts)).as_json()["ties"] == ties

@@ -4,7 +4,7 @@
 """
 
 import unicodedata
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import count as count_from
 from typing import Any, NamedTuple
 
@@ -33,7 +33,7 @@ class Result(NamedTuple):
     `counted` is `decided` + `abstaining` + `empty`, in the `unit` "heads" or "weights"; `decided` and `empty` are None
     if the counts do not determine them. `ballots`, `replaced` and `unrevealed` are numbers of ballots; the last two are
     not counted. `winners` hold one of the `places`, and `tied` answers share the last one. Both are empty until
-    the result is `final`. `ties` has the sentence on the `tied` answers, if there are any.
+    the result is `final`. `ties` has a sentence for each tie for a place, also among winners.
     """
 
     question: str
@@ -59,11 +59,12 @@ class Result(NamedTuple):
 
     @property
     def verdict(self) -> list[str]:
-        """The sentences that name the winners and a tie; none while the count can change."""
+        """The sentences that name the winners and a tie for the last place; none while the count can change."""
+        tie = [f"Tie for place {len(self.winners) + 1}: {_list_of(self.tied)}."] if self.tied else []
         if not self.winners:
-            return self.ties or ["There is no winner."] * self.final
+            return tie or ["There is no winner."] * self.final
         names = _list_of(self.winners)
-        return [f"{names} has won." if self.places == 1 else f"Most votes: {names}.", *self.ties]
+        return [f"{names} has won." if self.places == 1 else f"Most votes: {names}.", *tie]
 
     @property
     def notes(self) -> list[str]:
@@ -178,7 +179,7 @@ def result_of(
         final=final,
         winners=winners,
         tied=tied,
-        ties=[f"Tie for place {len(winners) + 1}: {_list_of(tied)}."] if tied else [],
+        ties=list(_ties([(answer, votes) for answer, votes in competing if votes or is_tied], places)),
         unit="heads" if ballots is None else "weights",
         ballots=counted if ballots is None else ballots,
         counted=counted,
@@ -188,6 +189,14 @@ def result_of(
         replaced=replaced,
         unrevealed=unrevealed,
     )
+
+
+def _ties(ranked: Sequence[tuple[str, int]], places: int) -> Iterator[str]:
+    """Describe the ties for the first places. Programs read these sentences in JSON, so their words are fixed."""
+    counts = [count for _, count in ranked]
+    for count in dict.fromkeys(counts[:places]):
+        if len(tied := [answer for answer, votes in ranked if votes == count]) > 1:
+            yield f"Tie for place {counts.index(count) + 1}: {' and '.join(tied)}."
 
 
 def results_of(found: Mapping[str, Any]) -> list[Result]:

@@ -30,7 +30,8 @@ function outcomeOf(ranked, places) {
 }
 
 /**
- * Return a question's result, with the fields of Python's `Result`. Its `lines` have no shares.
+ * Return a question's result, with the fields of Python's `Result`. Its `lines` have no shares, and its `ties` name
+ * only a tie for the last place, as Python's `verdict` does.
  * @param {Question} question
  * @param {number[]} counts They begin with the blank votes if the question has them.
  * @param {number} counted The weight of all counted ballots.
