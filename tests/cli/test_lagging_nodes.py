@@ -17,6 +17,7 @@ from raclette.wallet import horizons
 from raclette.wallet.horizons import horizon_in
 from raclette.wallet.secret_elections import session
 
+CURRENT = Horizon(0, 5, 5, evidence_age_ms=1)
 BEHIND, DOUBT = Horizon(0, 5, 700), Horizon(0, 5, 5, "its health state is isolated")
 
 
@@ -70,13 +71,13 @@ def test_payment_that_awaits_no_block_prints_the_doubt(shell, people, node, monk
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("horizon", [Horizon(0, 5, 5), DOUBT, BEHIND])
+@pytest.mark.parametrize("horizon", [CURRENT, Horizon(0, 5, 5), DOUBT, BEHIND._replace(evidence_age_ms=1)])
 def test_status_calls_the_chain_halted_only_at_a_current_node(shell, node, monkeypatch, horizon):
     health = {"conditions": [{"name": "no-quorum", "detail": "why", "helps": ""}], "horizon": horizon.to_json()}
     monkeypatch.setattr(node.backend, "host_info", lambda: dict(health))
     printed = shell("status", "--check").out
     assert "troubleshooting#the-chain-makes-no-blocks" in printed
-    assert ("has halted" in printed) == shell("status", "--json").json["halted"] == (not horizon.note)
+    assert ("has halted" in printed) == shell("status", "--json").json["halted"] == (horizon == CURRENT)
 
 
 @pytest.mark.slow

@@ -130,7 +130,7 @@ def test_note_and_condition_form_one_notice(node):
 
 @pytest.mark.parametrize("place", ["", "network"])
 def test_only_a_current_node_calls_the_chain_halted(node, place):
-    node.health = {"conditions": [HALTED]}
+    node.health = {"conditions": [HALTED], "horizon": Horizon(0, 1, 1, evidence_age_ms=1).to_json()}
     assert "The chain has halted" in read(node, place)
     node.health["horizon"] = Horizon(0, 1, 1, "it is cut off").to_json()
     assert "halted" not in read(node, place)

@@ -105,6 +105,9 @@ class FakeBackend:
     def view(self) -> "FakeBackend":
         return self
 
+    def beside(self) -> list:
+        return []
+
     async def submit(self, raw: bytes) -> bytes:
         return self._take(self.ledger.decode(raw))
 

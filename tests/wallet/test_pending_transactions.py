@@ -31,7 +31,8 @@ class HaltedBackend(FakeBackend):
     conditions: Any = (NO_QUORUM,)
 
     def host_info(self) -> dict[str, Any]:
-        return super().host_info() | {"condition": "no-quorum", "conditions": list(self.conditions)}
+        horizon = Horizon(0, self.head.number, self.head.number, evidence_age_ms=1).to_json()
+        return super().host_info() | {"condition": "no-quorum", "conditions": list(self.conditions), "horizon": horizon}
 
 
 @pytest.fixture

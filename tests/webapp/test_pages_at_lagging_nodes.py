@@ -59,7 +59,7 @@ def test_port_names_the_condition_but_no_peer(port):
 
 def test_port_calls_the_chain_halted_only_at_a_current_node(port):
     health = {"conditions": [{"name": "lost-record"}, {"name": "no-quorum"}]}
-    assert port(health, "page_chain")["halted"]
+    assert port(health | {"horizon": Horizon(0, 1, 1, evidence_age_ms=1).to_json()}, "page_chain")["halted"]
     for horizon in (DOUBT, BEHIND):
         assert not port(health | {"horizon": horizon.to_json()}, "page_chain")["halted"]
 

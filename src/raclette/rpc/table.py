@@ -156,12 +156,14 @@ class Context:
     def is_halted(self, host: Mapping[str, Any] | None = None) -> bool:
         """Return whether the node knows that its chain has halted. `host` is as for `horizon`.
 
-        A node that is cut off finds no quorum either, but its horizon has a note.
+        A node that is cut off finds no quorum either, but its horizon has a note. Where blocks are mined, no
+        horizon can show that, so missing blocks prove no halt.
         """
         host = self.backend.host_info() if host is None else host
+        states, horizon = {one["name"] for one in host.get("conditions", ())}, self.horizon(host)
         # `no-stake` takes the place of `no-quorum` where no validator is left.
-        lacks_quorum = any(one["name"] in ("no-quorum", "no-stake") for one in host.get("conditions", ()))
-        return lacks_quorum and not self.horizon(host).note
+        lacks_quorum = "no-stake" in states or ("no-quorum" in states and horizon.evidence_age_ms is not None)
+        return lacks_quorum and not horizon.note
 
 
 class MethodTable:
