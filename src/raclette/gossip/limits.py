@@ -35,6 +35,9 @@ class TopicLimits:
     waste_max: int = 1
     # Duplicates named in a PRUNE: a sample that shows the ways they came.
     prune_ids: int = 64
+    # Whether peers may prune the items that this node publishes itself. A duplicate of a transaction only shows that
+    # the direct link was slow for a moment, and without that link the peer would get the next one only by repair.
+    prunes_own: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +46,7 @@ class GossipLimits:
 
     topics: Mapping[Topic, TopicLimits] = field(
         default_factory=lambda: {
-            Topic.TRANSACTIONS: TopicLimits(batch_delay=5 * MILLISECOND, waste_max=32),
+            Topic.TRANSACTIONS: TopicLimits(batch_delay=5 * MILLISECOND, waste_max=32, prunes_own=False),
             Topic.BLOCKS: TopicLimits(batch_items=1, seen_max=20_000, waste_max=16),
         }
     )

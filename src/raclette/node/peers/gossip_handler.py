@@ -95,7 +95,7 @@ class GossipHandler:
         return self._carry(GotItems(self._out.now, peer, topic, ids))
 
     def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
-        """Pass valid items on. Those without an `origin` are our own, and go to all peers (REP-16)."""
+        """Pass valid items on. Transactions without an `origin` are our own, and go to all peers (REP-16)."""
         self._carry(Publish(self._out.now, topic, ids, origin))
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
