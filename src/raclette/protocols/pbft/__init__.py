@@ -1,4 +1,8 @@
-"""Practical Byzantine fault tolerance: final after three phases, tolerates f of 3f+1 replicas. See spec/pbft.md."""
+"""Practical Byzantine fault tolerance: final after three phases, tolerates f of 3f+1 replicas. See spec/pbft.md.
+
+The node creates the protocol's state machine with `make_engine`; start reading at engine.py. `DECLARATION` describes
+the protocol to other packages, such as the simulator and the block explorer.
+"""
 
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
@@ -14,10 +18,15 @@ def make_engine(setup: EngineSetup) -> Engine:
 DECLARATION = Declaration(
     description=("Castro and Liskov's PBFT: final after three phases; fewer than a third of the nodes may fail or lie"),
     fixed_committee=True,
+    # The protocol `hybrid` can run this engine inside its own.
     nests=True,
+    # The Byzantine faults that the protocol claims to tolerate, with the source of the claim.
     claim=less_than_a_third("Castro and Liskov 1999, section 3"),
     proposer=proposer_in_extra_data,
+    # A silent leader is replaced after one times this parameter.
     leader_timeout=("view_timeout_ms", 1),
+    # Parameter overrides for the conformance tests (`exam`), for `raclette lab explore`, which needs very short logs
+    # (`explore`), and for benchmarks (`no_timeouts`).
     exam=[{"checkpoint_interval": 4, "window": 16}],
     explore={
         "view_timeout_ms": 400,

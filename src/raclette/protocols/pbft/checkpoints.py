@@ -1,6 +1,10 @@
 """PBFT checkpoints: replicas sign every K-th block; a quorum makes it stable and truncates the log.
 
 Castro & Liskov 1999, 4.3. The header holds the state root, so the block hash serves as the state digest.
+
+K is `checkpoint_interval`. A replica votes on heights above the low watermark `core.low`, up to the high watermark
+`core.high`; a stable checkpoint advances both. `core.me` is this replica's number, or None if the node has no vote.
+PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Iterable
@@ -19,10 +23,10 @@ class Checkpoints:
     def __init__(self, core: Core) -> None:
         self.core = core
         self.interval = core.parameters.checkpoint_interval
-        # sender -> height -> vote; per sender at most `kept_max`, the highest.
+        # Replica number -> height -> vote. Only the `kept_max` highest votes of each replica are retained.
         self.votes: dict[int, dict[int, CheckpointVote]] = {}
         self.kept_max = core.parameters.window // self.interval + 1
-        # A stable checkpoint above what we have executed.
+        # The highest known stable checkpoint above the last final block. It is applied once its block is final.
         self.ahead: Certificate | None = None
 
     def on_final(self, path: list[Header]) -> None:
@@ -32,7 +36,7 @@ class Checkpoints:
             if core.me is not None and header.number % self.interval == 0:
                 # PBFT-26: sign and announce every K-th final block.
                 vote = core.own_checkpoint(header.number, header.hash, core.me)
-                self._file(vote)
+                self._record_vote(vote)
                 core.broadcast(vote)
                 self._count(vote)
         if core.final.number > core.high:
@@ -49,11 +53,11 @@ class Checkpoints:
         """Record the votes, then count each new (height, hash) once."""
         core = self.core
         me, low, interval = core.me, core.low, self.interval
-        news: dict[tuple[int, bytes], CheckpointVote] = {}
+        new_votes: dict[tuple[int, bytes], CheckpointVote] = {}
         for vote in votes:
-            if vote.sender != me and vote.height > low and not vote.height % interval and self._file(vote):
-                news[vote.height, vote.block_hash] = vote
-        for vote in news.values():
+            if vote.sender != me and vote.height > low and not vote.height % interval and self._record_vote(vote):
+                new_votes[vote.height, vote.block_hash] = vote
+        for vote in new_votes.values():
             self._count(vote)
 
     def repeat_own(self) -> None:
@@ -67,14 +71,14 @@ class Checkpoints:
             header = core.chain.canonical(height)
             if core.me is not None and header is not None:
                 vote = core.own_checkpoint(height, header.hash, core.me)
-                self._file(vote)
+                self._record_vote(vote)
                 core.broadcast(vote)
                 self._count(vote)
 
     def own_votes_above(self, height: int) -> list[CheckpointVote]:
         """Return own CHECKPOINTs above `height`, oldest first."""
-        mine = self.votes.get(self.core.me) if self.core.me is not None else None
-        return [mine[known] for known in sorted(mine) if known > height] if mine else []
+        own_votes = self.votes.get(self.core.me) if self.core.me is not None else None
+        return [own_votes[number] for number in sorted(own_votes) if number > height] if own_votes else []
 
     def learn(self, certificate: Certificate) -> None:
         """Apply a verified stable checkpoint: truncate the log, or fetch the missing blocks."""
@@ -85,10 +89,11 @@ class Checkpoints:
             # PBFT-30: a quorum is past us; the block's certificate and ancestors are the state transfer.
             if self.ahead is None or certificate.height > self.ahead.height:
                 self.ahead = certificate
+                # Fetch the block from the certificate's first signer.
                 core.want(certificate.block_hash, core.committee.ids[certificate.votes[0][0]])
             return
-        own = self.votes.get(core.me, {}).get(certificate.height) if core.me is not None else None
-        if own is not None and own.block_hash != certificate.block_hash:
+        own_vote = self.votes.get(core.me, {}).get(certificate.height) if core.me is not None else None
+        if own_vote is not None and own_vote.block_hash != certificate.block_hash:
             return
         # PBFT-27: stable.
         core.checkpoint = certificate
@@ -97,10 +102,11 @@ class Checkpoints:
         if self.ahead is not None and self.ahead.height <= core.low:
             self.ahead = None
         low = core.low
-        for votes, old in [(kept, height) for kept in self.votes.values() for height in kept if height < low]:
+        for votes, old in [(held, height) for held in self.votes.values() for height in held if height < low]:
             del votes[old]
 
-    def _file(self, vote: CheckpointVote) -> bool:
+    def _record_vote(self, vote: CheckpointVote) -> bool:
+        """Store the vote unless its sender has one at that height; return whether it is new and was retained."""
         votes = self.votes.setdefault(vote.sender, {})
         if vote.height in votes:
             return False
@@ -111,6 +117,7 @@ class Checkpoints:
         return vote.height in votes
 
     def _count(self, vote: CheckpointVote) -> None:
+        """Apply the checkpoint that `vote` names if the recorded votes for it form a quorum."""
         core = self.core
         signatures = []
         for sender in sorted(self.votes):
@@ -119,4 +126,5 @@ class Checkpoints:
                 signatures.append((sender, other.claim.signature))
         votes = tuple(signatures)
         if core.committee.weigh_votes(votes) >= core.committee.quorum:
+            # A checkpoint belongs to no view, so its certificate always names view 0.
             self.learn(Certificate(Statement(0, vote.height, vote.block_hash), core.committee.fewest_votes(votes)))

@@ -2,6 +2,10 @@
 
 Signed content needs exactly one encoding, which protobuf does not guarantee. The size limit of each kind follows from
 the committee and the window. Replicas are encoded as numbers, and signers as a bit field, which excludes duplicates.
+
+A *statement* is the (view, height, block hash) that a vote signs. The `votes` of a certificate are pairs of replica
+number and signature. The codec verifies no signature: it attaches a `Claim` (author, digest, signature) for each, which
+the node verifies. `window` is the number of heights open to votes. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Callable
@@ -51,9 +55,10 @@ CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 
 # RLP prefix of a signature.
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
-# Size of the cache of decoded votes: enough for the blocks in flight.
+# Most entries in the cache of decoded vote prefixes: enough for the blocks in flight.
 ALIKE_MAX = 256
-# Signatures in the decoded certificates that await their import: with four validators, those of sync's whole queue.
+# Most signatures in the cache of certificates whose blocks await import. With four validators, this covers the whole
+# queue of blocks that sync has downloaded.
 AWAITED_VOTES_MAX = 16_384
 
 PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STATUS = range(1, 9)
@@ -63,11 +68,14 @@ _signed_fields = attrgetter(*Statement._fields)
 
 
 @lru_cache(maxsize=256)
-def _around_sender(fields: tuple[Any, ...], size: int) -> tuple[bytes, bytes]:
-    """Return the bytes that all votes for a block share: from the kind to the one-byte sender, and after that."""
-    before = joined_items(Statement(*fields))
-    between = encode_length(size, 0x80)
-    return list_prefix(len(before) + 1 + len(between) + size) + before, between
+def _around_sender(fields: tuple[Any, ...], signature_size: int) -> tuple[bytes, bytes]:
+    """Return the bytes of an encoded vote between kind and sender, and those between sender and signature.
+
+    Both are the same for all votes with the statement `fields`, given that the sender's number takes one byte.
+    """
+    statement = joined_items(Statement(*fields))
+    signature_prefix = encode_length(signature_size, 0x80)
+    return list_prefix(len(statement) + 1 + len(signature_prefix) + signature_size) + statement, signature_prefix
 
 
 @lru_cache(maxsize=256)
@@ -96,23 +104,25 @@ class Codec(Immutable):
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
         self.window = window
-        # Common prefix -> (phase, statement, digest), so that equal votes of other replicas need no parsing.
-        self._alike: dict[bytes, tuple[type[Vote], Statement, bytes]] = {}
-        # (Block hash, certificate) -> proof, since gate, sync and import each need it. An import starts the cache and
-        # an overflow ends it, so a codec that imports nothing keeps nothing.
-        self._awaited: dict[tuple[bytes, bytes], FinalityProof] | None = None
+        # A vote's bytes before the sender -> (phase, statement, digest). Equal votes of other replicas need no parsing.
+        self._vote_cache: dict[bytes, tuple[type[Vote], Statement, bytes]] = {}
+        # (Block hash, certificate) -> proof, since the node's message check, sync and block import each need it. None
+        # disables the cache: `take_finality` enables it and an overflow disables it, so that a codec whose engine
+        # imports no blocks holds no proofs.
+        self._proof_cache: dict[tuple[bytes, bytes], FinalityProof] | None = None
+        # One-byte RLP encoding -> replica number. RLP encodes 0 as 0x80.
         self._senders = {int_to_bytes(number) or b"\x80": number for number in range(min(committee.size, 128))}
-        certificate = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
-        view_change = 2 * certificate + VOTE_BYTES_MAX
-        # PBFT-52: the largest payload of each kind.
+        certificate_max = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
+        view_change_max = 2 * certificate_max + VOTE_BYTES_MAX
+        # PBFT-52: kind byte -> (largest payload in bytes, decoder of its RLP items).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
             PRE_PREPARE: (HEADER_BYTES_MAX + VOTE_BYTES_MAX, self._pre_prepare),
             PREPARE: (VOTE_BYTES_MAX, self._prepare),
             COMMIT: (VOTE_BYTES_MAX, self._commit),
             CHECKPOINT: (VOTE_BYTES_MAX, self._checkpoint),
-            VIEW_CHANGE: (view_change, self._view_change),
-            NEW_VIEW: (committee.size * (view_change + 8) + VOTE_BYTES_MAX, self._new_view),
-            COMMITTED: ((window + 2) * (HEADER_BYTES_MAX + 4) + certificate, self._committed),
+            VIEW_CHANGE: (view_change_max, self._view_change),
+            NEW_VIEW: (committee.size * (view_change_max + 8) + VOTE_BYTES_MAX, self._new_view),
+            COMMITTED: ((window + 2) * (HEADER_BYTES_MAX + 4) + certificate_max, self._committed),
             STATUS: (VOTE_BYTES_MAX, self._status),
         }
 
@@ -123,8 +133,8 @@ class Codec(Immutable):
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
-            start, between = _around_sender(_signed_fields(message), len(signature))
-            return bytes((kind,)) + start + _encode_number(number) + between + signature
+            before_sender, after_sender = _around_sender(_signed_fields(message), len(signature))
+            return bytes((kind,)) + before_sender + _encode_number(number) + after_sender + signature
         if isinstance(message, PrePrepare):
             short = message.vote.statement.encode_short()
             return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])
@@ -160,8 +170,8 @@ class Codec(Immutable):
         self, statement: Statement, votes: tuple[tuple[int, bytes], ...], descendants: tuple[Header, ...]
     ) -> bytes:
         """Encode a block's stored certificate: a quorum of COMMITs for it or for its last given descendant."""
-        after = rlp.encode([header.encoded for header in descendants]) if descendants else list_prefix(0)
-        return encode_signed(joined_items(statement, short=True), votes, after)
+        headers = rlp.encode([header.encoded for header in descendants]) if descendants else list_prefix(0)
+        return encode_signed(joined_items(statement, short=True), votes, headers)
 
     def view_change_content(self, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
         """Return the bytes that a VIEW-CHANGE signs."""
@@ -180,19 +190,21 @@ class Codec(Immutable):
 
     def decode(self, payload: bytes) -> Message:
         """Decode a message. Raises DecodeError."""
-        start, own = payload[:-OWN_BYTES], payload[-OWN_BYTES:]
-        alike, sender = self._alike.get(start), self._senders.get(own[:1])
-        if alike is not None and sender is not None and own[1:3] == SIGNATURE_PREFIX:
-            phase, statement, digest = alike
-            return phase(*statement, sender, Claim(self.committee.ids[sender], digest, own[3:]))
+        # Fast path: equal votes differ only in their last `OWN_BYTES`, which hold the sender (1 byte), the signature's
+        # RLP prefix (2 bytes) and the signature.
+        prefix, suffix = payload[:-OWN_BYTES], payload[-OWN_BYTES:]
+        cached, sender = self._vote_cache.get(prefix), self._senders.get(suffix[:1])
+        if cached is not None and sender is not None and suffix[1:3] == SIGNATURE_PREFIX:
+            phase, statement, digest = cached
+            return phase(*statement, sender, Claim(self.committee.ids[sender], digest, suffix[3:]))
         message = read("pbft", self._kinds, payload)
         if isinstance(message, Vote) and sender == message.sender:
-            if len(self._alike) >= ALIKE_MAX:
-                self._alike.clear()
-            # The COMMITs follow the PREPAREs, and differ from them in the first byte.
+            if len(self._vote_cache) >= ALIKE_MAX:
+                self._vote_cache.clear()
+            # Cache both phases: the COMMITs that follow the PREPAREs have the same prefix, except for the kind byte.
             statement, committee = message.statement, self.committee
-            self._alike[bytes((PREPARE,)) + start[1:]] = Prepare, statement, committee.prepare_digest(statement)
-            self._alike[bytes((COMMIT,)) + start[1:]] = Commit, statement, committee.commit_digest(statement)
+            self._vote_cache[bytes((PREPARE,)) + prefix[1:]] = Prepare, statement, committee.prepare_digest(statement)
+            self._vote_cache[bytes((COMMIT,)) + prefix[1:]] = Commit, statement, committee.commit_digest(statement)
         return message
 
     def decode_certificate(self, item: Item) -> Certificate | None:
@@ -206,20 +218,20 @@ class Codec(Immutable):
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
-        awaited, key = self._awaited, (header.hash, certificate)
-        if awaited is not None and (proof := awaited.get(key)) is not None:
+        proofs, key = self._proof_cache, (header.hash, certificate)
+        if proofs is not None and (proof := proofs.get(key)) is not None:
             return proof.claims
         proof = self.decode_finality(header, certificate)
-        if awaited is not None and not proof.descendants:
-            awaited[key] = proof
-            if len(awaited) * self.committee.quorum > AWAITED_VOTES_MAX:
-                self._awaited = None
+        if proofs is not None and not proof.descendants:
+            proofs[key] = proof
+            if len(proofs) * self.committee.quorum > AWAITED_VOTES_MAX:
+                self._proof_cache = None
         return proof.claims
 
     def take_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Return `decode_finality` for a block's import, and drop it from the cache. Raises InvalidCertificate."""
-        awaited = self._awaited = self._awaited or {}
-        proof = awaited.pop((header.hash, certificate), None)
+        proofs = self._proof_cache = self._proof_cache or {}
+        proof = proofs.pop((header.hash, certificate), None)
         # The engine compares `top` by identity, and another message may have brought an equal header.
         return proof if proof is not None and proof.top is header else self.decode_finality(header, certificate)
 
@@ -251,12 +263,12 @@ class Codec(Immutable):
         """Return a certificate's view without decoding the rest. Raises InvalidCertificate."""
         try:
             is_list, start, end = rlp.header_at(certificate, 0, len(certificate))
-            is_nested, first, last = rlp.header_at(certificate, start, end)
+            is_nested, view_start, view_end = rlp.header_at(certificate, start, end)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
-        if not is_list or is_nested or last - first > 8:
+        if not is_list or is_nested or view_end - view_start > 8:
             raise InvalidCertificate("certificate-view", "does not begin with a view")
-        return int.from_bytes(certificate[first:last], "big")
+        return int.from_bytes(certificate[view_start:view_end], "big")
 
     def _votes(self, signers: Item, signatures: Item) -> tuple[tuple[int, bytes], ...]:
         # PBFT-4: a quorum of distinct replicas, or it is not a certificate.
@@ -277,6 +289,7 @@ class Codec(Immutable):
         return Commit(*statement, sender, self._claim(sender, self.committee.commit_digest(statement), signature))
 
     def _vote(self, items: list[Item]) -> tuple[Statement, int, Item]:
+        """Return the statement, the sender's number and the signature item of a PREPARE or COMMIT."""
         *signed, sender, signature = expect(items, ITEMS + 2)
         return Statement.decode(signed), self._sender(sender), signature
 

@@ -1,6 +1,10 @@
 """State of a PBFT replica, shared by ordering, finality, checkpoints, view change, recovery and timers.
 
 Each part only changes state; at the end of an event the engine takes all steps that the new state allows.
+
+A view's *base* is the block that its first new proposal extends. `CommitteeCore` adds `me` (this replica's number, or
+None without a vote), `start` (the height above which voting begins), `final` (the last final header) and `frame` (the
+hooks of an enclosing engine). PBFT-n are rules of spec/pbft.md.
 """
 
 from raclette.chain.header import Header
@@ -25,7 +29,7 @@ class Core(CommitteeCore):
     committee: Committee
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
-        # PBFT-7: `me`. PBFT-40: `persist`. PBFT-70: `frame`. PBFT-74: `start`.
+        # The base class provides `me` (PBFT-7), `persist` (PBFT-40), `frame` (PBFT-70) and `start` (PBFT-74).
         committee = Committee(
             parameters.node_ids, setup.chain.chain_id, parameters.weights, alternate=parameters.alternate
         )
@@ -35,24 +39,30 @@ class Core(CommitteeCore):
         self.codec = Codec(self.committee, parameters.window)
 
         self.view = 0
+        # False during a view change: the replica has sent VIEW-CHANGE for `view`, and has not yet entered it.
         self.active = True
         self.base_height = self.start
         self.base_hash = setup.chain.genesis.hash
+        # The NEW-VIEW of the view entered last; None for view 0 and for a view entered by a commit certificate.
         self.new_view: NewView | None = None
+        # Replica number -> its latest VIEW-CHANGE, our own included.
         self.view_changes: dict[int, ViewChange] = {}
 
         # Last block of the unbroken chain accepted in this view; None while the view's base is missing.
         self.tip: Header | None = None
         # height -> the one hash we may PREPARE there in this view.
         self.voted: dict[int, bytes] = {}
+        # The message log: height -> the votes and the proposal received for it.
         self.slots: dict[int, Slot] = {}
-        # Heights whose slot changed in this event.
+        # Heights whose votes must be checked for a quorum before this event ends.
         self.touched: set[int] = set()
+        # Our prepared certificate of highest (view, height), which a VIEW-CHANGE shows (PBFT-21).
         self.prepared: Certificate | None = None
 
+        # The low watermark, and the certificate of the last stable checkpoint that we have executed.
         self.low = self.start
         self.checkpoint: Certificate | None = None
-        # What happened during the current event, for the timers.
+        # For the timers: whether the current event finalised a block, entered a view, or started a view change.
         self.progressed = False
         self.entered_view = False
         self.gave_up = False
@@ -85,10 +95,10 @@ class Core(CommitteeCore):
         if height <= self.low:
             return
         self.low = height
-        for old in [known for known in self.slots if known <= height]:
-            del self.slots[old]
-        for old in [known for known in self.voted if known <= height]:
-            del self.voted[old]
+        for stale_height in [number for number in self.slots if number <= height]:
+            del self.slots[stale_height]
+        for stale_height in [number for number in self.voted if number <= height]:
+            del self.voted[stale_height]
 
     # --- our own statements ---------------------------------------------------------------------------------------
 

@@ -6,6 +6,11 @@ blocks and sequence numbers are heights. A block hash commits to all earlier blo
 follow from that. spec/pbft.md lists them and numbers the rules.
 
 Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
+
+A view's *base* is the block that its first new proposal extends, and the *tip* is the last block accepted in the view.
+`core.me` is this replica's number, or None for an observer. PBFT may run inside an *enclosing engine* (`core.frame`),
+such as the one that changes validators. That engine can request blocks and *mark* them, which means setting `mix_hash`
+and nonce in their headers. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterable
@@ -51,8 +56,9 @@ class PbftEngine(DecidingEngine):
     """One replica, or an observer that follows certificates."""
 
     name = "pbft"
-    # Each block costs all to all votes, so under load the node may let it wait for more transactions.
+    # Each block costs all-to-all votes, so under load the node may delay a block to batch more transactions.
     gathers = True
+    # Lets the node check that our outgoing votes agree with our records on disk.
     promise_reader = READER
 
     def __init__(self, setup: EngineSetup) -> None:
@@ -70,6 +76,7 @@ class PbftEngine(DecidingEngine):
         self.recovery.restore(self._restored)
         # Whether transactions are known to wait.
         self._pending = False
+        # Whether the batch timer fired in the current event.
         self._batch_due = False
         self._handlers: dict[type, Handler] = {
             PrePrepare: IgnorePeer(self._on_proposal),
@@ -88,6 +95,7 @@ class PbftEngine(DecidingEngine):
         core.now = event.now
         core.progressed = core.entered_view = core.gave_up = False
         if core.chain.finalized is not core.final:
+            # The enclosing engine may have finalised a block without us (PBFT-76).
             self.finality.overtaken()
         if isinstance(event, Received):
             self._on_message(event.peer, event.message)
@@ -96,13 +104,14 @@ class PbftEngine(DecidingEngine):
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
+            # A `patient` event is excluded: it says that it is too early to suspect the primary.
             self._pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
             self.finality.on_block(event.block, event.certificate)
         elif isinstance(event, Started):
             self.recovery.rejoin(self._restored)
         elif isinstance(event, Sealed):
-            return ()
+            return ()  # PBFT has no use for a proof of work
         if not core.active:
             self.view_changing.try_new_view()
         self.ordering.advance()
@@ -110,7 +119,7 @@ class PbftEngine(DecidingEngine):
         if leads:
             self.ordering.propose(self._batch_due)
         self._batch_due = False
-        # Synced blocks are exempt: they may have been rightly empty when they were made.
+        # PBFT-59 exempts synced blocks: no transaction may have been waiting when they were made.
         left_out = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
         self._set_timers(left_out=left_out, leads=leads)
         return core.take_effects()
@@ -133,17 +142,19 @@ class PbftEngine(DecidingEngine):
             for vote in votes:
                 if isinstance(vote, Vote):
                     self.timers.on_vote(vote)
+        # Fast path for the usual batch, whose votes share phase and height.
         if self.ordering.on_phase(votes):
             return
-        said = [vote for vote in votes if isinstance(vote, Vote)]
-        marks = [vote for vote in votes if isinstance(vote, CheckpointVote)]
-        for vote in said:
+        phase_votes = [vote for vote in votes if isinstance(vote, Vote)]
+        checkpoint_votes = [vote for vote in votes if isinstance(vote, CheckpointVote)]
+        for vote in phase_votes:
             self.ordering.on_vote(vote)
-        self._note_beyond(said)
-        self._note_beyond(marks)
-        self.checkpoints.on_checkpoints(marks)
+        self._note_beyond(phase_votes)
+        self._note_beyond(checkpoint_votes)
+        self.checkpoints.on_checkpoints(checkpoint_votes)
 
     def _note_beyond(self, votes: Iterable[Vote | CheckpointVote]) -> None:
+        """Report votes above the high watermark to recovery, since they suggest that this replica lags (PBFT-45)."""
         high = self.core.high
         for vote in votes:
             if vote.height > high:
@@ -192,7 +203,7 @@ class PbftEngine(DecidingEngine):
         return (
             not core.active
             or self._is_work_waiting()
-            or self._is_waiting()
+            or self._has_block_in_progress()
             or bool(core.wanted)
             or any(height > core.final.number for height in core.slots)
         )
@@ -201,7 +212,7 @@ class PbftEngine(DecidingEngine):
         """Return whether transactions, the idle interval (PBFT-57) or an enclosing engine (PBFT-73) need a block."""
         return self._pending or self.core.frame.wanted(self.core.final)
 
-    def _is_waiting(self) -> bool:
+    def _has_block_in_progress(self) -> bool:
         """Return whether the primary has a block in progress. Votes of single backups do not count."""
         core = self.core
         final = core.final.number
@@ -227,6 +238,11 @@ class PbftEngine(DecidingEngine):
         return frame.wanted(final) and (final.mix_hash, final.nonce) == UNMARKED != frame.mark(final, self.core.now)
 
     def _set_timers(self, *, left_out: bool, leads: bool) -> None:
+        """Update the timers at the end of an event.
+
+        `left_out` says that the event finalised an empty block although transactions wait. `leads` says that this
+        replica was the primary when the event reached the proposal step.
+        """
         core = self.core
         if core.progressed:
             # The chain sends `Pending` again after adopting the block if transactions remain.
@@ -235,14 +251,14 @@ class PbftEngine(DecidingEngine):
         if core.gave_up:
             self.timers.on_view_change()
         if core.me is None:
-            needed = False
+            view_needed = False
         elif core.active:
             # PBFT-54: the view timer runs only while there is something to order.
-            needed = self._pending or self._is_waiting() or self._is_work_waiting()
+            view_needed = self._pending or self._has_block_in_progress() or self._is_work_waiting()
         else:
-            needed = self.view_changing.is_quorum_waiting
+            view_needed = self.view_changing.is_quorum_waiting
         self.timers.update(
-            view_needed=needed,
+            view_needed=view_needed,
             batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
             restart_view=(core.progressed and not left_out and not self._omits_mark()) or core.entered_view,
         )
@@ -250,7 +266,10 @@ class PbftEngine(DecidingEngine):
     # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """Check PBFT-13, PBFT-18 and PBFT-71. Raises InvalidHeader, or NotYet if valid but too early."""
+        """Check parent link, author, time and mark (PBFT-13, PBFT-18, PBFT-71).
+
+        Raises InvalidHeader, or NotYet if the header cannot be accepted yet.
+        """
         self._check_follows(header, parent, now)
 
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
@@ -261,7 +280,11 @@ class PbftEngine(DecidingEngine):
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
-        """Return whether a certificate has the key's COMMIT above the prepared certificate (PBFT-21, TERM-58)."""
+        """Return whether a certificate has a COMMIT of our key `node_id` that ranks above our prepared certificate.
+
+        The prepared certificate is on disk before a COMMIT is sent (PBFT-21), so such a vote proves that this node has
+        lost its voting record (TERM-58).
+        """
         core = self.core
         if not isinstance(message, Decided) or message.header.number <= core.final.number:
             return False
@@ -283,28 +306,32 @@ class PbftEngine(DecidingEngine):
         return committee.ids[committee.primary(view)], committee.ids[committee.primary(view + 1)]
 
     def ballot(self, message: Message) -> VoteInfo | None:
-        """Return how the host may count this vote (PBFT-8); None if weights are unequal."""
+        """Describe a vote so that the host can count equal ones and deliver them as one `Gathered` event (PBFT-8).
+
+        Returns None for other messages, and if the validators' weights are unequal.
+        """
         core, committee = self.core, self.core.committee
         if not committee.equal:
             return None
         if isinstance(message, Vote):
             height = message.height
-            place, choice = (message.kind, message.view, height), message.claim.digest
+            position, choice = (message.kind, message.view, height), message.claim.digest
         elif isinstance(message, PrePrepare):
             height = message.header.number
-            place, choice = (Prepare.kind, message.view, height), message.claim.digest
+            position, choice = (Prepare.kind, message.view, height), message.claim.digest
         elif isinstance(message, CheckpointVote):
             height = message.height
-            place, choice = (message.kind, 0, height), message.block_hash
+            position, choice = (message.kind, 0, height), message.block_hash
         else:
             return None
-        # PREPAREs of a final height may still make us send the COMMIT that another replica waits for.
+        # The host may drop the vote once this height is final. PREPAREs of a final height may still make us send the
+        # COMMIT that another replica waits for.
         useless_from = height if isinstance(message, Commit) else height + core.window
-        author, alone = committee.ids[message.sender], isinstance(message, PrePrepare)
-        return VoteInfo(place, choice, author, (committee.quorum,), useless_from, height, alone)
+        author, deliver_at_once = committee.ids[message.sender], isinstance(message, PrePrepare)
+        return VoteInfo(position, choice, author, (committee.quorum,), useless_from, height, deliver_at_once)
 
     def health_report(self) -> HealthReport:
-        """Return the inputs to the health checks; each view has abandoned one leader."""
+        """Return the inputs to the health checks. The view number serves as the count of abandoned leaders."""
         core = self.core
         return core.committee.health_report(core.view)._replace(stands_aside=not core.active)
 

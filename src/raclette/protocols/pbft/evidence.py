@@ -1,4 +1,9 @@
-"""PBFT equivocation evidence: one replica's signatures over two blocks at the same (view, height)."""
+"""PBFT equivocation evidence: one replica's signatures over two blocks at the same (view, height).
+
+Both votes are of the same phase, which is encoded as 1 for PREPARE and 0 for COMMIT. A vote's *choice* is the rest of
+its signed statement after view and height: the block hash. A `Claim` is an (author, digest, signature) that the caller
+must still verify.
+"""
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
@@ -25,14 +30,14 @@ def encode_evidence(first: Vote, second: Vote) -> bytes:
 def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]:
     """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
     phase, view, height, sender_item, *votes = rlp.decode_list(evidence, 4 + 2 * (_CHOICE_ITEMS + 1))
-    *choice_a, sign_a = votes[: _CHOICE_ITEMS + 1]
-    *choice_b, sign_b = votes[_CHOICE_ITEMS + 1 :]
+    *choice_a, signature_a = votes[: _CHOICE_ITEMS + 1]
+    *choice_b, signature_b = votes[_CHOICE_ITEMS + 1 :]
     sender, is_prepare = bytes_to_int(sender_item, size_max=2), bytes_to_int(phase, size_max=1)
     if sender >= committee.size or is_prepare > 1 or choice_a == choice_b:
         raise DecodeError("evidence", "does not show a contradiction of a replica")
     first, second = Statement.decode([view, height, *choice_a]), Statement.decode([view, height, *choice_b])
     digest = committee.prepare_digest if is_prepare else committee.commit_digest
     return (
-        Claim(committee.ids[sender], digest(first), as_bytes(sign_a, SIGNATURE_BYTES)),
-        Claim(committee.ids[sender], digest(second), as_bytes(sign_b, SIGNATURE_BYTES)),
+        Claim(committee.ids[sender], digest(first), as_bytes(signature_a, SIGNATURE_BYTES)),
+        Claim(committee.ids[sender], digest(second), as_bytes(signature_b, SIGNATURE_BYTES)),
     )

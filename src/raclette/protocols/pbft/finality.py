@@ -1,6 +1,11 @@
 """PBFT finalisation from a quorum of COMMITs, whether counted locally, announced or synced.
 
 A certificate also covers all ancestors, since every chain that a quorum later prepares contains them.
+
+A view's *base* is the block that its first new proposal extends; `core.tip` is the last block accepted in the view.
+`core.active` is False during a view change, and `core.me` is None on an observer, which has no vote. A proof's `top` is
+the block that its COMMITs name. An *enclosing engine* runs PBFT inside itself, for example to change validators. PBFT-n
+are rules of spec/pbft.md.
 """
 
 from raclette.chain.block import Block
@@ -23,7 +28,7 @@ class Finality:
         self.checkpoints = checkpoints
         # The quorum of COMMITs for the highest certified block that is missing.
         self.missing: Certificate | None = None
-        # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
+        # Count of certificates that conflict with the final chain; zero while Byzantine voting weight is at most f.
         self.conflicts = 0
 
     def on_quorum(self, commits: Certificate) -> None:
@@ -34,8 +39,10 @@ class Finality:
         if header is None:
             if self.missing is None or statement.height > self.missing.height:
                 self.missing = commits
+            # Fetch the block from the certificate's first signer.
             self.core.want(statement.block_hash, self.core.committee.ids[votes[0][0]])
             return
+        # The COMMITs name the block itself and are verified, so the proof has no descendants and no claims to verify.
         self.finalize(header, FinalityProof(statement, votes, (), header, ()))
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
@@ -59,7 +66,7 @@ class Finality:
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
-        # PBFT-47
+        # PBFT-47: a block without a certificate is imported only while a request is open, and within the window.
         if not import_synced(core, block, certificate, core.codec.take_finality, self.finalize, core.window):
             return
         if self.missing is not None and core.chain.header(self.missing.block_hash) is not None:
@@ -75,8 +82,8 @@ class Finality:
                 self.conflicts += 1
                 return
             # PBFT-25: oldest first, each with its own proof.
-            for place, step in enumerate(path):
-                self._finalize_one(step, (*path[place + 1 :], *proof.descendants), proof)
+            for index, path_header in enumerate(path):
+                self._finalize_one(path_header, (*path[index + 1 :], *proof.descendants), proof)
             self._settle(header, path)
         self._follow_view(header, proof)
 
@@ -96,24 +103,28 @@ class Finality:
         core.final = final
         core.progressed = True
         core.forget_bodies(final.number)
-        for step in path:
-            core.wanted.pop(step.hash, None)
+        for header in path:
+            core.wanted.pop(header.hash, None)
         if self.missing is not None and self.missing.height <= core.final.number:
             self.missing = None
         self.checkpoints.on_final(path)
 
-    def _finalize_one(self, step: Header, descendants: tuple[Header, ...], proof: FinalityProof) -> None:
+    def _finalize_one(self, header: Header, descendants: tuple[Header, ...], proof: FinalityProof) -> None:
+        """Adopt and finalise one block. `descendants` lead from it to the block that the COMMITs name.
+
+        With more than `window` descendants, the block gets no certificate of its own (PBFT-25).
+        """
         core = self.core
         certificate = b""
         if len(descendants) <= core.parameters.window:
             certificate = core.codec.encode_finality(proof.statement, proof.votes, descendants)
-        core.emit(Adopt(step.hash), Finalize(step.hash, certificate))
+        core.emit(Adopt(header.hash), Finalize(header.hash, certificate))
         if core.is_primary and proof.view == core.view and certificate:
             # PBFT-48: the deciding view's primary announces the block to observers.
-            top = descendants[-1] if descendants else step
+            top = descendants[-1] if descendants else header
             digest = core.committee.commit_digest(proof.statement.for_block(top))
             claims = core.committee.claims(digest, proof.votes)
-            core.emit(Publish(Committed(step, certificate, claims, core.chain.block(step.hash))))
+            core.emit(Publish(Committed(header, certificate, claims, core.chain.block(header.hash))))
 
     def follow_last(self) -> None:
         """Enter the view of the last certificate after a restart, if it is newer than the records (PBFT-43).
@@ -127,13 +138,14 @@ class Finality:
             self._follow_view(core.final, core.codec.decode_finality(core.final, certificate))
 
     def _follow_view(self, header: Header, proof: FinalityProof) -> None:
+        """Catch up with the view that committed `header`: enter that view, or repair the tip if already in it."""
         core = self.core
         if core.me is None:
             core.view = max(core.view, proof.view)
             return
         top = proof.top
         if proof.view > core.view or (proof.view == core.view and not core.active):
-            # PBFT-37: a quorum committed in that view, so it exists; the committed block is as good a base as its own.
+            # PBFT-37: a quorum committed in that view, so we may enter it without its NEW-VIEW, based on that block.
             if top.number >= core.final.number:
                 enter_view(core, proof.view, top.number, top.hash, None)
         elif proof.view == core.view and top is header and header.hash == core.final.hash and self._tip_is_stale():
@@ -141,5 +153,6 @@ class Finality:
             core.tip = header
 
     def _tip_is_stale(self) -> bool:
+        """Return whether the tip is missing, or is neither the last final block nor a known descendant of it."""
         tip = self.core.tip
         return tip is None or (tip is not self.core.final and self.core.path_from_final(tip) is None)

@@ -2,6 +2,9 @@
 
 A slot keeps one PREPARE and one COMMIT per replica, of its highest view, which bounds the log. An honest replica's view
 only grows; a Byzantine one that names an absurd view displaces only its own vote.
+
+Votes are keyed by replica number. `vote.claim.digest` is the signed hash of the vote's phase and *statement* (view,
+height, block hash), so equal digests mean matching votes. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Iterable, Mapping
@@ -12,7 +15,7 @@ from typing import TypeVar
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare, Vote
 
 AnyVote = TypeVar("AnyVote", bound=Vote)
-_NUMBER = itemgetter(0)
+_REPLICA_NUMBER = itemgetter(0)
 
 
 class Filing(Enum):
@@ -24,14 +27,16 @@ class Filing(Enum):
 
 
 class Slot:
-    """Log entry of one height. `proposal` awaits its parent; `committed_view` is the view of our last COMMIT."""
+    """Log entry of one height."""
 
     __slots__ = ("commits", "committed_view", "prepares", "proposal", "refused_view")
 
     def __init__(self) -> None:
         self.prepares: dict[int, Prepare] = {}
         self.commits: dict[int, Commit] = {}
+        # A proposal that is neither accepted nor rejected yet, for example because its parent is not accepted.
         self.proposal: PrePrepare | None = None
+        # The last view in which we rejected a proposal here, and the last in which we sent COMMIT; -1 for none.
         self.refused_view = -1
         self.committed_view = -1
 
@@ -58,4 +63,4 @@ def signatures_for(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int,
     """Return (replica number, signature) of the votes that sign exactly this digest, ascending."""
     # PBFT-6: votes of different views or for different blocks are never added together.
     # Sorted by a key: comparing the pairs takes several times as long.
-    return tuple(sorted([vote.signed for vote in votes.values() if vote.claim.digest == digest], key=_NUMBER))
+    return tuple(sorted([vote.signed for vote in votes.values() if vote.claim.digest == digest], key=_REPLICA_NUMBER))

@@ -1,6 +1,8 @@
-"""PBFT message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it.
+"""PBFT message types, all immutable. codec.py encodes them, and spec/pbft.md has the protocol's rules.
 
-`sender` is the author's replica number, not the delivering peer.
+A `Claim` is a signature with its author and digest. The node verifies all `claims()` of a message before the engine
+sees it. The field `claim` is the author's own signature; `proof` has that one and all nested ones. `sender` is the
+author's replica number, not the delivering peer.
 """
 
 from dataclasses import dataclass, field
@@ -62,6 +64,7 @@ class PrePrepare:
     header: Header
     sender: int
     claim: Claim
+    # The codec encodes only the header, so this is None until the node attaches the body with `with_block`.
     block: Block | None = None
     kind: ClassVar[str] = "pre-prepare"
 
@@ -118,7 +121,10 @@ class ViewChange:
 
 @dataclass(frozen=True, slots=True)
 class NewView:
-    """NEW-VIEW: the primary's proof that a quorum moved to `view`. Each replica derives the base from it."""
+    """NEW-VIEW: the primary's proof that a quorum moved to `view`.
+
+    Each replica derives from the VIEW-CHANGEs the block that the view's first proposal must extend.
+    """
 
     view: int
     view_changes: tuple[ViewChange, ...]
@@ -144,7 +150,9 @@ class Status:
     """STATUS: unsigned progress report to direct peers, which answer with what the sender lacks."""
 
     view: int
+    # False while the sender still waits to enter `view`.
     active: bool
+    # Heights of the sender's last final block, of the last block it accepted in the view, and of its low watermark.
     final: int
     tip: int
     low: int

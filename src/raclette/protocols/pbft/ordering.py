@@ -2,6 +2,11 @@
 
 The primary pipelines: it builds block h+1 on its uncommitted block h. A replica accepts a proposal only on top of the
 last block that it accepted in the view, so its PREPARE for h covers the chain up to h.
+
+That last accepted block is the *tip*. It starts at the view's *base*, the block carried over by the view change. The
+*window* is the range of heights between the watermarks, and a *slot* holds the messages of one height. `core.me` is
+this replica's number (None without a vote), and `core.active` is False during a view change. `core.frame` decides when
+an empty block is wanted or allowed. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,8 +26,9 @@ from raclette.protocols.pbft.log import Filing, distinct_votes, file_vote, signa
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare, Vote
 from raclette.protocols.pbft.quorum import Certificate
 
-# Proposals kept above the last final block, in pipelines: one in flight, one that overtook its NEW-VIEW or base, one
-# for a replica whose commits are late. More is fetched later.
+# Proposals are buffered up to this many times `pipeline` heights above the last final block: once for blocks in flight,
+# once for proposals that arrive before their NEW-VIEW or base, and once in case our COMMITs arrive late. Higher blocks
+# are fetched later.
 PROPOSALS_KEPT = 3
 # Accusations remembered so that each is made once; a forgotten one is only repeated.
 ACCUSED_MAX = 1_024
@@ -35,7 +41,7 @@ class Ordering:
     def __init__(self, core: Core, finality: Finality, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
         self.finality = finality
-        # Raises InvalidHeader; `now` in nanoseconds.
+        # Called with (header, parent, wall clock in ns). Raises InvalidHeader or NotYet.
         self.check_header = check_header
         # (phase, view, height, sender) of equivocations already reported.
         self.accused: dict[tuple[str, int, int, int], None] = {}
@@ -65,12 +71,12 @@ class Ordering:
         if vote.sender == core.me or not core.in_window(vote.height):
             return Filing.OLD
         slot = core.slot(vote.height)
-        filed: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
-        filing = file_vote(filed, vote)
+        phase_votes: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
+        filing = file_vote(phase_votes, vote)
         if filing is Filing.NEW:
             core.touched.add(vote.height)
         elif filing is Filing.CONFLICT:
-            self._accuse(filed[vote.sender], vote)
+            self._accuse(phase_votes[vote.sender], vote)
         return filing
 
     def on_phase(self, votes: Sequence[Message]) -> bool:
@@ -84,26 +90,28 @@ class Ordering:
             return False
         phase, height = type(first), first.height
         slot, is_prepare = core.slot(height), isinstance(first, Prepare)
-        before: dict[int, Any] = slot.prepares if is_prepare else slot.commits
-        filed = before.copy()
+        recorded: dict[int, Any] = slot.prepares if is_prepare else slot.commits
+        merged = recorded.copy()
         for vote in votes:
             if type(vote) is not phase or vote.height != height:
                 return False
-            filed[vote.sender] = vote
-        if len(filed) < len(before) + len(votes) or (core.me in filed and core.me not in before):
+            merged[vote.sender] = vote
+        # Decline the batch if a sender appears twice or has voted before, or if it has a vote in our own name.
+        if len(merged) < len(recorded) + len(votes) or (core.me in merged and core.me not in recorded):
             return False
         if is_prepare:
-            slot.prepares = filed
+            slot.prepares = merged
         else:
-            slot.commits = filed
+            slot.commits = merged
         core.touched.add(height)
         return True
 
     def _accuse(self, earlier: Vote, later: Vote) -> None:
-        place = (later.kind, later.view, later.height, later.sender)
-        if place in self.accused:
+        """Report two conflicting votes of one replica, unless they have been reported already."""
+        position = (later.kind, later.view, later.height, later.sender)
+        if position in self.accused:
             return
-        self.accused[place] = None
+        self.accused[position] = None
         if len(self.accused) > ACCUSED_MAX:
             del self.accused[next(iter(self.accused))]
         # PBFT-50: both signed statements, as one proof.
@@ -141,10 +149,12 @@ class Ordering:
             core.want(core.base_hash, core.committee.ids[core.committee.primary(core.view)])
             return
         core.tip = base
+        # Without a NEW-VIEW the base is the starting block or is already committed, so it needs no vote (PBFT-37).
         if core.new_view is not None and core.in_window(base.number):
             core.broadcast(self._cast(me, base))
 
     def _accept_next(self, me: int) -> bool:
+        """Validate the buffered proposal that follows the tip and send PREPARE; return whether the tip advanced."""
         core = self.core
         if core.tip is None or not core.active:
             return False
@@ -237,13 +247,13 @@ class Ordering:
         slot = core.slots.get(height)
         if slot is None or height <= core.final.number or committee.weigh(slot.commits) < committee.quorum:
             return
-        # The newest voter's statement is the likely quorum.
-        if not self._decides(slot.commits, slot.commits[next(reversed(slot.commits))]):
+        # Try the vote of the replica that was added last first: it has most likely completed the quorum.
+        if not self._try_finalize(slot.commits, slot.commits[next(reversed(slot.commits))]):
             for commit in distinct_votes(slot.commits):
-                if self._decides(slot.commits, commit):
+                if self._try_finalize(slot.commits, commit):
                     return
 
-    def _decides(self, commits: dict[int, Commit], commit: Commit) -> bool:
+    def _try_finalize(self, commits: dict[int, Commit], commit: Commit) -> bool:
         """Finalise the block of `commit` if a quorum of `commits` has its statement; return whether one has."""
         committee = self.core.committee
         votes = signatures_for(commits, commit.claim.digest)
@@ -274,7 +284,7 @@ class Ordering:
             return
         if not core.chain.has_pending(tip) and not core.frame.wanted(tip):
             return
-        # PBFT-18, PBFT-72
+        # This sets the timestamp (PBFT-18) and the header fields that `core.frame` supplies (PBFT-72).
         block = build_block(core, tip, core.node_id)
         if not core.is_worth(block):
             return

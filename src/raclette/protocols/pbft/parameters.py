@@ -1,4 +1,8 @@
-"""Genesis parameters of PBFT, with units, defaults and ranges."""
+"""Genesis parameters of PBFT, with units, defaults and ranges.
+
+They are read from `config.protocol` in the genesis file. The base class adds those of all voting protocols, such as the
+validators and their weights. PBFT-n are rules of spec/pbft.md.
+"""
 
 from pydantic import Field, model_validator
 
@@ -8,6 +12,7 @@ from raclette.protocols.committee import CommitteeParameters
 class Parameters(CommitteeParameters):
     """PBFT-60: `config.protocol` of a PBFT chain. Times in milliseconds, intervals and windows in blocks."""
 
+    # The parameters that are leader timeouts, which the base class checks for its warnings.
     timeout_names = ("view_timeout_ms",)
 
     # Well above a commit's latency (up to half a second worldwide), yet tolerable for users.
@@ -16,12 +21,12 @@ class Parameters(CommitteeParameters):
     view_timeout_cap_ms: int = Field(
         30_000, ge=10, le=3_600_000, description="Upper limit of the doubled timeout, in milliseconds."
     )
-    # Each costs n small messages; the log is at most `window` blocks.
+    # A checkpoint costs one small broadcast per replica, and truncates the log, which spans at most `window` heights.
     checkpoint_interval: int = Field(16, ge=1, le=4_096, description="Blocks between checkpoints.")
     window: int = Field(64, ge=2, le=65_535, description="Heights above the stable checkpoint that may be voted on.")
-    # More hide the latency of far replicas, fewer make larger blocks.
+    # A deeper pipeline hides the latency of distant replicas; a shallower one makes larger blocks.
     pipeline: int = Field(4, ge=1, le=1_024, description="Blocks in flight.")
-    # Idle systems never wait.
+    # With no block in flight, the primary proposes without this delay.
     batch_delay_ms: int = Field(
         100,
         ge=0,

@@ -1,4 +1,9 @@
-"""PBFT committee, the digests that replicas sign, and quorum certificates."""
+"""PBFT committee, the digests that replicas sign, and quorum certificates.
+
+The *committee* is the numbered list of replicas. A replica's voting weight is its number of *seats*, and the inherited
+`turns` lists the primaries of one rotation, one entry per seat. A *statement* is the (view, height, block hash) that a
+vote signs. PBFT-n are rules of spec/pbft.md.
+"""
 
 from functools import lru_cache
 from typing import NamedTuple

@@ -3,6 +3,8 @@
 The host writes a record before it sends the message that depends on it, so each block costs two disk syncs. Voted block
 bodies are recorded too, and thus written twice: a prepared block must survive a crash of all replicas, and the chain
 keeps only final blocks. Keeping every checked block there would also retain those of Byzantine peers.
+
+A *record* is a key and value in the node's database. A view's *base* is the block that its first new proposal extends.
 """
 
 from collections.abc import Mapping
@@ -20,6 +22,8 @@ from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.statement import joined_items
 from raclette.protocols.records import BODY, read_records
 
+# Record keys: the view entered last, our last VIEW-CHANGE, our highest prepared certificate and the stable checkpoint.
+# `VOTE` is the key prefix of our PREPAREs, as `BODY` is that of block bodies.
 VIEW = b"view"
 VIEW_CHANGE = b"view-change"
 PREPARED = b"prepared"
@@ -43,7 +47,11 @@ class Restored:
 
 
 def vote_key(height: int, window: int) -> bytes:
-    """Return a vote's key in a ring of `window` records. A key is reused only below the low watermark."""
+    """Return a vote's key in a ring of `window` records.
+
+    Only `window` heights above the low watermark are open to votes, so a vote for a higher height that reuses the key
+    overwrites an obsolete one.
+    """
     return VOTE + (height % window).to_bytes(2, "big")
 
 
@@ -73,6 +81,7 @@ def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
 
 
 def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
+    """Decode one record into `state`. Raises DecodeError."""
     if key == VIEW:
         view, height, base_hash, proof = rlp.decode_list(value, 4)
         state.view, state.base_height = bytes_to_int(view, size_max=8), bytes_to_int(height, size_max=8)

@@ -2,6 +2,11 @@
 
 Retransmission follows Castro's thesis (2001, section 5.2): a stalled replica sends its status, and peers answer with
 what it lacks. Answers are bounded per peer and period.
+
+A *tick* is a firing of the retransmission timer, every `period` ns. The base class `Helping` rate-limits incoming
+statuses and sends what `answers` returns. A view's *base* is the block that its first new proposal extends, and the
+*tip* is the last block accepted in the view. `core.active` is False during a view change; `core.me` is this replica's
+number, or None without a vote. PBFT-n are rules of spec/pbft.md.
 """
 
 from raclette.protocols.blocks import import_block
@@ -12,7 +17,7 @@ from raclette.protocols.pbft.messages import Committed, PbftMessage, PrePrepare,
 from raclette.protocols.pbft.records import Restored
 from raclette.protocols.retransmission import Helping, StatusBackoff
 
-# Heights for which one answer repeats our votes, in pipelines.
+# One answer repeats our votes for at most this many times `pipeline` heights.
 HELP_PIPELINES = 2
 # CHECKPOINTs repeated in one answer.
 HELP_CHECKPOINTS = 4
@@ -29,16 +34,20 @@ class Recovery(Helping[Status]):
         super().__init__(core, period)
         self.finality = finality
         self.checkpoints = checkpoints
-        # replica -> highest height it named beyond our window.
+        # Replica number -> the highest height that it has voted on above our high watermark.
         self._beyond: dict[int, int] = {}
         self._backoff = StatusBackoff(IDLE_TICKS)
+        # The final height at the previous tick, and the time (ns) of our last STATUS broadcast.
         self._final_at_tick = -1
         self._status_sent = -period
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
     def on_tick(self, *, unsettled: bool) -> None:
-        """Retransmit if there was no progress since the last tick (PBFT-44)."""
+        """Retransmit if there was no progress since the last tick (PBFT-44).
+
+        `unsettled` says that the replica is waiting for something, so that a lost message could be blocking it.
+        """
         core = self.core
         stuck = unsettled and core.final.number == self._final_at_tick
         self._final_at_tick = core.final.number
@@ -68,9 +77,9 @@ class Recovery(Helping[Status]):
         if sender == core.me:
             return
         self._beyond[sender] = max(height, self._beyond.get(sender, 0))
-        beyond = [number for number, named in self._beyond.items() if named > core.high]
+        ahead = [replica for replica, highest in self._beyond.items() if highest > core.high]
         waited = core.now - self._status_sent
-        if core.committee.weigh(beyond) > core.committee.faults and waited >= self._backoff.pause * self.period // 2:
+        if core.committee.weigh(ahead) > core.committee.faults and waited >= self._backoff.pause * self.period // 2:
             self.send_status()
 
     # --- answering ------------------------------------------------------------------------------------------------
@@ -79,12 +88,13 @@ class Recovery(Helping[Status]):
         """Return a bounded list of messages that the status's sender lacks (PBFT-53)."""
         core = self.core
         answers: list[PbftMessage] = []
-        behind = (status.view, status.active) < (core.view, core.active)
-        if behind and core.active and core.new_view is not None:
+        view_is_behind = (status.view, status.active) < (core.view, core.active)
+        if view_is_behind and core.active and core.new_view is not None:
             answers.append(core.new_view)
         elif not core.active and me in core.view_changes and status.view <= core.view:
             answers.append(core.view_changes[me])
-        if status.final < core.final.number or (behind and core.active and core.new_view is None):
+        # If we have no NEW-VIEW to show, a commit certificate can bring the peer into our view (PBFT-37).
+        if status.final < core.final.number or (view_is_behind and core.active and core.new_view is None):
             committed = self.decided(Committed, core.codec.finality_claims)
             if committed is not None:
                 answers.append(committed)
@@ -92,6 +102,7 @@ class Recovery(Helping[Status]):
             answers += self._votes_above(status, me)
         answers += self.checkpoints.own_votes_above(status.low)[:HELP_CHECKPOINTS]
         if status.view > core.view or status.final > core.final.number:
+            # The peer is ahead: our own status makes it send what we lack.
             answers.append(self.status())
         return answers
 
@@ -106,8 +117,8 @@ class Recovery(Helping[Status]):
             if slot is None or prepare is None or prepare.view != core.view:
                 continue
             block = core.chain.block(prepare.block_hash)
-            lacks = status.tip < height or status.view < core.view
-            if core.is_primary and height > core.base_height and block is not None and lacks:
+            lacks_proposal = status.tip < height or status.view < core.view
+            if core.is_primary and height > core.base_height and block is not None and lacks_proposal:
                 answers.append(PrePrepare.of(prepare, block.header, block))
             else:
                 answers.append(prepare)
@@ -131,6 +142,7 @@ class Recovery(Helping[Status]):
             core.checkpoint = state.checkpoint
             core.low = state.checkpoint.height
         if core.final.number > core.high:
+            # PBFT-30: state transfer went beyond the high watermark, so the low one follows without a certificate.
             core.low = core.final.number - core.final.number % core.parameters.checkpoint_interval
         change = state.view_change
         if change is not None and change.view > core.view and core.me is not None:
@@ -172,6 +184,6 @@ class Recovery(Helping[Status]):
                 core.broadcast(PrePrepare.of(prepare, block.header, block))
             else:
                 core.broadcast(prepare)
-        last = core.chain.header(core.voted[max(core.voted)]) if core.voted else None
-        if last is not None and core.path_from_final(last) is not None:
-            core.tip = last
+        last_voted = core.chain.header(core.voted[max(core.voted)]) if core.voted else None
+        if last_voted is not None and core.path_from_final(last_voted) is not None:
+            core.tip = last_voted

@@ -3,6 +3,8 @@
 A new field is added here, after `block_hash` and with a default; to `Vote` and `PrePrepare` in `messages`, whose flat
 fields the simulator reads and forges by name; and to `Core.statement`, which gives its value. All other modules pass
 a statement on whole. A new field changes the wire format and the databases.
+
+The *short* encoding omits height and hash, which an accompanying header supplies. PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Sequence
@@ -43,6 +45,7 @@ class Statement(NamedTuple):
     @classmethod
     def decode_short(cls, items: Sequence[Item], header: Header) -> "Statement":
         """Invert `encode_short`, given `SHORT_ITEMS` items. Raises DecodeError."""
+        # The empty item is a placeholder for the height, which `for_block` fills in.
         return cls.decode([items[0], b"", header.hash, *items[1:]]).for_block(header)
 
     def for_block(self, header: Header) -> "Statement":
@@ -56,5 +59,6 @@ def joined_items(statement: Statement, short: bool = False) -> bytes:
     return b"".join(map(encode_bytes, statement.encode_short() if short else statement.encode()))
 
 
+# Numbers of RLP items in the full and in the short encoding.
 ITEMS = len(Statement._fields)
 SHORT_ITEMS = ITEMS - 2

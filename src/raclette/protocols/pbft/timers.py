@@ -1,6 +1,10 @@
 """PBFT timers: view change ("view"), batching ("batch") and retransmission ("repeat").
 
 They are derived from the state after each event, never set inside a rule, so that no code path can miss one.
+
+`Patience` computes the view timeout, and calls a view a *turn*. The timeout doubles with each view change, up to a cap,
+and halves when blocks become final quickly. `on_lost` reports a view that failed although its primary was alive; such
+reports about f+1 primaries raise the cap. PBFT-n are rules of spec/pbft.md.
 """
 
 from raclette.engine.effects import CancelTimer, SetTimer
@@ -26,11 +30,12 @@ class Timers:
         self.core = core
         parameters = core.parameters
         self.patience = Patience(core.committee, parameters.view_timeout_ms, parameters.view_timeout_cap_ms)
-        self._view_for: tuple[int, bool] | None = None
-        # When the view timer was set, and for how many nanoseconds.
-        self._view_set = (0, 1)
+        # The (view, active) for which the view timer runs, or None if stopped. `active` is False during a view change.
+        self._timed_view: tuple[int, bool] | None = None
+        # (Start, duration) of the last view timer, in ns. The duration is a divisor, so it starts at 1.
+        self._view_timing = (0, 1)
         # The latest view that this replica has entered.
-        self._entered = 0
+        self._last_entered_view = 0
         self._batch_runs = False
         self._repeat_runs = False
 
@@ -47,12 +52,12 @@ class Timers:
     @property
     def view_runs(self) -> bool:
         """Whether the view timer is running."""
-        return self._view_for is not None
+        return self._timed_view is not None
 
     def fired(self, name: str) -> bool:
         """Note that a timer has run out. False if it was not running (a late firing changes nothing)."""
-        if name == VIEW and self._view_for is not None:
-            self._view_for = None
+        if name == VIEW and self._timed_view is not None:
+            self._timed_view = None
             return True
         if name == BATCH and self._batch_runs:
             self._batch_runs = False
@@ -68,15 +73,15 @@ class Timers:
 
     def on_progress(self) -> None:
         """Adapt the timeout after blocks became final; they count as slow if the timer is not running (PBFT-56)."""
-        since, timeout = self._view_set
-        self.patience.on_turn(timeout if self._view_for is None else self.core.now - since, timeout)
+        started_at, timeout = self._view_timing
+        self.patience.on_turn(timeout if self._timed_view is None else self.core.now - started_at, timeout)
         self.patience.on_final()
         # Late messages of earlier views say nothing about the present network.
         self.patience.since = self.core.view
 
     def on_new_view(self, message: NewView) -> None:
         """Treat the NEW-VIEW of a view that was abandoned before it began like a late vote (PBFT-55)."""
-        if self._entered < message.view < self.core.view:
+        if self._last_entered_view < message.view < self.core.view:
             self.patience.on_lost(message.view, message.sender)
 
     def on_vote(self, vote: Vote) -> None:
@@ -88,26 +93,26 @@ class Timers:
         if view >= core.view or vote.height <= core.final.number:
             return
         slot = core.slots.get(vote.height)
-        filed = (
+        earlier_vote = (
             None if slot is None else (slot.prepares if isinstance(vote, Prepare) else slot.commits).get(vote.sender)
         )
-        if filed is None or filed.view < view:
+        if earlier_vote is None or earlier_vote.view < view:
             self.patience.on_lost(view, core.committee.primary(view))
 
     def update(self, *, view_needed: bool, batch_needed: bool, restart_view: bool) -> None:
         """Start, restart and stop timers so that exactly the needed ones run."""
         core = self.core
-        situation = (core.view, core.active)
+        view_state = (core.view, core.active)
         if core.active:
-            self._entered = core.view
+            self._last_entered_view = core.view
         if not view_needed:
-            if self._view_for is not None:
+            if self._timed_view is not None:
                 core.emit(CancelTimer(VIEW))
-                self._view_for = None
-        elif restart_view or self._view_for != situation:
+                self._timed_view = None
+        elif restart_view or self._timed_view != view_state:
             timeout = self.view_timeout_ms * MILLISECOND
             core.emit(SetTimer(VIEW, timeout))
-            self._view_for, self._view_set = situation, (core.now, timeout)
+            self._timed_view, self._view_timing = view_state, (core.now, timeout)
         if batch_needed and not self._batch_runs:
             core.emit(SetTimer(BATCH, max(BATCH_LEAST_MS, core.parameters.batch_delay_ms) * MILLISECOND))
             self._batch_runs = True

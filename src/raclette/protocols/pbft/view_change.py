@@ -1,4 +1,9 @@
-"""PBFT view change: leaving a stalled view and agreeing on the next one's base (Castro & Liskov 1999, 4.4)."""
+"""PBFT view change: leaving a stalled view and agreeing on the next one's base (Castro & Liskov 1999, 4.4).
+
+The *base* is the block that a view's first new proposal extends. During a view change `core.active` is False, and
+`core.view` is already the view to enter. `core.me` is this replica's number, or None without a vote. Quorums and f+1
+are counted in *seats*, the replicas' voting weights. PBFT-n are rules of spec/pbft.md.
+"""
 
 from raclette.protocols.pbft import records
 from raclette.protocols.pbft.checkpoints import Checkpoints
@@ -28,7 +33,7 @@ class ViewChanging:
         for slot in core.slots.values():
             slot.proposal = None
         core.view_changes[core.me] = change
-        # PBFT-42: after a restart we still have left the old view.
+        # PBFT-42: persist first, so that a restart cannot take us back to the old view.
         core.persist(records.VIEW_CHANGE, core.codec.encode(change))
         core.broadcast(change)
 
@@ -37,8 +42,8 @@ class ViewChanging:
         core = self.core
         if change.sender == core.me or change.view < core.view or (change.view == core.view and core.active):
             return
-        kept = core.view_changes.get(change.sender)
-        if (kept is not None and kept.view >= change.view) or not is_valid(change, core.start):
+        previous = core.view_changes.get(change.sender)
+        if (previous is not None and previous.view >= change.view) or not is_valid(change, core.start):
             return
         core.view_changes[change.sender] = change
         if change.checkpoint is not None:
@@ -73,13 +78,15 @@ class ViewChanging:
         while core.committee.weigh(senders) >= core.committee.quorum:
             view_changes = tuple(core.view_changes[sender] for sender in core.committee.fewest(senders))
             base = choose_base(view_changes, core.final)
+            # `holder` is the replica whose certificate names the base, or None if the base is our last final block.
             if base.holder is None or core.chain.header(base.block_hash) is not None:
-                # PBFT-31: the primary of the new view shows why it exists.
+                # PBFT-31: the NEW-VIEW carries the quorum of VIEW-CHANGEs that justifies it.
                 message = core.own_new_view(core.view, view_changes)
                 self._enter(message)
                 core.broadcast(message)
                 return
-            # A Byzantine replica may name a block that no other has; an honest one will deliver it.
+            # Fetch the missing base, and meanwhile try a quorum without its holder: a Byzantine replica may name a
+            # block that no other has, whereas an honest one will deliver it.
             core.want(base.block_hash, core.committee.ids[base.holder])
             senders.remove(base.holder)
 
@@ -94,7 +101,7 @@ class ViewChanging:
         self._enter(message)
 
     def proves(self, message: NewView) -> bool:
-        """Return whether it holds valid VIEW-CHANGEs for its view from a quorum of distinct replicas (PBFT-34)."""
+        """Return whether a NEW-VIEW has valid VIEW-CHANGEs for its view from a quorum, none twice (PBFT-34)."""
         senders = {change.sender for change in message.view_changes}
         return (
             len(senders) == len(message.view_changes)
@@ -123,4 +130,5 @@ def is_valid(change: ViewChange, start: int) -> bool:
     prepared, checkpoint = change.prepared, change.checkpoint
     if prepared is not None and (prepared.view >= change.view or prepared.height <= start):
         return False
+    # A checkpoint belongs to no view, so its certificate must name view 0.
     return checkpoint is None or (checkpoint.view == 0 and checkpoint.height > start)

@@ -2,6 +2,8 @@
 
 View 0 is based on genesis, a later view on the highest-ranked prepared block in its NEW-VIEW. Replicas vote on the base
 first and never below it, which lets one certificate cover a block's whole ancestry (see spec/pbft.md, "Safety").
+
+A prepared certificate's *rank* is its (view, height). PBFT-n are rules of spec/pbft.md.
 """
 
 from collections.abc import Iterable
@@ -14,7 +16,10 @@ from raclette.protocols.pbft.messages import NewView, ViewChange
 
 
 class Base(NamedTuple):
-    """The block a view starts from, and a replica that says it holds it (None for its own final block)."""
+    """The block that a view starts from.
+
+    `holder` is the number of the replica whose VIEW-CHANGE names it, or None if it is our own last final block.
+    """
 
     height: int
     block_hash: bytes
@@ -24,7 +29,8 @@ class Base(NamedTuple):
 def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
     """Return the prepared block of highest (view, height) (PBFT-32), but none below `first` (PBFT-77).
 
-    Castro & Liskov 1999, 4.4: "the one with the highest view number". Within a view, the higher block covers the lower.
+    `first` is the caller's last final block. Castro & Liskov 1999, 4.4: "the one with the highest view number". Within
+    a view, the higher block covers the lower.
     """
     best = None
     holder = None
@@ -47,8 +53,9 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
     for slot in core.slots.values():
         if slot.proposal is not None and slot.proposal.view != view:
             slot.proposal = None
+    # Have all heights of the log checked for quorums again: votes of this view may have arrived early.
     core.touched.update(core.slots)
-    # Blocks that are still needed are requested again at once; the others may no longer exist.
+    # Cancel block requests. Blocks that are still needed are requested again at once; others may no longer exist.
     core.wanted.clear()
     for sender in [number for number, change in core.view_changes.items() if change.view <= view]:
         del core.view_changes[sender]
@@ -59,13 +66,13 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
 
 def _forget_unreachable_bodies(core: Core) -> None:
     """Delete the stored bodies that neither the prepared certificate nor the base leads to."""
-    keep: set[bytes] = set()
+    reachable: set[bytes] = set()
     roots = [core.base_hash] if core.prepared is None else [core.base_hash, core.prepared.block_hash]
     for block_hash in roots:
-        step = core.chain.header(block_hash)
-        while step is not None and step.number > core.final.number and step.hash not in keep:
-            keep.add(step.hash)
-            step = core.chain.header(step.parent_hash)
-        keep.add(block_hash)
-    for block_hash in [known for known in core.bodies if known not in keep]:
+        header = core.chain.header(block_hash)
+        while header is not None and header.number > core.final.number and header.hash not in reachable:
+            reachable.add(header.hash)
+            header = core.chain.header(header.parent_hash)
+        reachable.add(block_hash)
+    for block_hash in [stored for stored in core.bodies if stored not in reachable]:
         core.forget_body(block_hash)
