@@ -1,4 +1,11 @@
-"""The approvals that one node holds for the next term (TERM-10 to TERM-14, TERM-19)."""
+"""The approvals that one node holds for the next term (TERM-10 to TERM-14, TERM-19).
+
+A *term* is the period of one validator set; a *record* describes a proposed next set, and an *approval* is a dated,
+expiring signature for it. Approvals are *complete* if they include a quorum of the current set, a quorum of the
+proposed set and every *newcomer* (a validator only in the latter). A leader may then propose the *border*, the block
+that ends the term. A *withdrawal* cancels its signer's earlier approvals. An approval is *dated ahead* if its time of
+issue is over `DRIFT_S` in the future. TERM-n are rules of spec/terms.md.
+"""
 
 from collections import deque
 from typing import NamedTuple
@@ -11,7 +18,9 @@ from raclette.protocols.terms.record import LIFETIME_S, MARGIN_S, Approval, Appr
 DRIFT_S = 60
 # Records with unusable parameters that are remembered: any peer can replay them, and the check is expensive.
 UNUSABLE_MAX = 128
-# Ranks of complete approvals; each implies those before. They are unexpired, not withdrawn, and fit for a proposal.
+# Ranks of complete approvals; each implies those before. The approvals are still complete without the expired ones
+# (`_UNEXPIRED`), also without the withdrawn ones (`_STANDING`), and also without those that are dated ahead or about to
+# expire (`_DUE`).
 _UNEXPIRED, _STANDING, _DUE = 1, 2, 3
 
 
@@ -27,13 +36,16 @@ class Proposal(NamedTuple):
         return self.approvals.record
 
 
-def _is_early(approval: Approval, now: int) -> bool:
+def _is_dated_ahead(approval: Approval, now: int) -> bool:
     return approval.issued > now + DRIFT_S
 
 
 def _outranks(approval: Approval, known: Approval, now: int) -> bool:
-    """TERM-12: the later one ranks higher, but one that is dated ahead lowest: a wrong clock binds no validator."""
-    return (not _is_early(approval, now), approval.issued) > (not _is_early(known, now), known.issued)
+    """Return whether `approval` supersedes `known`, which has the same signer (TERM-12).
+
+    The later one wins, but one that is dated ahead loses to any that is not, so a wrong clock binds no validator.
+    """
+    return (not _is_dated_ahead(approval, now), approval.issued) > (not _is_dated_ahead(known, now), known.issued)
 
 
 class ApprovalBook:
@@ -53,7 +65,7 @@ class ApprovalBook:
         # Record hash -> approvals of its newcomers, for records that are in `_latest`.
         self._joining: dict[bytes, dict[bytes, Approval]] = {}
         self._unusable: deque[bytes] = deque(maxlen=UNUSABLE_MAX)
-        # The ranks of `complete`, after their version and time: an instance asks at every event.
+        # Cache of (version, time, rank by record hash) for `complete`, since the protocol asks at every event.
         self._ranks: tuple[int, int, dict[bytes, int]] = 0, 0, {}
 
     def check(self, approvals: Approvals, now: int) -> None:
@@ -62,6 +74,7 @@ class ApprovalBook:
         if not term.precedes(record):
             other = f"term {record.number}" + (" of another chain" if record.number == term.number + 1 else "")
             raise Refused("approval-term", f"the approval is for {other}; the next term here is {term.number + 1}")
+        # A record is backed if a current validator has signed for it. Only then may its newcomers approve.
         backed = {known.hash for known, _ in self._latest.values()}
         is_backed = record.hash in backed or seats_of(term.committee, approvals.signers) > 0
         for approval in approvals.signed:
@@ -72,15 +85,15 @@ class ApprovalBook:
                 raise Refused("approval-signer", f"{signer} is no validator, so it has no approval to withdraw")
             if now >= approval.expires and not approval.is_withdrawal:
                 raise Refused("approval-expired", f"the approval of {signer} expired {now - approval.expires} s ago")
-            if _is_early(approval, now):
+            if _is_dated_ahead(approval, now):
                 raise Refused(
                     "approval-early", f"the approval is dated {approval.issued - now} s after this node's clock"
                 )
             if not self._replaces(approval, now):
                 known, latest = self._latest[approval.signer]
                 if (known, latest.is_withdrawal) != (record, approval.is_withdrawal):
-                    did = "withdrawn its approval" if latest.is_withdrawal else "approved a record"
-                    raise Refused("approval-replaced", f"{signer} has {did} in the same second or since")
+                    action = "withdrawn its approval" if latest.is_withdrawal else "approved a record"
+                    raise Refused("approval-replaced", f"{signer} has {action} in the same second or since")
         # Last, and once for each record: it takes milliseconds, and any client can submit or replay an approval.
         if record.hash not in backed:
             try:
@@ -97,8 +110,8 @@ class ApprovalBook:
 
     def _timely(self, approvals: Approvals, now: int) -> Approvals:
         """Return the message without the validators' approvals that are dated ahead."""
-        early = {one for one in approvals.signed if _is_early(one, now) and not one.is_withdrawal}
-        timely = (one for one in approvals.signed if one not in early or one.signer not in self.term.committee.numbers)
+        early = {sig for sig in approvals.signed if _is_dated_ahead(sig, now) and not sig.is_withdrawal}
+        timely = (sig for sig in approvals.signed if sig not in early or sig.signer not in self.term.committee.numbers)
         return Approvals(approvals.record, tuple(timely))
 
     def keep(self, approvals: Approvals, now: int) -> Approvals | None:
@@ -110,8 +123,9 @@ class ApprovalBook:
         for approval in approvals.signed:
             if approval.signer in term.committee.numbers:
                 self._add_of_validator(record, approval, now)
-        given = (approval for approval in approvals.signed if approval.signer in members and not approval.is_withdrawal)
-        approvals = Approvals(record, tuple(given))
+        valid = (approval for approval in approvals.signed if approval.signer in members and not approval.is_withdrawal)
+        approvals = Approvals(record, tuple(valid))
+        # Forget the newcomers' approvals of records that no validator's latest approval names any more.
         self._joining = {known.hash: self._joining.get(known.hash, {}) for known, _ in self._latest.values()}
         joining = self._joining.get(record.hash)
         for approval in approvals.signed:
@@ -146,19 +160,21 @@ class ApprovalBook:
         return True
 
     def _replaces(self, approval: Approval, now: int) -> bool:
+        """Return whether the approval would become its signer's entry in `_latest`."""
         known = self._latest.get(approval.signer)
         return known is None or _outranks(approval, known[1], now)
 
     def _is_withdrawn(self, approval: Approval, now: int) -> bool:
-        known = self.withdrawals.get(approval.signer)
-        return known is not None and _outranks(known.signed[0], approval, now)
+        withdrawal = self.withdrawals.get(approval.signer)
+        return withdrawal is not None and _outranks(withdrawal.signed[0], approval, now)
 
-    def _counting(self, approvals: Approvals, now: int) -> Approvals:
+    def _standing(self, approvals: Approvals, now: int) -> Approvals:
         """Return the approvals that have neither expired nor been withdrawn."""
-        kept = (one for one in approvals.unexpired(now).signed if not self._is_withdrawn(one, now))
-        return Approvals(approvals.record, tuple(kept))
+        standing = (approval for approval in approvals.unexpired(now).signed if not self._is_withdrawn(approval, now))
+        return Approvals(approvals.record, tuple(standing))
 
     def _complete(self, approvals: Approvals, now: int) -> Approvals | None:
+        """Store and return the approvals if they are complete and outrank any stored for their record; else None."""
         record = approvals.record
         known = self.complete.get(record.hash)
         if not self._suffice(approvals):
@@ -171,7 +187,8 @@ class ApprovalBook:
 
     def _rank(self, approvals: Approvals, now: int) -> int:
         """Return the highest rank that the approvals have now, or 0 if they have expired."""
-        standing = self._counting(approvals, now)
+        standing = self._standing(approvals, now)
+        # Each set is a subset of the one before, so the number of sets that are complete is the rank.
         return sum(map(self._suffice, (approvals.unexpired(now), standing, self._proposable(standing, now))))
 
     def _proposable(self, approvals: Approvals, now: int) -> Approvals:
@@ -182,13 +199,15 @@ class ApprovalBook:
         return not self.term.shortfall(approvals.record, approvals.signers)
 
     def _held(self, record: TermRecord) -> Approvals:
+        """Return the validators' latest approvals that name the record, with its newcomers', even if expired."""
         backing = [approval for known, approval in self._latest.values() if known.hash == record.hash]
         return Approvals(record, tuple(sorted([*backing, *self._joining.get(record.hash, {}).values()])))
 
-    def _ranked(self, least: int, now: int) -> list[bytes]:
+    def _ranked(self, min_rank: int, now: int) -> list[bytes]:
+        """Return the hashes of the records in `complete` that have at least this rank, ascending."""
         if self._ranks[:2] != (self.version, now):
             self._ranks = self.version, now, {key: self._rank(self.complete[key], now) for key in sorted(self.complete)}
-        return [key for key, rank in self._ranks[2].items() if rank >= least]
+        return [key for key, rank in self._ranks[2].items() if rank >= min_rank]
 
     def approved(self, now: int, *, to_vote: bool = False) -> list[bytes]:
         """Return the hashes of the records whose approvals suffice, ascending. Voters ignore withdrawals (TERM-21)."""
@@ -199,7 +218,7 @@ class ApprovalBook:
         return self._ranked(_DUE, now)
 
     def misdated(self, approvals: Approvals, now: int) -> str:
-        """Return which of these complete approvals are dated ahead; empty if the others suffice."""
+        """Return a message that names the signers whose approvals are dated ahead; empty if the others suffice."""
         timely = self._timely(approvals, now)
         if self._suffice(timely):
             return ""
@@ -208,19 +227,20 @@ class ApprovalBook:
 
     def proposals(self, now: int) -> list[Proposal]:
         """Return the records that have an unexpired approval of a validator, ordered by hash."""
-        backed = (known for known, one in self._latest.values() if self._counting(Approvals(known, (one,)), now).signed)
-        found = {record.hash: self._held(record) for record in backed}
+        backed = (known for known, one in self._latest.values() if self._standing(Approvals(known, (one,)), now).signed)
+        by_hash = {record.hash: self._held(record) for record in backed}
+        # Merge in the complete approvals: they count even if a signer has since approved another record.
         for key in self.approved(now):
             record = self.complete[key].record
-            both = (*self._counting(self.complete[key], now).signed, *self._counting(self._held(record), now).signed)
-            found[key] = Approvals(record, tuple(sorted({one.signer: one for one in both}.values())))
-        held = (self._counting(found[key], now) for key in sorted(found))
+            both = (*self._standing(self.complete[key], now).signed, *self._standing(self._held(record), now).signed)
+            by_hash[key] = Approvals(record, tuple(sorted({one.signer: one for one in both}.values())))
+        held = (self._standing(by_hash[key], now) for key in sorted(by_hash))
         return [Proposal(approvals, self.term.shortfall(approvals.record, approvals.signers)) for approvals in held]
 
     def offers(self, now: int) -> list[Approvals]:
-        """Return what peers should hold too."""
-        proposed = [proposal.approvals for proposal in self.proposals(now) if proposal.shortfall]
+        """Return the messages to pass on to peers: withdrawals, complete approvals and incomplete ones."""
+        incomplete = [proposal.approvals for proposal in self.proposals(now) if proposal.shortfall]
         # A signer chooses its dates, so an old withdrawal may cancel complete approvals that have not expired.
         since = -1 if self.complete else now - LIFETIME_S
-        withdrawals = [one for one in self.withdrawals.values() if one.signed[0].issued > since]
-        return [*withdrawals, *self.complete.values(), *proposed]
+        withdrawals = [message for message in self.withdrawals.values() if message.signed[0].issued > since]
+        return [*withdrawals, *self.complete.values(), *incomplete]

@@ -1,7 +1,18 @@
-"""The outer engine: gathers approvals, ends a term at its border, and starts the next term's instance.
+"""The outer engine, which lets the validators of a running BFT protocol change.
+
+A *term* is the period of one validator set, and runs its own *instance* of the protocol's engine. A `TermRecord`
+describes the next set. Signed *approvals* of it are *complete* if they include a quorum of each set, by *seats* (voting
+weights), and every *newcomer* (new validator). Once a quorum of the new set shows *signs of life* (links or
+heartbeats), a leader proposes the *border*: the term's last block, whose `mix_hash` is the record's hash. The old term
+may build only empty *fillers* above it. The final border is the next term's *base*, and validators announce it in a
+*handover*. A *reset* is a border that the operator imposes without a certificate, after a quorum was lost.
+
+After term 0, an instance's messages and certificates carry a *label* that names their term; an *envelope* is a message
+with its label. A term's *judge* is an engine that only decodes and checks. `setup.records` are rows of the database,
+not term records. `mark(...)` flags a rare branch for the coverage of randomised tests.
 
 Source: Lamport, Malkhi and Zhou, "Reconfiguring a State Machine" (MSR-TR-2008-192): one state machine is stopped by its
-own last command, and that command starts the next. spec/terms.md numbers the rules.
+own last command, and that command starts the next. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -62,24 +73,27 @@ from raclette.protocols.terms.presence import Presence, SignsOfLife
 from raclette.protocols.terms.promise_reader import term_reader
 from raclette.protocols.terms.record import BORDER, FILLER, RULES_KNOWN, Approvals, Border, TermRecord, approve
 
-# Records: approvals by record hash if complete, or by signer if submitted here or withdrawn; resets by term.
+# Prefixes of database keys. `RESETS` is followed by a term's number. `APPROVED` is followed by `COMPLETE` and a
+# record's hash, by `WITHDRAWN` and a signer, or by the signers of approvals that were submitted to this node.
 APPROVED, RESETS = TERMS + b"approvals/", TERMS + b"reset/"
 COMPLETE, WITHDRAWN = b"complete/", b"withdrawn/"
-# A record before the first border, which makes the host raise the database's format.
+# Written just before a border becomes final. It makes the host raise the database's format version.
 TERMS_BEGUN = TERMS + b"begun"
-# Timers: the event in which a term starts, and the repetition while a proposal is open.
+# Timers: `BEGIN` fires at once, so that a new term starts in a later event; `TICK` repeats while a change is open.
 BEGIN, TICK = TIMERS + "begin", TIMERS + "tick"
 TICK_NS = SECOND
 # TERM-29: least time between two handovers to a validator of an earlier term.
 HANDOVER_INTERVAL = 2 * SECOND
 # TERM-15: a newcomer's approval shows that it runs, so it is short-lived and renewed.
 NEWCOMER_LIFETIME_S = 300
+# The messages and events that the outer engine handles itself, instead of just passing them to the instance.
 _OWN_MESSAGES = frozenset({Approvals, SignsOfLife, Handover, Closed, Reset})
 _OWN_EVENTS = (BlockReceived, Started)
 
 
 def has_terms(protocol: Protocol) -> bool:
     """Return whether the protocol's validators can change."""
+    # A user's own protocol has terms if it is built on the base classes of `protocols.kit`.
     return protocol.declared.fixed_committee if protocol.own is None else protocol.is_of_kit
 
 
@@ -112,7 +126,7 @@ class TermsEngine:
         self._is_active, self._may_sign, self._is_silent = setup.active, may_sign, is_silent
         self._now = 0
         self._effects: list[Effect] = []
-        self._ticks = False
+        self._tick_timer_runs = False
         # The highest term that a peer's message or certificate has named; unverified.
         self.heard_term = 0
         # The peers whose messages have named a later term than the current one; the node removes those that leave.
@@ -121,20 +135,21 @@ class TermsEngine:
         self._resets: dict[int, Border] = {}
         self._reset_blocks: set[bytes] = set()
         read_records({key: value for key, value in setup.records.items() if key.startswith(RESETS)}, self._read_reset)
-        first = Terms.first(protocol, setup.parameters, self._chain.chain_id, self._chain.genesis)
-        self._enter(first.restored(self._chain, self._resets.values()))
+        genesis_terms = Terms.first(protocol, setup.parameters, self._chain.chain_id, self._chain.genesis)
+        self._enter(genesis_terms.restored(self._chain, self._resets.values()))
         saved = {key: value for key, value in setup.records.items() if key.startswith(APPROVED)}
         read_records(saved, self._read_approvals)
         self.instance: Instance | None = None
         self.inner: Engine = self._make(setup.records)
         self.name = self.inner.name
-        own = self.instance.keys if self.instance is not None else ()
+        instance_keys = self.instance.keys if self.instance is not None else ()
         # The records of earlier terms, which are deleted when this one has started.
-        self._obsolete = {key for key in setup.records if key not in own and key not in self._saved}
+        self._obsolete = {key for key in setup.records if key not in instance_keys and key not in self._saved}
         self._obsolete -= {key for key in self._obsolete if key.startswith(RESETS) or key == TERMS_BEGUN}
+        # True between the end of a term and `_begin`; meanwhile `instance` is still that of the ended term.
         self._is_due = False
-        # True while nothing but term 0's instance has anything to do.
-        self._is_plain = not (self.terms.current.number or saved or self._resets)
+        # True in term 0 while no change is under way. Most events and effects then pass through untranslated.
+        self._fast_path = not (self.terms.current.number or saved or self._resets)
 
     def __getattr__(self, name: str) -> Any:
         if name == "inner":  # while the object is being copied
@@ -159,8 +174,9 @@ class TermsEngine:
         self._setup = self._setup._replace(active=self._is_active and self._may_sign(terms))
         self._presence = Presence(terms.current, self._is_in_reach, self._is_absent)
         self.attempts = BorderAttempts(self._chain)
+        # The database keys of this term's stored approvals.
         self._saved: set[bytes] = set()
-        self._greeted: set[bytes] = set()
+        self._opening_sent_to: set[bytes] = set()
         # When the term was entered, and when each validator of an earlier one was last answered with a handover.
         self._entered_at = self._now
         self._answered_at: dict[bytes, int] = {}
@@ -168,12 +184,16 @@ class TermsEngine:
         self._note_resets()
 
     def _note_resets(self) -> None:
+        """Recompute `_reset_blocks` in place, since the running instance shares that set."""
         ahead = [reset for term, reset in self._resets.items() if term > self.terms.current.number]
         self._reset_blocks.clear()
         self._reset_blocks.update(reset.header.hash for reset in ahead)
 
     def _make(self, records: Mapping[bytes, bytes]) -> Engine:
-        """Create the current term's instance; without one if this release cannot follow the term (TERM-40)."""
+        """Create the current term's instance and return its engine.
+
+        If this release cannot follow the term, there is no instance, and term 0's judge stands in (TERM-40).
+        """
         term, setup = self.terms.current, self._setup._replace(records=records)
         if term.problem:
             self.instance = None
@@ -184,6 +204,7 @@ class TermsEngine:
         return self.instance.engine
 
     def _seconds(self, now: int) -> int:
+        """Convert an event's time (ns) to wall-clock seconds since 1970."""
         return time_of_day(self._chain, now) // SECOND
 
     def _approved(self, to_propose: bool) -> list[bytes]:
@@ -204,6 +225,7 @@ class TermsEngine:
         return is_linked and not self._is_absent(node_id)
 
     def _is_absent(self, node_id: bytes) -> bool:
+        """Return whether the node, which may be this one, is known not to sign (TERM-57)."""
         return not self._setup.active if node_id == self._setup.signer.public_key else self._is_silent(node_id)
 
     # --- events -----------------------------------------------------------------------------------------------------
@@ -214,22 +236,23 @@ class TermsEngine:
         instance = self.instance
         # Whether the outer engine must look at the event even in term 0.
         is_own = type(event.message) in _OWN_MESSAGES if type(event) is Received else isinstance(event, _OWN_EVENTS)
-        if self._is_plain and instance is not None and not is_own:
+        if self._fast_path and instance is not None and not is_own:
             effects = instance.engine.handle(event)
             if not effects or instance.is_ordinary(effects):
                 return effects
-            self._is_plain = False
+            self._fast_path = False
             self._effects += instance.translate(effects)
         elif is_own or self._resets or self._is_due or isinstance(event, TimerFired):
             self._route(event)
         else:
             self._feed(event)
         self._end_if_decided()
-        self._is_plain = self._is_plain and not (self.book.version or self.terms.current.number or self._resets)
+        self._fast_path = self._fast_path and not (self.book.version or self.terms.current.number or self._resets)
         effects, self._effects = tuple(self._effects), []
         return effects
 
     def _route(self, event: Event) -> None:
+        """Apply resets, start the next instance if it is due, and dispatch the event to its handler."""
         message = event.message if isinstance(event, Received) else None
         if isinstance(message, Reset):
             self._on_reset(message.border)
@@ -254,17 +277,19 @@ class TermsEngine:
             self._feed(event)
 
     def _feed(self, event: Event) -> None:
+        """Pass an event to the current term's instance, if it has started, and collect the effects."""
         instance = self.instance
         if instance is not None and not self._is_due:
             was_stopped = instance.is_stopped
             self._effects += instance.handle(event)
             if instance.is_stopped and not was_stopped:
-                self._is_plain = False
+                self._fast_path = False
                 self._effects.append(SetTimer(BEGIN, 0))
 
     # --- approvals --------------------------------------------------------------------------------------------------
 
     def _on_approvals(self, approvals: Approvals, *, is_local: bool) -> None:
+        """Record verified approvals and act on new ones. `is_local` means submitted to this node or signed by it."""
         version, withdrawals = self.book.version, dict(self.book.withdrawals)
         complete = self.book.add(approvals, self._seconds(self._now))
         if self.book.version == version:
@@ -275,11 +300,12 @@ class TermsEngine:
                 self._save(WITHDRAWN + signer, withdrawal)
         if is_local:
             self._save(b"".join(sorted(approvals.signers)), approvals)
-            self._tell_members(approvals, approvals.record.validators)
+            self._send_to_members(approvals, approvals.record.validators)
         if complete is not None:
             # TERM-14: on disk before a vote for the border, and at the validators before a proposal of it.
             self._save(COMPLETE + complete.record.hash, complete)
             self._effects.append(Broadcast(complete))
+            # Wake the instance to propose or accept the border. `patient` means: do not suspect the leader yet.
             self._feed(Pending(self._now, patient=True))
         self._approve_as_newcomer()
         self._keep_ticking()
@@ -289,7 +315,7 @@ class TermsEngine:
         self._obsolete.discard(APPROVED + name)
         self._effects.append(Persist(APPROVED + name, approvals.encode()))
 
-    def _tell_members(self, message: Message, others: tuple[bytes, ...]) -> None:
+    def _send_to_members(self, message: Message, others: tuple[bytes, ...]) -> None:
         """Send a message to the current validators and to `others`."""
         members = dict.fromkeys((*self.validators(), *others))
         self._effects += [Send(peer, message) for peer in members if peer != self._setup.signer.public_key]
@@ -301,8 +327,8 @@ class TermsEngine:
             return
         for approvals, _ in self.book.proposals(now):
             record, newcomers = approvals.record, term.newcomers(approvals.record)
-            is_asked = signer.public_key in newcomers and signer.public_key not in approvals.signers
-            if is_asked and not term.shortfall(record, {*approvals.signers, *newcomers}) and self._can_serve(record):
+            is_needed = signer.public_key in newcomers and signer.public_key not in approvals.signers
+            if is_needed and not term.shortfall(record, {*approvals.signers, *newcomers}) and self._can_serve(record):
                 mark("newcomer-approves")
                 self._on_approvals(approve(record, signer, now, NEWCOMER_LIFETIME_S), is_local=True)
                 return
@@ -311,13 +337,13 @@ class TermsEngine:
         return record.rules <= RULES_KNOWN and self._is_ready(record)
 
     def _keep_ticking(self) -> None:
-        if not self._ticks and self.book.version and self.book.offers(self._seconds(self._now)):
-            self._ticks = True
+        if not self._tick_timer_runs and self.book.version and self.book.offers(self._seconds(self._now)):
+            self._tick_timer_runs = True
             self._effects.append(SetTimer(TICK, TICK_NS))
 
     def _tick(self) -> None:
         """Repeat complete approvals (TERM-14) and signs of life, and act on those that have expired."""
-        self._ticks = False
+        self._tick_timer_runs = False
         if self._setup.signer.public_key in self.terms.current.committee.numbers:
             self._effects += map(Broadcast, self.book.complete.values())
         for approvals, _ in self.book.proposals(self._seconds(self._now)):
@@ -334,7 +360,7 @@ class TermsEngine:
         signer, now = self._setup.signer, self._seconds(self._now)
         self._presence.note_links(record, now)
         if self._setup.active and signer.public_key in (*self.validators(), *record.validators):
-            self._tell_members(self._presence.sign(record, signer, now), record.validators)
+            self._send_to_members(self._presence.sign(record, signer, now), record.validators)
 
     # --- borders ----------------------------------------------------------------------------------------------------
 
@@ -396,6 +422,7 @@ class TermsEngine:
         proof = read_border(block.header, certificate)
         if block.number <= self._chain.finalized.number or not import_block(self._chain, block):
             return
+        # The witness is the block that the protocol certified: the border itself, or a filler above it.
         if proof.witness.hash == block.hash:
             self._feed(BlockReceived(self._now, peer, block, proof.inner))
         self._end(Border(block.header, proof.approvals.record, certificate))
@@ -415,6 +442,7 @@ class TermsEngine:
         self._pass(border)
 
     def _pass(self, border: Border) -> None:
+        """Move past the border into the next term, and schedule the start of its instance."""
         self._obsolete |= self._saved | (set() if self.instance is None else self.instance.keys)
         self._enter(self.terms.extended(border))
         self._is_due = True
@@ -441,9 +469,9 @@ class TermsEngine:
         term = self.terms.current
         if term.border is None or term.border.is_reset or self._chain.finalized.number > term.base.number:
             return
-        before = self.terms.all[-2]
-        if self._setup.signer.public_key in (*before.record.validators, *term.record.validators):
-            self._tell_members(_handover(before, term.border), before.record.validators)
+        ended = self.terms.all[-2]
+        if self._setup.signer.public_key in (*ended.record.validators, *term.record.validators):
+            self._send_to_members(_handover(ended, term.border), ended.record.validators)
 
     def _on_other_term(self, peer: bytes | None, number: int) -> None:
         """Note that a peer's message names a later term, or answer one that names an earlier term."""
@@ -466,11 +494,12 @@ class TermsEngine:
 
     def _repeat_opening(self, peer: bytes) -> None:
         """Send a validator that has just started the term the messages that it may have dropped (TERM-27)."""
-        if self.instance is not None and peer in self.validators() and peer not in self._greeted:
+        if self.instance is not None and peer in self.validators() and peer not in self._opening_sent_to:
             mark("opening-repeated")
-            self._greeted.add(peer)
+            self._opening_sent_to.add(peer)
+            # A `Broadcast` has no `peer`, and is always repeated; a `Send` is repeated only to its recipient.
             sent = self.instance.opening or ()
-            self._effects += [Send(peer, one.message) for one in sent if getattr(one, "peer", peer) == peer]
+            self._effects += [Send(peer, item.message) for item in sent if getattr(item, "peer", peer) == peer]
 
     # --- resets -----------------------------------------------------------------------------------------------------
 
@@ -529,10 +558,11 @@ class TermsEngine:
         seconds = self._seconds(now)
         return [Proposal(held, self._waits_for(held, lacks, seconds)) for held, lacks in self.book.proposals(seconds)]
 
-    def _waits_for(self, held: Approvals, lacks: str, seconds: int) -> str:
-        if lacks:
-            return lacks + self._presence.silent_newcomers(held.record, held.signers)
-        return self.book.misdated(held, seconds) or self._presence.shortfall(held.record, seconds)
+    def _waits_for(self, approvals: Approvals, shortfall: str, seconds: int) -> str:
+        """Describe what delays the border: missing approvals (`shortfall`), wrong dates, or missing signs of life."""
+        if shortfall:
+            return shortfall + self._presence.silent_newcomers(approvals.record, approvals.signers)
+        return self.book.misdated(approvals, seconds) or self._presence.shortfall(approvals.record, seconds)
 
     def offers(self, now: int) -> list[Approvals]:
         """Return the approvals that peers should hold too."""
@@ -548,11 +578,11 @@ class TermsEngine:
 
     def newcomers(self) -> tuple[bytes, ...]:
         """Return the nodes that a proposal of more than f seats would make validators, so that they get links."""
-        term, found = self.terms.current, dict[bytes, None]()
+        term, node_ids = self.terms.current, dict[bytes, None]()
         for approvals, _ in self.proposals(self._now) if self.book.version else ():
             if seats_of(term.committee, approvals.signers) > term.committee.faults:
-                found.update(dict.fromkeys(term.newcomers(approvals.record)))
-        return tuple(found)
+                node_ids.update(dict.fromkeys(term.newcomers(approvals.record)))
+        return tuple(node_ids)
 
     def ends_term(self, header: Header) -> bool:
         """Return whether the block is a border or a reset's, which sync imports before later ones (TERM-35)."""
@@ -566,6 +596,8 @@ class TermsEngine:
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check a header by the rules of its term (TERM-34). Raises InvalidHeader, or NotYet beyond a border."""
         term = self.terms.at(header.number)
+        # Two kinds of header are not judged: a filler of an ended term, and any other block above a border or reset
+        # that this node has not passed.
         if header.nonce == FILLER:
             is_open = term is self.terms.current and header.mix_hash != term.base.hash
         else:
@@ -582,7 +614,10 @@ class TermsEngine:
         return term.claims(header, certificate, self._checker(term))
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
-        """Ask the current term's instance about a message or certificate of that term, except its end (TERM-58)."""
+        """Return whether the message has a vote of our key that our database rules out, which proves data loss.
+
+        Only the current term is checked, without the certificates of its border and fillers (TERM-58).
+        """
         term = self.terms.current
         if term.problem or node_id not in term.committee.numbers or announces_end(message):
             return False
@@ -658,6 +693,7 @@ class TermsEngine:
             return (SIGNS_OF_LIFE if isinstance(message, SignsOfLife) else APPROVALS) + message.encode()
         if isinstance(message, Handover):
             return HANDOVER + message.border.encode()
+        # Only `Closed` remains, since a `Reset` is never encoded.
         return message.payload  # type: ignore[attr-defined, no-any-return]
 
     def decode(self, payload: bytes) -> Message:
@@ -687,7 +723,10 @@ def _reset_key(reset: Border) -> bytes:
 
 
 def _is_of_members(term: Term, approvals: Approvals) -> bool:
-    """Return whether the signatures are worth verifying, since keys are free (TERM-16)."""
+    """Return whether the signatures are worth verifying, given that anyone can create keys (TERM-16).
+
+    Each signer must be in the current or the proposed set, and several signers must include a current validator.
+    """
     others = approvals.signers.difference(term.record.validators)
     return others.issubset(approvals.record.validators) and (len(others) == 1 or others != approvals.signers)
 

@@ -1,4 +1,11 @@
-"""The frame and the chain of one term's instance (`engine.nesting`): borders and fillers (TERM-20 to TERM-22)."""
+"""The hooks and the view of the chain that make an unchanged BFT engine end its term (TERM-20 to TERM-22).
+
+A *term* is the period of one validator set, whose engine (*instance*) starts above the block `base`. It ends with a
+*border*, a block that names the approved *record* of the next set. Above the border the instance may build only empty
+*fillers*, which some protocols need to decide it. A block's *mark* is its `mix_hash` and nonce: (record hash, `BORDER`)
+or (border hash, `FILLER`). A *frame* (`engine.nesting`) is the set of hooks that the instance calls to mark and check
+blocks. TERM-n are rules of spec/terms.md.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -10,8 +17,9 @@ from raclette.engine.nesting import ALONE, Frame, Mark
 from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.protocols.terms.record import BORDER, FILLER
 
+# The nonces of blocks at or above the end of a term.
 ENDED = frozenset({BORDER, FILLER})
-# Maps a purpose to the hashes of the records whose border is allowed for it, the preferred first.
+# Called with `TO_VOTE` or `TO_PROPOSE`; returns the hashes of the records whose border is allowed, the preferred first.
 Approved = Callable[[bool], Sequence[bytes]]
 TO_VOTE, TO_PROPOSE = False, True
 # TERM-20: seconds before a leader proposes a record's border again. They double with each attempt.
@@ -42,15 +50,19 @@ class BorderAttempts:
         self.height = border.number
 
     def allows(self, record_hash: bytes, now: int) -> bool:
-        """Return whether the record's pause is over, and no transaction waits for the height of the last border."""
-        since, pause = self._pauses.get(record_hash, (0, 0))
+        """Return whether this node may propose the record's border now.
+
+        The record's pause must be over. If transactions wait, a block must also be final at the last border's height.
+        """
+        attempted_at, pause = self._pauses.get(record_hash, (0, 0))
         final = self._chain.finalized
-        # A pause alone may be shorter than a rotation of leaders. `abs`: the clock may be set back.
-        return abs(now - since) >= pause and not (final.number < self.height and self._chain.has_pending(final))
+        # The pause alone could starve transactions, since it may be shorter than a rotation of leaders. `abs` allows
+        # for a clock that was set back.
+        return abs(now - attempted_at) >= pause and not (final.number < self.height and self._chain.has_pending(final))
 
 
 class TermFrame:
-    """The frame of the term above `base`."""
+    """The frame of the term above `base`. It leaves ordinary blocks to the enclosing frame `around`."""
 
     def __init__(self, base: Header, around: Frame = ALONE, approved: Approved = lambda _: ()) -> None:
         self._base = base.number
@@ -103,9 +115,10 @@ def border_below(header: Header) -> bytes:
 
 
 class TermView:
-    """The chain as a term's instance sees it. `unlabel` removes the term's label from a certificate.
+    """The chain as a term's instance sees it: `base` is its genesis, and the term's signing `domain` its chain id.
 
-    `on_border` is called with each border that the instance builds.
+    Above a border no transactions are pending or included. `unlabel` removes from a stored certificate the prefix that
+    names its term. `on_border` is called with each border that the instance builds.
     """
 
     def __init__(
@@ -129,6 +142,7 @@ class TermView:
 
     @property
     def ahead(self) -> int:
+        """Nanoseconds by which event time is ahead of the wall clock, after that clock was set back."""
         return getattr(self._chain, "ahead", 0)
 
     @property

@@ -1,4 +1,12 @@
-"""The terms of a chain, and the verification of certificates across them. Everything here is pure and thread-safe."""
+"""The terms of a chain, and the verification of certificates across them. Everything here is pure and thread-safe.
+
+A *term* is the period of one validator set. Its *record* lists the validators, their *seats* (voting weights), the
+parameters, and the version number of the *rules*. A term ends with a *border*: a block whose `mix_hash` is the next
+record's hash, and whose certificate includes the validators' signed *approvals* of that record. A *filler* is an empty
+block above a border; it can help to decide the border, but never becomes final. A *reset* is a border that operators
+impose without a certificate. A *label* is a prefix that names the term of a certificate or message. A `Claim` is a
+signature that must still be verified. TERM-n are rules of spec/terms.md.
+"""
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -31,7 +39,8 @@ from raclette.protocols.terms.record import (
 )
 from raclette.version import VERSION
 
-# TERM-6: this byte, the term's number, its base's number, and its domain. An RLP list begins with a higher byte.
+# TERM-6: a label has the byte `LABELLED`, the term's number, the height of its base, and its domain. An unlabelled RLP
+# list begins with a higher byte.
 LABELLED = b"\x01"
 LABEL = Struct(">cIQQ")
 
@@ -82,12 +91,13 @@ class Term:
     def committee_of(self, record: TermRecord) -> Committee:
         """Return the seats and quorum of any record under this protocol."""
         model = self.protocol.parameters
-        usual = partial(Committee, record.validators, self.domain, record.weights, lies=model.bears_liars)
+        make_committee = partial(Committee, record.validators, self.domain, record.weights, lies=model.bears_liars)
         try:
-            return usual(faults_and_quorum=model.faults_and_quorum)
+            return make_committee(faults_and_quorum=model.faults_and_quorum)
         except ConfigError:
-            # Any peer can send a record of a size that the protocol's formula lacks; `check_parameters` refuses it.
-            return usual()
+            # Use the default quorum. Any peer can send a record of a size for which the protocol's formula fails;
+            # `check_parameters` refuses that record.
+            return make_committee()
 
     @cached_property
     def problem(self) -> str:
@@ -99,6 +109,7 @@ class Term:
             known = f"this release knows rules up to {RULES_KNOWN}"
             return f"term {self.number} follows rules {self.record.rules}, and {known}: {install}"
         try:
+            # Creating the engine validates the parameters.
             self.judge  # noqa: B018
         except ConfigError as error:
             return f"term {self.number} has parameters that this release cannot use ({error}): {install}"
@@ -106,8 +117,12 @@ class Term:
 
     @cached_property
     def judge(self) -> Engine:
-        """An instance that gets no events: it decodes and checks. Raises ConfigError for unusable parameters."""
+        """An engine for this term that gets no events, and only decodes and checks.
+
+        Raises ConfigError for unusable parameters.
+        """
         chain = cast(ChainView, _BaseOnly(self.domain, self.base, self.base, self.base))
+        # The engine is inactive and has no stored state, so a dummy key suffices.
         signer = IdealSignatures(b"").signer(b"")
         setup = EngineSetup(self.record.parameters, chain, signer, ZERO_ADDRESS, {}, False, TermFrame(self.base))
         return self.protocol.make(setup)
@@ -139,8 +154,8 @@ class Term:
     def reset_at(self, header: Header, seats: Mapping[bytes, int]) -> Border:
         """Return the reset to these `seats` above `header`. Raises ConfigError.
 
-        It lists them in the order of their ids. It has rules that this release knows, so it also recovers a chain that
-        has approved a wrong number.
+        Its record lists the validators in the order of their ids. Its rules are capped at `RULES_KNOWN`, so a reset
+        also recovers a chain that has approved an unknown version of the rules by mistake.
         """
         return Border(header, self.successor(dict(sorted(seats.items())), rules=min(self.record.rules, RULES_KNOWN)))
 
@@ -154,16 +169,19 @@ class Term:
         return record.number == self.number + 1 and record.previous == self.id
 
     def newcomers(self, record: TermRecord) -> tuple[bytes, ...]:
-        """Return the record's validators that are none in this term."""
+        """Return the record's validators that are not validators in this term."""
         return tuple(node_id for node_id in record.validators if node_id not in self.committee.numbers)
 
     def renewed(self, record: TermRecord) -> tuple[bytes, ...]:
-        """Return the record's validators whose seats it gives to another database (TERM-55)."""
+        """Return the record's validators whose seats it gives to another database (TERM-55).
+
+        A node that has lost its stored votes signs again once a record has its database's code (see renewals.py).
+        """
         codes = set(record.codes).difference(self.record.codes)
         return tuple(node_id for node_id in record.validators if any(code.names(node_id) for code in codes))
 
     def shortfall(self, record: TermRecord, signers: Collection[bytes]) -> str:
-        """Return which approvals the record lacks besides those of `signers`; empty if they suffice (TERM-11)."""
+        """Describe the approvals that the record lacks besides those of `signers`; empty if they suffice (TERM-11)."""
         return (
             self._lacks_old_quorum(signers)
             or self._lacks_newcomer(record, signers)
@@ -272,11 +290,12 @@ def label_of(data: bytes) -> tuple[int, int]:
 def read_border(header: Header, certificate: bytes) -> BorderProof:
     """Decode a border's certificate. Raises InvalidCertificate."""
     try:
-        approvals, shown, inner = map(as_bytes, rlp.decode_list(certificate[LABEL.size :], 3))
-        proof = BorderProof(Approvals.decode(approvals), Header.decode(shown) if shown else header, inner)
+        approvals, filler, inner = map(as_bytes, rlp.decode_list(certificate[LABEL.size :], 3))
+        proof = BorderProof(Approvals.decode(approvals), Header.decode(filler) if filler else header, inner)
     except DecodeError as error:
         raise InvalidCertificate("certificate-border", f"{error.reason}: {error.detail}") from error
-    if shown and (proof.witness.nonce, proof.witness.mix_hash) != (FILLER, header.hash):
+    # The item `filler` is empty if the protocol certified the border itself.
+    if filler and (proof.witness.nonce, proof.witness.mix_hash) != (FILLER, header.hash):
         raise InvalidCertificate("certificate-border", f"it is for another block than {header.number}")
     return proof
 
@@ -327,14 +346,15 @@ class Terms:
 
         Raises InvalidCertificate, LaterTerm.
         """
-        term, named = self.at(header.number), label_of(certificate)[0]
-        if term is self.current and (named > term.number or term.problem):
-            raise LaterTerm("not-yet", term.problem or f"term {named} has not begun here; the last is {term.number}")
-        is_bare = not term.number and header.nonce != BORDER
-        if certificate.startswith(LABELLED) if is_bare else not certificate.startswith(term.label):
+        term, claimed = self.at(header.number), label_of(certificate)[0]
+        if term is self.current and (claimed > term.number or term.problem):
+            raise LaterTerm("not-yet", term.problem or f"term {claimed} has not begun here; the last is {term.number}")
+        # Term 0's certificates must have no label, except that of its border. All others must have their term's.
+        is_unlabelled = not term.number and header.nonce != BORDER
+        if certificate.startswith(LABELLED) if is_unlabelled else not certificate.startswith(term.label):
             # After a reset, honest nodes that lack it may have another history.
-            is_reset = named >= max(term.number, 1) or (term.border is not None and term.border.is_reset)
-            detail = f"block {header.number} belongs to term {term.number}, its certificate to another ({named})"
+            is_reset = claimed >= max(term.number, 1) or (term.border is not None and term.border.is_reset)
+            detail = f"block {header.number} belongs to term {term.number}, its certificate to another ({claimed})"
             raise InvalidCertificate("conflicts-with-final" if is_reset else "certificate-term", detail)
         return term
 
@@ -360,6 +380,7 @@ class Terms:
         terms = self
         for border in borders:
             header, record, term = border.header, border.record, terms.current
+            # A border must lie above its term's base. A reset may also be at the base itself, hence the added 1.
             if not term.precedes(record) or header.number + border.is_reset <= term.base.number:
                 raise InvalidCertificate("border-order", f"term {record.number} does not follow term {term.number}")
             if border.is_reset:
@@ -384,9 +405,11 @@ class Terms:
                     borders.append(Border(header, read_border(header, certificate).approvals.record, certificate))
         except InvalidCertificate as error:
             raise StoreDamaged(f"table certificates: a border's certificate is unreadable: {error}") from error
+        # If a certified border and a reset begin the same term, the certified one sorts first and wins.
         for border in sorted(borders, key=lambda border: (border.record.number, border.is_reset)):
             if terms.current.precedes(border.record):
                 terms = terms.extended(border)
+        # A label that differs from that of the rebuilt term shows that a border or reset is missing.
         for header, certificate in reversed(ends):
             if certificate.startswith(LABELLED) and not certificate.startswith(terms.at(header.number).label):
                 term, base = label_of(certificate)
@@ -395,8 +418,8 @@ class Terms:
 
 
 def _is_final(chain: ChainView, header: Header) -> bool:
-    ours = chain.canonical(header.number) if header.number <= chain.finalized.number else None
-    return ours is not None and ours.hash == header.hash
+    canonical = chain.canonical(header.number) if header.number <= chain.finalized.number else None
+    return canonical is not None and canonical.hash == header.hash
 
 
 def _kept_below(chain: ChainView, number: int) -> Header | None:

@@ -1,4 +1,13 @@
-"""The protocol's instance for one term: translates its events and effects, and stops it at the border."""
+"""The protocol's instance for one term: translates its events and effects, and stops it at the border.
+
+A *term* is the period of one validator set, and its *instance* an unchanged engine of the BFT protocol. The term ends
+with the *border* block; *fillers* are empty blocks above it. Only the outer engine (engine.py) finalises a border and
+announces it, in a *handover*. A *reset* is an operator's order to end the term at a given block.
+
+Translation keeps terms apart. After term 0, timer names and the keys of *records* (database rows) get a prefix,
+certificates and evidence get the term's *label* (its identifying bytes), and messages are wrapped in `Enveloped`.
+TERM-n are rules of spec/terms.md.
+"""
 
 from collections.abc import Callable, Container, Mapping
 from typing import NamedTuple, cast
@@ -58,7 +67,10 @@ class Instance:
         resets: Container[bytes],
         on_border: Callable[[Header], None] = lambda _: None,
     ) -> None:
-        """Restore the engine from its part of the records. `resets` are the hashes of blocks at which it must stop."""
+        """Restore the engine from its part of the records. `resets` are the hashes of blocks at which it must stop.
+
+        `approved` supplies the validator changes that a border may name; `on_border` is called with each border built.
+        """
         self.term = term
         self._chain, self._resets = setup.chain, resets
         self.frame = TermFrame(term.base, setup.frame, approved)
@@ -71,10 +83,12 @@ class Instance:
         if term.number:
             setup = setup._replace(parameters=term.record.parameters, archive=None)
         self.engine = term.protocol.make(setup)
+        # The engine's optional method that describes a message as a vote, so that the host can count it; or None.
         self.ballot = optional_members(self.engine).ballot
         self.is_stopped = False
         self.decision: Decision | None = None
-        # The messages sent before the term's first final block.
+        # The messages sent before the term's first final block, to repeat to late validators. None after that block,
+        # and in term 0.
         self.opening: list[Broadcast | Send] | None = [] if term.number else None
 
     def _own(self, records: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
@@ -87,11 +101,12 @@ class Instance:
 
     def handle(self, event: Event) -> list[Effect]:
         """Pass an event of this term to the engine, and return the effects for the host."""
-        opened = None if self.is_stopped else self._open(event)
-        effects = () if opened is None else self.engine.handle(opened)
+        inner_event = None if self.is_stopped else self._open(event)
+        effects = () if inner_event is None else self.engine.handle(inner_event)
         return self.translate(effects) if effects else []
 
     def _open(self, event: Event) -> Event | None:
+        """Return the event without its envelopes or timer prefix; None if it belongs to another term."""
         if isinstance(event, Received):
             inner = self._inner(event.message)
             return None if inner is None else Received(event.now, event.peer, inner)
@@ -131,6 +146,7 @@ class Instance:
         return [effect for effect in passed if effect is not None]
 
     def _translated(self, effect: Effect) -> Effect | None:
+        """Return one effect in the host's form, or None if it is withheld."""
         match effect:
             case Persist(key, value):
                 (self.keys.discard if value is None else self.keys.add)(self._prefix + key)
@@ -152,6 +168,7 @@ class Instance:
         return effect
 
     def _on_finality(self, effect: Adopt | Finalize | Certify) -> Effect | None:
+        """Withhold an effect on a border or filler, noting its certificate; label that of any other block."""
         header = self._chain.header(effect.block_hash)
         if header is not None and self._withholds(header):
             if not isinstance(effect, Adopt) and effect.certificate:
@@ -160,7 +177,7 @@ class Instance:
         if isinstance(effect, Adopt):
             return effect
         self.opening = None
-        # TERM-42
+        # TERM-42: the old term finalises nothing above a reset's block.
         self.is_stopped |= effect.block_hash in self._resets
         return effect._replace(certificate=self.term.labelled(effect.certificate))
 

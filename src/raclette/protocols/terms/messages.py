@@ -1,4 +1,9 @@
-"""The messages of the outer engine, and the envelope of an instance's messages (TERM-6)."""
+"""The messages of the outer engine, and the envelope of an instance's messages (TERM-6).
+
+A *term* is the period of one validator set, and its last block is the *border*. The *outer engine* (engine.py) runs one
+*instance* of the BFT protocol per term. On the wire, an envelope has a *label* that names its term. The node verifies
+the signatures in `claims()` before an engine sees a message. TERM-n are rules of spec/terms.md.
+"""
 
 from dataclasses import dataclass, replace
 from functools import cache
@@ -13,7 +18,8 @@ from raclette.protocols.terms.record import Border
 
 # Kind bytes, above those of the protocols.
 ENVELOPE, APPROVALS, HANDOVER = b"\xf0", b"\xf1", b"\xf2"
-# TERM-18: an envelope without a label, which earlier releases drop as a message of another term.
+# TERM-18: the prefix of validators' heartbeats (presence.py). It looks like an envelope without a label, which earlier
+# releases drop as a message of another term.
 SIGNS_OF_LIFE = ENVELOPE + b"\x00"
 
 
@@ -56,7 +62,11 @@ class EnvelopedBlock(Enveloped):
 
 @cache
 def _subclass(base: type, kind: str, is_vote: bool, decides: bool) -> type:
-    """Return a subclass with an inner message's kind and traits."""
+    """Return a subclass with an inner message's kind and traits.
+
+    The node reads these class attributes, and so treats the envelope like its content: it counts votes for health
+    checks, and may skip messages that only decide a block when it is far behind.
+    """
     traits = {"kind": kind, "counts_as_vote": is_vote, "only_decides_block": decides}
     return type(base.__name__, (base,), {**traits, "__slots__": ()})
 
@@ -76,7 +86,10 @@ def envelop(term: Term, inner: Message) -> Message:
 
 @dataclass(frozen=True, slots=True)
 class Closed:
-    """TERM-7: a message that was left undecoded, usually since it names another `term`. It has no effect."""
+    """TERM-7: a message that was left undecoded, usually since it names another `term`.
+
+    No instance sees it. The outer engine uses `term` to notice peers that are ahead or behind.
+    """
 
     kind: ClassVar[str] = "other-term"
     closed: ClassVar[bool] = True

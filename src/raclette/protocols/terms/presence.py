@@ -1,4 +1,10 @@
-"""Signs of life of a proposed set: a border waits until a quorum of its seats runs (TERM-17, TERM-18)."""
+"""Signs of life of a proposed set: a border waits until a quorum of its seats runs (TERM-17, TERM-18).
+
+A *term* is the period of one validator set. A *record* describes the proposed next set with its *seats* (voting
+weights), and the *border* is the block that switches to it. Switching to a set that is offline would halt the chain. A
+*sign of life* is a direct link to a node, or its recent signed heartbeat, which others may relay. A *newcomer* is a
+validator only in the proposed set. TERM-n are rules of spec/terms.md.
+"""
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
@@ -19,13 +25,16 @@ def _digest(record: TermRecord, issued: int) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class SignsOfLife(Approvals):
-    """TERM-18: signatures of nodes that ran at the time `issued`. They are encoded like approvals, but are none."""
+    """TERM-18: heartbeats of nodes that ran at the time `issued`.
+
+    They reuse the encoding of approvals, with `expires` 0, but sign another digest and approve nothing.
+    """
 
     kind: ClassVar[str] = "signs-of-life"
 
     def claims(self) -> tuple[Claim, ...]:
         """Return the signatures to verify."""
-        return tuple(Claim(one.signer, _digest(self.record, one.issued), one.signature) for one in self.signed)
+        return tuple(Claim(beat.signer, _digest(self.record, beat.issued), beat.signature) for beat in self.signed)
 
 
 class Presence:
@@ -45,12 +54,12 @@ class Presence:
         self._signed: dict[bytes, dict[bytes, Approval]] = {}
 
     def add(self, signs: SignsOfLife, now: int) -> None:
-        """Record verified signatures. A repeated one shows nothing, nor does one that is dated far from `now`."""
-        known = self._signed.setdefault(signs.record.hash, {})
-        for one in signs.signed:
-            earlier = known.get(one.signer)
-            if abs(now - one.issued) <= DRIFT_S and (earlier is None or earlier.issued < one.issued):
-                known[one.signer], self._seen[one.signer] = one, now
+        """Record verified heartbeats, except those that are not newer than the signer's last or far from `now`."""
+        latest = self._signed.setdefault(signs.record.hash, {})
+        for heartbeat in signs.signed:
+            earlier = latest.get(heartbeat.signer)
+            if abs(now - heartbeat.issued) <= DRIFT_S and (earlier is None or earlier.issued < heartbeat.issued):
+                latest[heartbeat.signer], self._seen[heartbeat.signer] = heartbeat, now
 
     def note_links(self, record: TermRecord, now: int) -> None:
         """Remember the record's validators that are linked now."""
@@ -58,34 +67,36 @@ class Presence:
 
     def sign(self, record: TermRecord, signer: Signer, now: int) -> SignsOfLife:
         """Return this node's new signature, with the recent ones of other nodes."""
-        own, known = signer.public_key, self._signed.setdefault(record.hash, {})
-        known[own], self._seen[own] = Approval(own, now, 0, signer.sign(_digest(record, now))), now
-        recent = (one for one in known.values() if self._runs(one.signer, now))
+        own_id, latest = signer.public_key, self._signed.setdefault(record.hash, {})
+        latest[own_id], self._seen[own_id] = Approval(own_id, now, 0, signer.sign(_digest(record, now))), now
+        recent = (heartbeat for heartbeat in latest.values() if self._runs(heartbeat.signer, now))
         return SignsOfLife(record, tuple(sorted(recent)))
 
     def _runs(self, node_id: bytes, now: int) -> bool:
+        """Return whether the node is linked, or has shown a sign of life within `RECENT_S`."""
         seen = self._seen.get(node_id)
         return self._is_linked(node_id) or (seen is not None and abs(now - seen) <= RECENT_S)
 
     def shortfall(self, record: TermRecord, now: int) -> str:
-        """Return which signs of life a border to the record lacks; empty if a quorum of its seats has shown one."""
+        """Describe the signs of life that the record's border waits for; empty if a quorum of its seats runs."""
         committee = self._term.committee_of(record)
-        # The machine that shows life for a renewed seat may be the one that the record replaces.
+        # A renewal gives a seat to another database with the same key. Such a seat does not count, since its signs of
+        # life may come from the machine that is being replaced.
         renewed = self._term.renewed(record)
-        silent = [one for one in record.validators if self._is_silent(one) or one in renewed]
-        absent = [one for one in record.validators if one not in silent and not self._runs(one, now)]
+        silent = [node_id for node_id in record.validators if self._is_silent(node_id) or node_id in renewed]
+        absent = [node_id for node_id in record.validators if node_id not in silent and not self._runs(node_id, now)]
         seats = committee.seats - seats_of(committee, silent + absent)
         if seats >= committee.quorum:
             return ""
-        lacks = [f"{seats} of the {committee.seats} seats of the proposed validators run; {committee.quorum} must"]
+        reasons = [f"{seats} of the {committee.seats} seats of the proposed validators run; {committee.quorum} must"]
         if absent:
-            lacks.append(f"there is no sign of life from {_listed(absent)}")
+            reasons.append(f"there is no sign of life from {_listed(absent)}")
         if silent:
-            lacks.append(f"these do not sign, or await their renewal: {_listed(silent)}")
-        return ", and ".join(lacks)
+            reasons.append(f"these do not sign, or await their renewal: {_listed(silent)}")
+        return ", and ".join(reasons)
 
     def silent_newcomers(self, record: TermRecord, signers: Collection[bytes]) -> str:
-        """Return a clause on the newcomers that cannot join `signers` because they do not sign; empty for none."""
+        """Return a suffix for a status text, naming the silent newcomers that are not in `signers`; empty for none."""
         silent = _listed([one for one in self._term.newcomers(record) if one not in signers and self._is_silent(one)])
         cause = "as after a restore or with active = false (`raclette status` there says what to do)"
         return silent and f"; these new validators run but do not sign, {cause}: {silent}"

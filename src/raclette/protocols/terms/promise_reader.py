@@ -1,4 +1,9 @@
-"""The promises of a validator whose set changes, for the node's self-checks: those of each term's instance."""
+"""The promises of a validator whose set changes, for the node's self-checks: those of each term's instance.
+
+A *promise* is what a stored record or signed message binds a node to, such as a vote. The node compares the two, so
+that no vote leaves without its record. Each *term* (period of one validator set) runs its own *instance* of the
+protocol, so promises are scoped by that term's key prefix: `RECORDS`, then the *label* that identifies the term.
+"""
 
 from collections.abc import Sequence
 
@@ -12,7 +17,7 @@ _PREFIX_BYTES = len(RECORDS) + LABEL.size
 
 
 def term_reader(inner: PromiseReader) -> PromiseReader:
-    """Return the reader of the outer engine. Term 0 has no prefix and no envelope."""
+    """Wrap the protocol's reader so that it reads all terms. Term 0 has no key prefix and no message envelope."""
 
     def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
         if key.startswith(RECORDS):

@@ -1,4 +1,9 @@
-"""Term records, approvals and borders, with their encodings (TERM-1 to TERM-4)."""
+"""Term records, approvals and borders, with their encodings (TERM-1 to TERM-4).
+
+A *term* is the period of one validator set, which its *record* describes. A validator's voting weight is its number of
+*seats*. To change the set, validators sign *approvals* of the next record; the current term then ends with a block that
+names it, the *border*. A *reset* is a border that operators impose. TERM-n are rules of spec/terms.md.
+"""
 
 import json
 from collections.abc import Mapping
@@ -16,7 +21,7 @@ from raclette.protocols.committee import SEATS_MAX, VALIDATORS_MAX
 from raclette.protocols.terms.renewals import Code, codes_in
 from raclette.protocols.wire import expect, u64
 
-# The highest number of rules that this release can follow. Genesis has rules 1.
+# A record's `rules` is the version number of the consensus rules; genesis has 1. This is the highest known here.
 RULES_KNOWN = 1
 # TERM-3: the nonces of a term's last block, and of the empty blocks above it.
 BORDER, FILLER = b"\0\0border", b"\0\0filler"
@@ -24,8 +29,9 @@ BORDER, FILLER = b"\0\0border", b"\0\0filler"
 LIFETIME_S = 7 * 86_400
 # TERM-20: seconds that approvals must outlast the proposal of a border, since the voters' clocks may be ahead.
 MARGIN_S = 20
-# Lists and tables are bounded too: how deep a JSON parser can go depends on the machine.
+# Limits on the parameters' JSON. Brackets are counted because a parser's maximum depth depends on the machine.
 PARAMETERS_BYTES_MAX, BRACKETS_MAX = 4_096, 64
+# The highest term number, and the highest value of `rules`.
 TERMS_MAX = 2**32 - 1
 # The largest record, with approvals of two disjoint sets.
 APPROVALS_BYTES_MAX = 48 * 1_024
@@ -76,6 +82,7 @@ class TermRecord:
             raise ConfigError(f"{count} validators; accepted: 1 to {VALIDATORS_MAX}")
         if len(set(self.validators)) < count or any(len(node_id) != NODE_ID_BYTES for node_id in self.validators):
             raise ConfigError(f"a validator is listed twice, or its id does not have {NODE_ID_BYTES} bytes")
+        # `VALIDATORS_MAX` also serves as the limit on one validator's weight.
         if len(self.weights) != count or not all(1 <= weight <= VALIDATORS_MAX for weight in self.weights):
             raise ConfigError(f"weights {list(self.weights)}; accepted: one for each validator, 1 to {VALIDATORS_MAX}")
         if sum(self.weights) > SEATS_MAX:
@@ -98,7 +105,10 @@ class TermRecord:
 
     @cached_property
     def codes(self) -> tuple[Code, ...]:
-        """The codes of the parameter `renewal`, which later records repeat until the next renewal."""
+        """The codes of the parameter `renewal`, which later records repeat until the next renewal.
+
+        Each lets a node that has lost its stored votes sign again (see renewals.py).
+        """
         return codes_in(str(json.loads(self.settings).get("renewal", "")))
 
     @cached_property
@@ -115,10 +125,10 @@ class TermRecord:
     @classmethod
     def decode(cls, data: bytes) -> "TermRecord":
         """Invert `encoded`. Raises DecodeError."""
-        number, previous, listed, settings, rules = rlp.decode_list(data, 5)
+        number, previous, seat_items, settings, rules = rlp.decode_list(data, 5)
         if not u64(number):
             raise DecodeError("term-record", "term 0 has no record but genesis")
-        seats = [expect(as_list(item), 2) for item in as_list(listed)]
+        seats = [expect(as_list(item), 2) for item in as_list(seat_items)]
         ids, weights = tuple(as_bytes(seat[0]) for seat in seats), tuple(u64(seat[1]) for seat in seats)
         try:
             return cls(u64(number), as_bytes(previous, HASH_BYTES), ids, weights, as_bytes(settings), u64(rules))
@@ -201,6 +211,7 @@ def approve(record: TermRecord, signer: Signer, now_s: int, lifetime_s: int = LI
 
 def withdraw(record: TermRecord, signer: Signer, now_s: int) -> Approvals:
     """Sign the withdrawal of all approvals before `now_s`. `record` must be one that the signer has approved."""
+    # A withdrawal is an approval that expires at time 0, which this negative lifetime yields (TERM-19).
     return approve(record, signer, now_s, lifetime_s=-now_s)
 
 

@@ -1,4 +1,10 @@
-"""The codes in a record's parameter `renewal`, each of which gives a seat to one database (TERM-51, TERM-55)."""
+"""The codes in a record's parameter `renewal`, each of which gives a seat to one database (TERM-51, TERM-55).
+
+A validator that has lost its stored votes must stop signing, since it could contradict them. Its database gets a random
+*salt*, which forms a *code* with the start of the node id and a checksum. The node signs again once the validators
+adopt a *record* (the description of their next set) that has this code. Its *seat*, meaning its place in the set, then
+belongs to that database alone. TERM-n are rules of spec/terms.md.
+"""
 
 import re
 from typing import NamedTuple
@@ -7,7 +13,8 @@ from raclette.primitives.hashing import sha256
 
 # With a shorter prefix of the node id, a validator could find a key whose code also names another's seat.
 SALT_BYTES, SEAT_BYTES, CHECKSUM_BYTES = 16, 8, 4
-# The letter keeps a code from being read as a number.
+# Group 1 is the salt: "r", which keeps a code from being read as a number, and hex digits. Group 2 is the prefix of the
+# node id; the short form of a code lacks it and the checksum.
 CODE_PATTERN = f"(r[0-9a-f]{{{2 * SALT_BYTES}}})(?:([0-9a-f]{{{2 * SEAT_BYTES}}})[0-9a-f]{{{2 * CHECKSUM_BYTES}}})?"
 
 
@@ -35,5 +42,5 @@ class Code(NamedTuple):
 
 def codes_in(text: str) -> tuple[Code, ...]:
     """Return the codes in a text, except those with a wrong checksum."""
-    found = {each[0]: Code(each[1], bytes.fromhex(each[2] or "")) for each in re.finditer(CODE_PATTERN, text)}
-    return tuple(code for written, code in found.items() if code.text == written)
+    by_text = {match[0]: Code(match[1], bytes.fromhex(match[2] or "")) for match in re.finditer(CODE_PATTERN, text)}
+    return tuple(code for written, code in by_text.items() if code.text == written)
