@@ -1,4 +1,8 @@
-"""Signing of a faucet's payments on the ledger `coins`."""
+"""Signing of a faucet's payments on the ledger `coins`.
+
+The faucet funds new users from the operator's account. On this ledger money consists of *coins*, unspent transaction
+outputs (UTXOs): a payment spends whole coins, and returns the change as a new one.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -11,19 +15,21 @@ from raclette.node.view import NodeView
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey
 
-# Coins that a payment can choose from, the largest of the account: more than the payments that wait can have claimed.
+# A payment chooses among this many of the account's largest coins: more than pending payments can have claimed.
 COINS_MAX = 1_000
 
 
 class CoinPayer:
     """A `payments.Payer` for coins. It spends the change of pending payments, so that many can wait at once."""
 
-    # A rival that is only pending may still lose on another node.
+    # The reasons for a refusal which mean that another transaction has spent the payment's coin. A conflict with a
+    # transaction that is only pending is not among them, since that one may still lose on another node.
     overtaken = frozenset({"unknown-output"})
 
     def __init__(self, view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> None:
         """Resume with the raw payments `paid` before a restart."""
         self._view, self._key = view, key
+        # Transaction hash -> signed payment that may be pending. `_coins` drops those that are not in the mempool.
         self._waiting = {keccak256(raw): raw for raw in paid}
 
     def fee(self) -> int:
@@ -38,15 +44,15 @@ class CoinPayer:
 
     def _coins(self, state: StateReader) -> Sequence[Coin]:
         """Return the spendable coins, confirmed ones first: a payment from them waits for nothing."""
-        self._waiting = {name: raw for name, raw in self._waiting.items() if self._view.pooled(name) is not None}
+        self._waiting = {txid: raw for txid, raw in self._waiting.items() if self._view.pooled(txid) is not None}
         spent: set[bytes] = set()
         change: list[Coin] = []
-        for name, raw in self._waiting.items():
+        for txid, raw in self._waiting.items():
             spend: Spend = self._view.ledger.decode(raw).detail
             spent |= {coin.outpoint for coin in spend.coins}
-            change += [coin for coin in coins_made(name, spend.outputs) if self._is_ours(coin)]
-        settled = read_largest(self._key.address, state, COINS_MAX)
-        return [coin for coin in (*settled, *change) if coin.outpoint not in spent]
+            change += [coin for coin in coins_made(txid, spend.outputs) if self._is_ours(coin)]
+        confirmed = read_largest(self._key.address, state, COINS_MAX)
+        return [coin for coin in (*confirmed, *change) if coin.outpoint not in spent]
 
     def _is_ours(self, coin: Coin) -> bool:
         return owner_of(coin.output.lock) == self._key.address

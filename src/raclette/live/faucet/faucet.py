@@ -2,6 +2,9 @@
 
 A grant is on disk before its transaction is sent. After a crash, a repeated request resends the same transaction, so no
 request is paid twice.
+
+A *grant* is the stored record of one payment, and the `GrantBook` holds the recent ones. A client's *network* is its
+IPv4 /24 or IPv6 /64, whose addresses share limits. A *day* means the last 24 hours.
 """
 
 import asyncio
@@ -23,6 +26,7 @@ from raclette.store.unique_signer import UniqueSigner
 
 # Longest name of a request: a UUID has 36.
 REQUEST_LENGTH_MAX = 64
+# A client's IP address is cut to this many characters.
 NETWORK_LENGTH_MAX = 64
 # Default daily share of one network, as a multiple of the largest request.
 NETWORK_REQUESTS = 5
@@ -36,13 +40,14 @@ class FaucetLimits:
 
     # What one request may ask for.
     request_max: int = 100 * ETHER
-    # What one address may have in a month (`grants.REMEMBERED`).
+    # The most that one account may receive in a month (`grants.REMEMBERED`).
     address_max: int = 100 * ETHER
-    # What all may have in a day: the most that a flood of new addresses costs the operator.
+    # The most that all accounts together may receive in a day, which bounds the cost of a flood of new accounts.
     day_max: int = 10_000 * ETHER
-    # Requests that one network may make in a day, and what it may have. 0: five times `request_max`, and more while
-    # the day's grants are within half of `day_max` and of the balance.
+    # The most requests that one network is granted in a day.
     network_day_max: int = 100
+    # The most that one network may receive in a day. 0 means five times `request_max`, and more while the day's grants
+    # are within half of `day_max` and half of the balance.
     network_max: int = 0
 
 
@@ -70,6 +75,7 @@ class Faucet:
         self._host = host
         self._key = key
         self._book = book
+        # Clamp the times of grants that lie in the future, from a clock that was ahead.
         book.bound(host.now())
         self._one_at_a_time = asyncio.Lock()
 
@@ -80,22 +86,24 @@ class Faucet:
 
     def info(self) -> dict[str, Any]:
         """Return account, balance and today's remaining limit (wei), JSON-able."""
-        given = self._book.given_since(self._host.now() - DAY)
+        granted_today = self._book.given_since(self._host.now() - DAY)
         return {
             "address": checksum_address(self.address),
             "balance": str(self._balance()),
             "request_max": str(self.limits.request_max),
-            "left_today": str(max(0, self.limits.day_max - given)),
+            "left_today": str(max(0, self.limits.day_max - granted_today)),
         }
 
     async def give(
         self, address: bytes, amount: int, *, name: str = "", request: str = "", client: str = ""
     ) -> dict[str, Any]:
-        """Pay `amount` wei to `address`.
+        """Pay `amount` wei to `address`; return the transaction's "hash", the "amount" and the flag "again".
 
-        Raises Refused: "faucet-..." or "name-taken". A `name` must be free or belong to the address. A repeated
-        `request` (all unnamed ones of an address are the same) is not paid again, and the answer says so. `client` is
-        the caller's IP address.
+        `request` is an idempotency key for this address; the empty string is a key too. A repeated request is not paid
+        again, and its answer has "again" set. `name` is an optional account name on the ledger, which is only checked:
+        it must be free or belong to the address. `client` is the caller's IP address.
+
+        Raises Refused: "faucet-...", "name-taken", or the node's reason for refusing the transaction.
         """
         if amount <= 0:
             raise Refused("faucet-amount", "nothing to give: the amount is 0")
@@ -103,77 +111,79 @@ class Faucet:
             raise Refused("faucet-request", f"a request's name has at most {REQUEST_LENGTH_MAX} characters")
         async with self._one_at_a_time:
             self._book.forget_before(self._host.now() - REMEMBERED)
-            named = request_id(address, request)  # as releases up to 0.22 have stored it
-            if self._book.get(named) is None:
-                named = request_id(address, id_key(request))
-            known = self._book.get(named)
-            if known is not None:
-                if known.amount != amount:
+            # Try the key as typed, which releases up to 0.22 stored, and then the form that `id_key` normalises.
+            grant_id = request_id(address, request)
+            if self._book.get(grant_id) is None:
+                grant_id = request_id(address, id_key(request))
+            grant = self._book.get(grant_id)
+            if grant is not None:
+                if grant.amount != amount:
                     raise Refused(
                         "faucet-repeated",
-                        f"{checksum_address(address)} has had {format_amount(known.amount)} from this faucet, "
+                        f"{checksum_address(address)} has had {format_amount(grant.amount)} from this faucet, "
                         "which pays a request once; accepted: the same amount, or another `request` (raclette_faucet)",
                     )
-                return _told(await self._send_again(named, known), known.amount, again=True)
+                return _response(await self._send_again(grant_id, grant), grant.amount, again=True)
             self._check_name(name, address)
             network = network_of(client[:NETWORK_LENGTH_MAX]) or "unknown"
             self._check_limits(address, amount, network)
-            return _told(await self._pay(named, address, amount, network), amount, again=False)
+            return _response(await self._pay(grant_id, address, amount, network), amount, again=False)
 
     def _check_name(self, name: str, address: bytes) -> None:
-        found = self._query("whois", name) if name else None
-        if found is not None and found["address"] != checksum_address(address):
+        owner = self._query("whois", name) if name else None
+        if owner is not None and owner["address"] != checksum_address(address):
             raise Refused("name-taken", f"the name {name!r} is taken")
 
     def _check_limits(self, address: bytes, amount: int, network: str) -> None:
         limits, book, day_ago = self.limits, self._book, self._host.now() - DAY
         if amount > limits.request_max:
-            most = format_amount(limits.request_max)
-            said = f"the faucet gives at most {most} at a time (faucet.request_max)"
-            raise Refused("faucet-request-limit", said)
-        had = book.given_to(address)
-        if had + amount > limits.address_max:
-            most = format_amount(limits.address_max)
-            said = f"this address has had {format_amount(had)} of at most {most} a month (faucet.address_max)"
-            raise Refused("faucet-address-limit", said)
+            maximum = format_amount(limits.request_max)
+            text = f"the faucet gives at most {maximum} at a time (faucet.request_max)"
+            raise Refused("faucet-request-limit", text)
+        received = book.given_to(address)
+        if received + amount > limits.address_max:
+            maximum = format_amount(limits.address_max)
+            text = f"this address has had {format_amount(received)} of at most {maximum} a month (faucet.address_max)"
+            raise Refused("faucet-address-limit", text)
         if book.asked_since(day_ago, network) >= limits.network_day_max:
-            said = f"{network} has asked {limits.network_day_max} times today (faucet.network_day_max)"
-            raise Refused("faucet-client-limit", said)
-        given, share = book.given_since(day_ago), limits.network_max or NETWORK_REQUESTS * limits.request_max
-        if book.given_since(day_ago, network) + amount > share and not self._has_room(given, amount):
-            said = f"{network} has used its {format_amount(share)} of a day (faucet.network_max); ask again tomorrow"
-            raise Refused("faucet-client-limit", said)
-        if given + amount > limits.day_max:
-            said = "the faucet has reached its daily limit (faucet.day_max); ask again tomorrow"
-            raise Refused("faucet-day-limit", said)
+            text = f"{network} has asked {limits.network_day_max} times today (faucet.network_day_max)"
+            raise Refused("faucet-client-limit", text)
+        granted, share = book.given_since(day_ago), limits.network_max or NETWORK_REQUESTS * limits.request_max
+        if book.given_since(day_ago, network) + amount > share and not self._can_exceed_share(granted, amount):
+            text = f"{network} has used its {format_amount(share)} of a day (faucet.network_max); ask again tomorrow"
+            raise Refused("faucet-client-limit", text)
+        if granted + amount > limits.day_max:
+            text = "the faucet has reached its daily limit (faucet.day_max); ask again tomorrow"
+            raise Refused("faucet-day-limit", text)
         cost = amount + self._payer.fee()
         if cost > self._balance():
             raise Refused("faucet-empty", f"the faucet holds {format_amount(self._balance())}, less than that")
 
-    def _has_room(self, given: int, amount: int) -> bool:
-        """Return whether a network may exceed its default share, when `given` wei have been granted in a day."""
+    def _can_exceed_share(self, granted: int, amount: int) -> bool:
+        """Return whether a network may exceed its default share, when the day's grants total `granted` wei."""
         # The balance may still include those grants, so they are not added back to it.
-        return not self.limits.network_max and 2 * (given + amount) <= min(self.limits.day_max, self._balance())
+        return not self.limits.network_max and 2 * (granted + amount) <= min(self.limits.day_max, self._balance())
 
-    async def _pay(self, named: bytes, address: bytes, amount: int, network: str) -> bytes:
+    async def _pay(self, grant_id: bytes, address: bytes, amount: int, network: str) -> bytes:
+        """Sign a payment, sync its grant to disk, submit it, and return its hash. Raises Refused."""
         raw = self._sign(address, amount)
-        self._book.keep(named, Grant(self._host.now(), address, amount, network, raw))
+        self._book.keep(grant_id, Grant(self._host.now(), address, amount, network, raw))
         await asyncio.get_running_loop().run_in_executor(None, self._book.sync)
         try:
             return await self._host.submit(raw)
         except Refused as refusal:
             if refusal.reason in _UNDECIDED:
                 raise
-            self._book.forget(named)
-            raise _explained(refusal) from None
+            self._book.forget(grant_id)
+            raise _client_refusal(refusal) from None
 
     def _sign(self, address: bytes, amount: int) -> bytes:
         try:
             return self._payer.sign(address, amount, self._state())
         except Refused as refusal:
-            raise _explained(refusal) from None
+            raise _client_refusal(refusal) from None
 
-    async def _send_again(self, named: bytes, grant: Grant) -> bytes:
+    async def _send_again(self, grant_id: bytes, grant: Grant) -> bytes:
         """Resend the grant's transaction unless it is included or pooled; return its hash. Raises Refused."""
         view, transaction_hash = self._host.view, keccak256(grant.raw)
         if view.locate(transaction_hash) is not None or view.pooled(transaction_hash) is not None:
@@ -185,11 +195,13 @@ class Faucet:
                 raise
             if view.locate(transaction_hash) is not None:  # a block has come meanwhile, and has it
                 return transaction_hash
+            # The payment's nonce or coin is spent, perhaps by the payment itself in a block that has been pruned.
+            # `view.first` is the oldest unpruned height, or 0 if nothing is pruned.
             oldest = view.canonical(view.first) if view.first else None
             if oldest is not None and grant.at < oldest.timestamp * SECOND + DAY:
                 return transaction_hash  # a pruned block may have it; the day allows for wrong clocks
             # The account has paid something else with this nonce or coin: the old transaction can never be executed.
-            return await self._pay(named, grant.address, grant.amount, grant.network)
+            return await self._pay(grant_id, grant.address, grant.amount, grant.network)
 
     def _balance(self) -> int:
         balance: int = self._query("balance", self.address)
@@ -206,12 +218,12 @@ class Faucet:
         return self._host.view.ledger.query(path, [argument], self._state())
 
 
-def _explained(refusal: Refused) -> Refused:
+def _client_refusal(refusal: Refused) -> Refused:
     """Reword a refusal of the faucet's own transaction for the client."""
     if refusal.reason == "insufficient-funds":
         return Refused("faucet-empty", "pending payments use up the faucet's balance")
     return refusal
 
 
-def _told(transaction_hash: bytes, amount: int, *, again: bool) -> dict[str, Any]:
+def _response(transaction_hash: bytes, amount: int, *, again: bool) -> dict[str, Any]:
     return {"hash": "0x" + transaction_hash.hex(), "amount": hex(amount), "again": again}

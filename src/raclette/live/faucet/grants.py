@@ -1,4 +1,8 @@
-"""Persistent record of a faucet's grants, so that limits survive a restart and no request is paid twice."""
+"""Persistent record of a faucet's grants, so that limits survive a restart and no request is paid twice.
+
+The faucet funds new users from the operator's account; a *grant* is one such payment. A *network* is the IP subnet of
+the client that asked. Times are nanoseconds since 1970, and amounts are wei.
+"""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -15,11 +19,11 @@ from raclette.primitives.units import HOUR, MINUTE
 from raclette.store.contract import Batch, Store, Table
 
 DAY = 24 * HOUR
-# How long a grant is remembered: what an address had before that is forgotten, and so is its request.
+# How long a grant is remembered. After that it no longer counts towards limits, and its request can be paid again.
 REMEMBERED = 30 * DAY
 # Most grants remembered, 300 bytes each. The smallest are evicted first, so tiny ones cannot block the faucet.
 GRANTS_MAX = 20_000
-# One in this many is evicted at once, since finding the smallest takes some milliseconds.
+# A full book evicts about 1 / LEAVING_PART of its grants at once, since finding the smallest takes milliseconds.
 LEAVING_PART = 200
 
 
@@ -53,7 +57,7 @@ class Grant:
 
 
 def request_id(address: bytes, request: str) -> bytes:
-    """Return the 32-byte id of a request, from its address and name."""
+    """Return the 32-byte id of a request, from the recipient's address and the client's idempotency key."""
     return sha256(address + request.encode())
 
 
@@ -62,6 +66,7 @@ class _Recent:
 
     def __init__(self, since: int, grants: Iterable[Grant]) -> None:
         self.since = since
+        # The number and the sum of grants by network, and the sum over all networks.
         self.requests: Counter[str] = Counter()
         self.amounts: Counter[str] = Counter()
         self.amount = 0
@@ -77,22 +82,23 @@ class _Recent:
 
 
 class GrantBook:
-    """All grants of the last `REMEMBERED`, by request."""
+    """The grants of the last 30 days (`REMEMBERED`) by `request_id`, in memory and in the node's database."""
 
     def __init__(self, store: Store) -> None:
         """Load the stored grants. Raises StoreDamaged."""
         self._store = store
-        found = []
+        entries = []
+        # A key is the prefix `GRANTS` and a 32-byte request id, so the upper bound lies above all of them.
         for key, value in store.scan(Table.META, GRANTS, GRANTS + b"\xff" * 33):
             try:
-                found.append((key.removeprefix(GRANTS), Grant.decode(value)))
+                entries.append((key.removeprefix(GRANTS), Grant.decode(value)))
             except DecodeError as error:
                 raise StoreDamaged(f"table meta, key {key.hex()}: {error}") from error
-        # Oldest first.
-        self._grants = dict(sorted(found, key=lambda entry: entry[1].at))
-        self._given: Counter[bytes] = Counter()
+        # Request id -> grant, oldest first; `forget_before` relies on this order.
+        self._grants = dict(sorted(entries, key=lambda entry: entry[1].at))
+        self._total_by_address: Counter[bytes] = Counter()
         for grant in self._grants.values():
-            self._given[grant.address] += grant.amount
+            self._total_by_address[grant.address] += grant.amount
         self._recent = _Recent(0, self._grants.values())
 
     def __len__(self) -> int:
@@ -111,10 +117,10 @@ class GrantBook:
         batch = Batch()
         self._remove(request)
         if len(self._grants) >= GRANTS_MAX:
-            by_size = sorted(self._grants, key=lambda one: (self._grants[one].amount, self._grants[one].at, one))
-            for least in by_size[: 1 + GRANTS_MAX // LEAVING_PART]:
-                self._remove(least)
-                batch.delete(Table.META, GRANTS + least)
+            by_amount = sorted(self._grants, key=lambda key: (self._grants[key].amount, self._grants[key].at, key))
+            for evicted in by_amount[: 1 + GRANTS_MAX // LEAVING_PART]:
+                self._remove(evicted)
+                batch.delete(Table.META, GRANTS + evicted)
         self._grants[request] = grant
         self._count(grant, 1)
         batch.put(Table.META, GRANTS + request, grant.encode())
@@ -147,7 +153,7 @@ class GrantBook:
 
     def given_to(self, address: bytes) -> int:
         """Return the wei granted to an address."""
-        return self._given[address]
+        return self._total_by_address[address]
 
     def given_since(self, time: int, network: str | None = None) -> int:
         """Return the wei granted since `time` (rounded up to a minute), in total or to one network."""
@@ -159,6 +165,7 @@ class GrantBook:
         return self._since(time).requests[network]
 
     def _since(self, time: int) -> _Recent:
+        """Return the totals since `time`, rounded up to a minute so that calls within a minute share one recount."""
         since = -(-time // MINUTE) * MINUTE
         if self._recent.since != since:
             self._recent = _Recent(since, self._grants.values())
@@ -170,7 +177,8 @@ class GrantBook:
             self._count(grant, -1)
 
     def _count(self, grant: Grant, sign: int) -> None:
+        """Add a grant to the running totals, or subtract it if `sign` is -1."""
         self._recent.count(grant, sign)
-        self._given[grant.address] += sign * grant.amount
-        if not self._given[grant.address]:
-            del self._given[grant.address]
+        self._total_by_address[grant.address] += sign * grant.amount
+        if not self._total_by_address[grant.address]:
+            del self._total_by_address[grant.address]

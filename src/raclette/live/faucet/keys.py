@@ -1,4 +1,8 @@
-"""The faucet's key file: 64 hex digits, or a keystore with a passphrase file; private as `files.exposure` defines."""
+"""Loading of the private key of the faucet, the operator's account that funds new users.
+
+The key file holds 64 hex digits, or an encrypted keystore whose passphrase is in a second file. A file is refused if
+its permissions expose it to other users (`system.files.exposure`).
+"""
 
 import os
 from pathlib import Path
@@ -16,7 +20,7 @@ _FILE_BYTES_MAX = 64 * 1024
 
 def load_account_key(path: Path, passphrase_file: Path | None = None) -> AccountKey:
     """Load the key in `path`. Raises ConfigError, which quotes nothing of the file."""
-    # Only a node with a faucet reads keystores.
+    # Imported here so that a node without a faucet does not load the keystore code.
     from raclette.primitives.key_import import read_key
     from raclette.primitives.keystore import WrongPassphrase
 
@@ -29,6 +33,7 @@ def load_account_key(path: Path, passphrase_file: Path | None = None) -> Account
     try:
         return read_key(text, passphrase)
     except TextError as error:
+        # Add the key file's path, unless the error already names a file, such as the passphrase file.
         raise error if error.file else error.within(str(path)) from None
     except ConfigError:
         raise
@@ -50,14 +55,15 @@ def load_or_create_account_key(path: Path) -> AccountKey:
 
 
 def _read_private(path: Path) -> str:
+    """Return a secret file's text. Raises ConfigError if it is unreadable or has unsafe permissions."""
     try:
         with path.open("rb") as file:
-            unsafe = exposure(path, os.fstat(file.fileno()))
+            permission_problem = exposure(path, os.fstat(file.fileno()))
             data = file.read(_FILE_BYTES_MAX)
     except OSError as error:
         raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None
-    if unsafe:
-        raise ConfigError(f"{path}: {unsafe}")
+    if permission_problem:
+        raise ConfigError(f"{path}: {permission_problem}")
     try:
         return decode(data)
     except TextError as error:

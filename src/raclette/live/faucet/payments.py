@@ -1,4 +1,7 @@
-"""Signing of a faucet's payments: the interface, and the signer for ledgers with accounts."""
+"""Signing of a faucet's payments: the interface, and the signer for ledgers with accounts.
+
+The faucet funds new users from the operator's account. coin_payments.py has the signer for unspent outputs (UTXOs).
+"""
 
 from collections.abc import Iterable
 from typing import Protocol
@@ -13,8 +16,9 @@ from raclette.primitives.keys import AccountKey
 
 
 class Payer(Protocol):
-    """Signer of one account's payments. `overtaken` are the refusals that mean its nonce or coin is spent."""
+    """Signer of one account's payments."""
 
+    # The values of `Refused.reason` which mean that a submitted payment's nonce or coin is already spent.
     overtaken: frozenset[str]
 
     def fee(self) -> int:
@@ -25,7 +29,10 @@ class Payer(Protocol):
 
 
 class AccountPayer:
-    """A `Payer` for an account with a nonce."""
+    """A `Payer` for an account with a nonce.
+
+    It offers `lasting_fee` per gas: the base fee as it would be after several more full blocks.
+    """
 
     overtaken = frozenset({"nonce-too-low"})
 
@@ -44,7 +51,10 @@ class AccountPayer:
 
 
 def make_payer(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
-    """Return the `Payer` for the chain's ledger. Raises ConfigError if it has no payments."""
+    """Return the `Payer` for the chain's ledger. Raises ConfigError if it has no payments.
+
+    `paid` are the signed transactions from before a restart, some of which may still be pending.
+    """
     match traits_of(view.ledger.name).model:
         case "accounts":
             return AccountPayer(view, key)
@@ -52,5 +62,5 @@ def make_payer(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
             from raclette.live.faucet.coin_payments import CoinPayer  # loads the ledger `coins`
 
             return CoinPayer(view, key, paid)
-    able = ledgers_with(lambda traits: traits.has_payments)
-    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: {able}")
+    supported = ledgers_with(lambda traits: traits.has_payments)
+    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: {supported}")
