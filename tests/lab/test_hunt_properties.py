@@ -63,8 +63,8 @@ def test_pool_full_of_gaps_requests_the_missing_nonces() -> None:
     ],
 )
 def test_first_runs_of_a_tactic_find_the_bug(mutant: str, tactic: str) -> None:
-    # `routines` divides its seeds among many routines, and few of them lack links.
-    search(catches(mutant), drawn("pbft", range(40 if mutant == "R92" else 20), [tactic]))
+    # `routines` divides its seeds among ten routines, so 50 seeds have five runs that lack links.
+    search(catches(mutant), drawn("pbft", range(50 if mutant == "R92" else 20), [tactic]))
 
 
 @pytest.mark.slow

@@ -24,6 +24,7 @@ from raclette.ledgers.poll.secret.records import Voter
 from raclette.node.consensus import block_batching
 from raclette.node.consensus.block_batching import BlockBatching
 from raclette.node.peers.gossip_handler import GossipHandler
+from raclette.node.pool.early_transactions import EarlyTransactions
 from raclette.node.pool.promised_transactions import PromisedTransactions
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.primitives.errors import Refused
@@ -194,12 +195,13 @@ MUTANTS = (
         "liveness",
         Swap(GossipHandler, "publish", _publish_only_own),
     ),
-    _bug(
+    mutant(
         "Q11",
-        "a node never requests a transaction again for which its mempool had no room",
-        _EDIT,
-        "liveness",
-        Swap(GossipHandler, "lacks", do_nothing),
+        ON_COMMITTEE,
+        "a node neither keeps nor requests again a transaction for which its mempool had no room",
+        source=_EDIT,
+        invariants=("liveness",),
+        swaps=(Swap(GossipHandler, "lacks", do_nothing), Swap(EarlyTransactions, "keep", do_nothing)),
     ),
     _bug(
         "Q12",
