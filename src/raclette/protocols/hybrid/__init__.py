@@ -1,4 +1,8 @@
-"""Hybrid consensus: proof of work elects a committee, the committee orders. See spec/hybrid.md."""
+"""Hybrid consensus: proof of work elects a committee, the committee orders. See spec/hybrid.md.
+
+A slow proof-of-work chain, the *snail chain*, elects a committee for each *day* (a term of office, not 24 hours). The
+committee orders transactions with an *inner* BFT protocol. `DECLARATION` describes all this to the node and its tools.
+"""
 
 from raclette.protocols.declaration import Declaration, proposer_in_extra_data
 from raclette.protocols.hybrid.claim import CLAIM, fit_committee
@@ -7,6 +11,7 @@ from raclette.protocols.hybrid.engine import HybridEngine, make_engine
 from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
 from raclette.protocols.hybrid.report import read_rotation
 
+# Parameters that make days short, for the conformance tests (`exam`).
 _QUICK = {"committee_size": 5, "stable_depth": 2, "difficulty_rule": "fixed", "block_interval_s": 1}
 
 DECLARATION = Declaration(
@@ -20,8 +25,10 @@ DECLARATION = Declaration(
     proposer=proposer_in_extra_data,
     rotation=read_rotation,
     day=day_of,
+    # `state` is the engine's status, which has the signature threshold of the current day.
     votes_needed=lambda state, header: state["threshold"] if day_of(header) == state["day"] else 0,
     exam=[{"inner": DEFAULT_INNER, **_QUICK}, {"inner": "simplex", "fruits": 3, **_QUICK}],
+    # Small parameters for the state-space search of `raclette lab explore`.
     explore={
         "inner": DEFAULT_INNER,
         "committee_size": 4,

@@ -1,4 +1,9 @@
-"""The Byzantine faults that hybrid consensus tolerates: a bound on the chance that work elects a bad committee."""
+"""The Byzantine faults that hybrid consensus tolerates: a bound on the chance that work elects a bad committee.
+
+Proof-of-work miners get the *seats* (votes) of a committee by their latest blocks or, optionally, their *fruits*
+(easier proofs of work). `CLAIM` tells the simulator whether a scenario's *liars* (Byzantine nodes) are few enough for
+the protocol's guarantees to hold. See spec/hybrid.md.
+"""
 
 from collections.abc import Collection, Sequence
 from fractions import Fraction
@@ -15,19 +20,22 @@ CHANCE = 1e-3
 def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
     """Check the first committee, which genesis names, and the chance of a bad one among those that work elects.
 
+    `liars` are node indexes, and `power` is the hash power by index (empty: equal among the `voters` validators).
+    Returns why the liars are not tolerated, or an empty string if they are.
+
     Seats are counted as independent draws. Where they go to blocks, miners that withhold theirs take at most
     share / (1 - share) of them (Pass and Shi 2017, FruitChains, section 1: quality of Nakamoto's chain); where they go
     to fruits, a miner that hoards those of a window takes at most share + share (1 - share) / 10 (see `fruits`).
     """
-    said = Parameters.written_out(parameters)
-    seats, fruits = said["committee_size"], said.get("fruits", 0)
-    found = check_third(liars, voters, power, parameters)
-    if found or not liars:
-        return found
-    shares = power or (1,) * voters
-    share = sum(shares[node] for node in liars if node < len(shares)) / max(1, sum(shares))
-    taken = share + share * (1 - share) / 10 if fruits else share / max(share, 1 - share)
-    chance = by_lot(Fraction(taken), seats, (seats - 1) // 3 + 1)
+    genesis_values = Parameters.written_out(parameters)
+    seats, fruits = genesis_values["committee_size"], genesis_values.get("fruits", 0)
+    violation = check_third(liars, voters, power, parameters)
+    if violation or not liars:
+        return violation
+    hash_powers = power or (1,) * voters
+    share = sum(hash_powers[node] for node in liars if node < len(hash_powers)) / max(1, sum(hash_powers))
+    seat_share = share + share * (1 - share) / 10 if fruits else share / max(share, 1 - share)
+    chance = by_lot(Fraction(seat_share), seats, (seats - 1) // 3 + 1)
     if chance <= CHANCE:
         return ""
     return (

@@ -1,7 +1,11 @@
 """Wire encoding of hybrid messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
+A proof-of-work *snail chain* elects a committee for each *day* (term of office), which orders the blocks of the *log*
+with an *inner* BFT engine. An *election* is the hash of the electing snail block. `messages` describes each message.
+Decoding verifies no signatures: it lists them as `Claim`s (author, digest, signature) for the node to verify.
+
 Decoding is not pure here: an inner engine's message needs that day's committee, so the codec asks `inner` for the
-running engine. Messages of other days stay undecoded and have no effect.
+running engine. Inner messages of other days stay undecoded. HYB-n are rules of spec/hybrid.md.
 """
 
 from collections.abc import Callable
@@ -46,14 +50,15 @@ from raclette.protocols.hybrid.snail import ANSWER_BLOCKS_MAX, ANSWER_BYTES_MAX
 from raclette.protocols.wire import expect, frame, read, u64
 
 (DAILY, SIGNED, LOGGED, UNPROVEN, SNAIL_BLOCK, SNAIL_QUESTION, SNAIL_BLOCKS, COMPLAINT, FRUIT) = range(1, 10)
+# The limits below add a few bytes to each item and list for RLP prefixes and small fields.
 HEADER_BYTES_MAX = 1_024
-# A signature with its author, and what it is about.
+# Largest single signed statement: its content, author and signature.
 STATEMENT_BYTES_MAX = 256
 PROOF_BYTES_MAX = VALIDATORS_MAX * (NODE_ID_BYTES + SIGNATURE_BYTES + 8) + 128
 SNAIL_BLOCK_BYTES_MAX = (
     HEADER_BYTES_MAX + PROOF_BYTES_MAX + COMPLAINTS_MAX * STATEMENT_BYTES_MAX + FRUITS_MAX * (FRUIT_BYTES_MAX + 8)
 )
-# A locator: 32 steps of doubled stride reach below any chain.
+# Most hashes in a locator, which samples the requester's branch. Their distances double, so this covers any chain.
 LOCATOR_MAX = 64
 # The largest message of an inner engine: a NEW-VIEW of 128 replicas, each with a certificate.
 DAILY_BYTES_MAX = 4 * 1024 * 1024
@@ -74,7 +79,7 @@ class Codec:
         self._chain_id = chain_id
         self._seats = seats
         self._inner = inner
-        # HYB-50: the largest payload of each kind.
+        # Kind -> (largest payload in bytes, decoder) (HYB-50).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
             DAILY: (DAILY_BYTES_MAX, self._daily),
             SIGNED: (STATEMENT_BYTES_MAX, self._signed),
@@ -162,9 +167,10 @@ class Codec:
     def _snail_block(self, items: list[Item]) -> SnailBlock:
         (data,) = expect(items, 1)
         block = Block.decode(as_bytes(data))
-        return SnailBlock(block, self._proof_of(block))
+        return SnailBlock(block, self._signatures_in(block))
 
-    def _proof_of(self, block: Block) -> tuple[Claim, ...]:
+    def _signatures_in(self, block: Block) -> tuple[Claim, ...]:
+        """Return the signatures in a snail block's body, whose records are in its `transactions` field."""
         body = decode_records(self._chain_id, block.transactions)
         if body.proof is not None and len(body.proof.signers) > self._seats:
             raise DecodeError("snail-records", f"{len(body.proof.signers)} signers of {self._seats} seats")
@@ -179,14 +185,14 @@ class Codec:
         return SnailQuestion(tuple(as_bytes(item, 32) for item in locator), as_bytes(target, 32) if wanted else b"")
 
     def _snail_blocks(self, items: list[Item]) -> SnailBlocks:
-        listed, flag_item = expect(items, 2)
-        encoded = as_list(listed)
-        flag = bytes_to_int(flag_item, size_max=1)
-        if len(encoded) > ANSWER_BLOCKS_MAX or flag > 1:
-            raise DecodeError("snail-blocks", f"{len(encoded)} blocks, at most {ANSWER_BLOCKS_MAX}; flag {flag}")
+        blocks_item, more_item = expect(items, 2)
+        encoded = as_list(blocks_item)
+        more = bytes_to_int(more_item, size_max=1)
+        if len(encoded) > ANSWER_BLOCKS_MAX or more > 1:
+            raise DecodeError("snail-blocks", f"{len(encoded)} blocks, at most {ANSWER_BLOCKS_MAX}; flag {more}")
         blocks = tuple(Block.decode(as_bytes(item)) for item in encoded)
-        proof = tuple(claim for block in blocks for claim in self._proof_of(block))
-        return SnailBlocks(blocks, bool(flag), proof)
+        signatures = tuple(claim for block in blocks for claim in self._signatures_in(block))
+        return SnailBlocks(blocks, bool(more), signatures)
 
     def _complaint(self, items: list[Item]) -> Complaint:
         election_item, author, signature = expect(items, 3)

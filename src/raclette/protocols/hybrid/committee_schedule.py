@@ -1,16 +1,19 @@
 """Schedule of hybrid committees, derived only from the blocks of the snail chain.
 
-A day is the term of one committee (spec/hybrid.md):
+The *snail chain* is a slow proof-of-work chain. It elects the committees that order the *log*, the chain with the
+transactions. A *seat* is one vote, and a miner may have several. HYB-n are rules of spec/hybrid.md.
+
+A *day* is the term of one committee:
 
 - A day is *elected* by each snail block at a multiple of `election_interval`; without that, `committee_size` blocks
   after the last election or when a third of the newest committee has complained. The seats go to the miners of the last
-  `committee_size` blocks (or fruits). HYB-10, HYB-12, HYB-19
+  `committee_size` blocks, or of recent fruits (easier proofs of work). HYB-10, HYB-12, HYB-19
 - The previous committee *ends* its day with a block that names the election. The snail chain records that block with
   the signatures of a third of its seats. HYB-13
 - Without such a record in time, the day is *closed by force* after its highest recorded block. HYB-14
 
-The paper's stop transactions would need support in every ledger, and a sliding window of seats would make every block a
-hand-over. A `Schedule` is the state after one snail block; branches share their common past days.
+The stop transactions of Pass and Shi's paper would need support in every ledger, and a sliding window of seats would
+make every block a hand-over. A `Schedule` is the state after one snail block; branches share their common past days.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -35,7 +38,7 @@ class Day:
         for node_id in seats:
             self.weights[node_id] = self.weights.get(node_id, 0) + 1
         self.members = tuple(self.weights)
-        # HYB-20: the paper's th, which exceeds the seats that may be Byzantine.
+        # HYB-20: the seats whose signatures prove a block. A third, rounded up, is more than may be Byzantine.
         self.threshold = (len(seats) + 2) // 3
 
     def weigh(self, nodes: Iterable[bytes]) -> int:
@@ -61,7 +64,7 @@ class Entry(NamedTuple):
 
 
 class End(NamedTuple):
-    """End of a day: its last log block and the snail block `at` that settled it. `forced` if it was not signed."""
+    """End of a day: its last log block, whether it was closed by force, and the snail height `at` which it ended."""
 
     day: int
     number: int
@@ -71,7 +74,7 @@ class End(NamedTuple):
 
 
 class StoredLinks(NamedTuple):
-    """Names of an archived `Past` and of the two that it links to, and the function that loads one by its name."""
+    """Archive keys of a `Past` (`name`) and of the two that it links to, and the function that loads one by key."""
 
     name: bytes
     before: bytes
@@ -93,8 +96,10 @@ class Past:
         self.same_since: int = day.number
         if before is not None and (before.end.number, before.end.block_hash) == (end.number, end.block_hash):
             self.same_since = before.same_since
+        # Set once this day is archived; it then replaces `_before` and `_jump`.
         self.stored: StoredLinks | None = None
         self._before = self._jump = before
+        # If the two jumps from `before` are equally long, this one spans both. Otherwise it leads to `before`.
         near = before.jump if before is not None else None
         far = near.jump if near is not None else None
         if before is not None and near is not None and far is not None:
@@ -119,20 +124,16 @@ class Past:
 
 
 class Schedule(NamedTuple):
-    """Committee schedule after snail block `number`.
-
-    `entry` and `entry_before` are the highest records of the newest day and the one before it. The newest day's length
-    counts from block `since`.
-    """
+    """Committee schedule after snail block `number`."""
 
     number: int
-    day: Day
-    before: Day | None
-    entry: Entry | None
-    entry_before: Entry | None
-    complaints: frozenset[bytes]
-    since: int
-    past: Past | None
+    day: Day  # the newest elected day
+    before: Day | None  # the day before it; None once that has ended
+    entry: Entry | None  # the highest recorded entry of `day`
+    entry_before: Entry | None  # the highest recorded entry of `before`
+    complaints: frozenset[bytes]  # the members of `day` who have complained that it orders nothing
+    since: int  # the snail height from which the length of `day` counts
+    past: Past | None  # the ended days, newest first
 
     def days(self) -> Iterator[Day]:
         """Yield all days, newest first."""
@@ -192,16 +193,17 @@ class Rules:
 
     def __init__(self, parameters: Parameters, genesis_hash: bytes) -> None:
         """Read the rules from the parameters. `genesis_hash` is that of the log."""
+        # In snail blocks. `length` is also the number of seats; `patience` is the grace period of `cut` and `close`.
         self.length = parameters.committee_size
         self.interval = parameters.election_interval
         self.stable = parameters.stable_depth
         self.patience = parameters.patience
         self._genesis_hash = genesis_hash
-        self._first = parameters.node_ids
+        self._genesis_seats = parameters.node_ids
 
     def first(self, snail_genesis: bytes) -> Schedule:
         """Return the initial schedule: day 1 belongs to the genesis validators, one seat each (HYB-11)."""
-        return Schedule(0, Day(1, 0, snail_genesis, self._first), None, None, None, frozenset(), 0, None)
+        return Schedule(0, Day(1, 0, snail_genesis, self._genesis_seats), None, None, None, frozenset(), 0, None)
 
     def cut(self, day: Day) -> int:
         """Return the snail height from which the previous committee stops signing and only records count (HYB-15)."""
@@ -250,17 +252,17 @@ class Rules:
 
     # --- parts of `step` ------------------------------------------------------------------------------------------
 
-    def _record(self, after: Schedule, said: Said) -> Schedule:
-        entry = said.entry
+    def _record(self, after: Schedule, records: Said) -> Schedule:
+        entry = records.entry
         if entry is None:
             return after
-        self.check_entry(after, entry, said.signers)
+        self.check_entry(after, entry, records.signers)
         if entry.day == after.day.number:
             return after._replace(entry=entry)
         return after._replace(entry_before=entry)
 
-    def _complain(self, after: Schedule, said: Said) -> Schedule:
-        for election, node_id in said.complaints:
+    def _complain(self, after: Schedule, records: Said) -> Schedule:
+        for election, node_id in records.complaints:
             self.check_complaint(after, election, node_id)
             after = after._replace(complaints=after.complaints | {node_id})
         return after
@@ -271,17 +273,17 @@ class Rules:
         if before is None:
             return after
         if entry is not None and entry.ends:
-            end, since = End(before.number, entry.number, entry.block_hash, False, after.number), after.since
+            end, since = End(before.number, entry.number, entry.block_hash, forced=False, at=after.number), after.since
         elif after.number >= self.close(after.day):
-            number, block_hash = self._base(after)
-            end = End(before.number, number, block_hash, True, after.number)
-            # The new committee cannot begin before this is stable, and its day is as long as any.
+            number, block_hash = self._last_recorded(after)
+            end = End(before.number, number, block_hash, forced=True, at=after.number)
+            # The new committee cannot begin before this closing is stable, so its day's length counts from then.
             since = after.number + self.stable
         else:
             return after
         return after._replace(before=None, entry_before=None, since=since, past=Past(before, end, after.past))
 
-    def _base(self, after: Schedule) -> tuple[int, bytes]:
+    def _last_recorded(self, after: Schedule) -> tuple[int, bytes]:
         """Return number and hash of the last log block that the snail chain has recorded."""
         if after.entry_before is not None:
             return after.entry_before.number, after.entry_before.block_hash
@@ -298,11 +300,12 @@ class Rules:
         return deposed or after.number - after.since >= self.length
 
     def _elect(self, after: Schedule, snail_hash: bytes, seats: Callable[[], tuple[bytes, ...]]) -> Schedule:
+        """Add a new day if an election is due and the chain has enough blocks or fruits for its seats (HYB-10)."""
         if after.before is not None or not self._is_due(after):
             return after  # HYB-16: one hand-over at a time
         elected = seats()
         if len(elected) < (self.length if self.interval else min(self.length, len(after.day.seats))):
-            return after  # few seats would be easy to own
+            return after  # an attacker could easily capture so small a committee
         return Schedule(
             number=after.number,
             day=Day(after.day.number + 1, after.number, snail_hash, elected),
@@ -316,7 +319,7 @@ class Rules:
 
 
 def in_charge(schedule: Schedule, final: tuple[int, bytes], marked: Day) -> Day | None:
-    """Return the day that orders the block after `final` (number, hash), which hands over to `marked` (HYB-17).
+    """Return the day that orders the log block after `final` (number, hash), whose header names `marked` (HYB-17).
 
     Skips days that were closed at that block. Returns None if the day ended below it or on another block.
     """

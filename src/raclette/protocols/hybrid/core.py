@@ -1,4 +1,8 @@
-"""State shared by the parts of the hybrid engine, and the per-peer limit on answers."""
+"""State shared by the parts of the hybrid engine, and the per-peer limit on answers.
+
+The parts are the proof-of-work chain that elects committees (`snail`), the *inner* BFT engine that a committee runs
+(`day`), and the blocks that it orders (`log`). HYB-n are rules of spec/hybrid.md.
+"""
 
 from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse
@@ -7,9 +11,9 @@ from raclette.protocols import find_protocol
 from raclette.protocols.core import EngineCore
 from raclette.protocols.hybrid.parameters import Parameters
 
-# Answers to one peer within a second: pages of 64 KiB, or blocks.
+# Most requests of one peer that are answered within a second. An answer is a block, or a page of about 64 KiB.
 ANSWERS_MAX = 32
-# Peers whose answers are counted.
+# Most peers whose requests are counted; the least recently active one is forgotten first.
 PEERS_MAX = 1_024
 
 
@@ -23,11 +27,11 @@ class Core(EngineCore):
         self.inner = find_protocol(parameters.inner)
         timeout = self.inner.declared.leader_timeout
         assert timeout is not None, "an inner protocol declares its timeout"
-        # Without "_ms": the inner protocol has this parameter, and another that ends in "_cap_ms".
+        # Name of the inner protocol's leader timeout. Its parameters are this name plus "_ms" and plus "_cap_ms".
         self.inner_timeout = timeout[0].removesuffix("_ms")
         self.me = self.node_id
-        # peer -> (second, answers given in it).
-        self._answers: dict[bytes, tuple[int, int]] = {}
+        # Peer -> (the second of its last request, its requests in that second).
+        self._request_counts: dict[bytes, tuple[int, int]] = {}
 
     def accuse(self, peer: bytes | None, reason: str, evidence: bytes = b"") -> None:
         """Report misbehaviour of `peer`, unless it is None or this node."""
@@ -37,9 +41,9 @@ class Core(EngineCore):
     def may_answer(self, peer: bytes) -> bool:
         """Count a request and return whether the peer is within its rate limit (HYB-50)."""
         second = self.now // SECOND
-        before, given = self._answers.pop(peer, (second, 0))
-        given = given + 1 if before == second else 1
-        self._answers[peer] = (second, given)
-        if len(self._answers) > PEERS_MAX:
-            del self._answers[next(iter(self._answers))]
-        return given <= ANSWERS_MAX
+        last_second, count = self._request_counts.pop(peer, (second, 0))
+        count = count + 1 if last_second == second else 1
+        self._request_counts[peer] = (second, count)
+        if len(self._request_counts) > PEERS_MAX:
+            del self._request_counts[next(iter(self._request_counts))]
+        return count <= ANSWERS_MAX

@@ -1,8 +1,12 @@
 """Host of the inner BFT engine that a hybrid committee runs during its day (HYB-30 to HYB-38).
 
-The inner engine runs unchanged. It starts at the day's first block, signs in its own domain (`chain_id`) and has the
-members as validators. Its frame marks each block: the nonce is the ordering day, and `mix_hash` is the election of the
-day in charge of the next block.
+A *day* is the term of one committee. Its *election* is the block of the proof-of-work *snail chain* that chose the
+members, and is *stable* once it is `stable_depth` deep. The *log* is the chain that the committees order. HYB-n are
+rules of spec/hybrid.md.
+
+The inner engine runs unchanged. Its genesis is the day's *base*, the last log block before the day. It signs in its own
+domain (`chain_id`) and has the members as validators. It calls a *frame* (`engine.nesting`) to set and check each
+header's *mark*: the nonce is the ordering day, and `mix_hash` is the election of the day in charge of the next block.
 
 A block that names another election *ends* the day. Blocks that the inner engine needs on top of it to finalise it are
 not part of the log (HYB-33); the next committee builds on the end.
@@ -39,14 +43,15 @@ from raclette.protocols.hybrid.messages import wrap
 from raclette.protocols.hybrid.snail_chain import SnailChain
 
 DAY_BYTES = 8
+# Key prefix of the records (key-value pairs) that inner engines persist.
 RECORD = b"day/"
 # Bytes of an election's hash in the key of a record, and of the key's whole prefix.
 ELECTION_BYTES = 8
 PREFIX_BYTES = len(RECORD) + DAY_BYTES + ELECTION_BYTES
-# The hash of the last block that the inner engine made final, and its certificate: among the inner engine's records.
+# Key, among a day's records, of the hash and certificate of the last block that the inner engine finalised.
 CERTIFIED = b"certified"
 TIMER = "day/"
-# How much shallower a block may lie at a voter than at the proposer: it saw one block less.
+# Snail blocks by which two honest nodes' heads may differ: the tolerance in checks of an election's depth.
 LAG = 1
 
 
@@ -71,7 +76,7 @@ def prefix_of(day: int, election: bytes) -> bytes:
 
 
 def marked(snail: SnailChain, header: Header) -> Day | None:
-    """Return the day that `header` hands over to; None if that election is unknown (HYB-31)."""
+    """Return the day that `header` names for the next block; None if that election is unknown (HYB-31)."""
     return snail.elected_at(header.mix_hash if header.number else snail.genesis.hash)
 
 
@@ -82,13 +87,13 @@ def orderer(snail: SnailChain, header: Header) -> Day | None:
 
 
 class DayView:
-    """The chain as the inner engine sees it."""
+    """The log as the inner engine's `ChainView`: it begins at the day's base, and all ordered blocks count as final."""
 
     def __init__(self, run: "DayRun", chain: ChainView) -> None:
         self._run = run
         self._chain = chain
         self.chain_id = _domain(chain.chain_id, run.day)
-        # Of the last block that the inner engine made final: only it can read its own certificates.
+        # (hash, certificate) of the inner engine's last final block. The chain stores only the log's own proofs.
         self._certified: tuple[bytes, bytes] = (b"", b"")
 
     @property
@@ -154,7 +159,7 @@ class DayFrame:
 
     def __init__(self, day: Day, base: Header, snail: SnailChain, stable_depth: int, around: Frame) -> None:
         """Create the frame; `around` is the frame of the hybrid engine itself."""
-        self._around = around
+        self._outer_frame = around
         self._day = day
         self._base = base
         self._snail = snail
@@ -167,18 +172,18 @@ class DayFrame:
 
     def due(self) -> Day | None:
         """Return the next day if its election is stable here (HYB-32)."""
-        following = self._snail.schedule().find(self._day.number + 1)
-        if following is None:
+        next_day = self._snail.schedule().find(self._day.number + 1)
+        if next_day is None:
             return None
-        depth = self._snail.depth_of(following.snail_hash)
-        return following if depth is not None and depth >= self._stable else None
+        depth = self._snail.depth_of(next_day.snail_hash)
+        return next_day if depth is not None and depth >= self._stable else None
 
     def mark(self, parent: Header, now: int) -> Mark:
         """Return the next block's mark: this day's election, or the next once it is stable (HYB-31, HYB-32)."""
         if self.has_ended(parent):
             return Mark(parent.mix_hash, self._nonce)
-        following = self.due()
-        return Mark((following or self._day).snail_hash, self._nonce)
+        next_day = self.due()
+        return Mark((next_day or self._day).snail_hash, self._nonce)
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         """Check a header's marks (HYB-31 to HYB-33). Raises InvalidHeader, NotYet."""
@@ -194,12 +199,12 @@ class DayFrame:
 
     def _is_overdue(self) -> bool:
         """Return whether the next election is stable even at a proposer that lags (HYB-32)."""
-        following = self.due()
-        return following is not None and self._snail.head.number - following.elected > self._stable + LAG
+        next_day = self.due()
+        return next_day is not None and self._snail.head.number - next_day.elected > self._stable + LAG
 
     def worth(self, block: Block) -> bool:
         """Return whether a block is worth ordering; the day's end and later blocks may be empty."""
-        return block.header.mix_hash != self._day.snail_hash or self._around.worth(block)
+        return block.header.mix_hash != self._day.snail_hash or self._outer_frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
         """Return whether a block is needed to end the day, even without transactions (HYB-32)."""
@@ -210,12 +215,12 @@ def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -
     """Check that a snail block elects the next day and is `depth` deep (HYB-32). Raises NotYet, InvalidHeader."""
     if snail.header(snail_hash) is None:
         raise NotYet("header-mark", f"snail block {snail_hash.hex()[:16]} is not known here")
-    following = snail.elected_at(snail_hash)
-    if following is None or following.number != day.number + 1:
+    next_day = snail.elected_at(snail_hash)
+    if next_day is None or next_day.number != day.number + 1:
         raise InvalidHeader("header-mark", f"the block it names does not elect day {day.number + 1}")
-    found = snail.depth_of(snail_hash)
-    if found is None or found < depth:
-        raise NotYet("header-mark", f"the election of day {following.number} is not stable here")
+    actual_depth = snail.depth_of(snail_hash)
+    if actual_depth is None or actual_depth < depth:
+        raise NotYet("header-mark", f"the election of day {next_day.number} is not stable here")
 
 
 class DayRun:
@@ -240,23 +245,24 @@ class DayRun:
         self._records = dict(records)
         certified = self._records.get(CERTIFIED, b"")
         self.frame = DayFrame(day, base, snail, core.parameters.stable_depth, core.setup.frame)
-        self._prefix = f"{TIMER}{day.number}/"
+        self._timer_prefix = f"{TIMER}{day.number}/"
         self._view = DayView(self, core.chain)
         self._view.keep_certificate(certified[:HASH_BYTES], certified[HASH_BYTES:])
-        self.engine = self._make()
+        self.engine = self._make_engine()
 
-    def _make(self) -> Engine:
+    def _make_engine(self) -> Engine:
         parameters = self._core.parameters
-        unit = self._core.inner_timeout
+        timeout_name = self._core.inner_timeout
         return self._core.inner.make(
             self._core.setup._replace(
                 parameters={
                     "validators": ["0x" + node_id.hex() for node_id in self.day.members],
                     "weights": list(self.day.weights.values()),
-                    # HYB-30: few miners own many seats each of a large committee. (Older chains lead in a row.)
+                    # HYB-30: interleave the leaders, or an offline member would cost a timeout for each of its seats
+                    # (votes) in a row. Chains without an election interval keep consecutive turns.
                     "alternate": parameters.election_interval > 0,
-                    f"{unit}_ms": parameters.timeout_ms,
-                    f"{unit}_cap_ms": max(30_000, parameters.timeout_ms),
+                    f"{timeout_name}_ms": parameters.timeout_ms,
+                    f"{timeout_name}_cap_ms": max(30_000, parameters.timeout_ms),
                     "clock_drift_s": parameters.future_limit_s,
                 },
                 chain=self._view,
@@ -277,16 +283,16 @@ class DayRun:
     def feed(self, event: Event) -> None:
         """Pass an event to the inner engine and translate its effects."""
         for effect in self.engine.handle(event):
-            self._carry(effect)
+            self._translate_effect(effect)
 
     def timer(self, name: str) -> str | None:
         """Return the inner engine's name for a timer; None if it belongs to another day."""
-        return name[len(self._prefix) :] if name.startswith(self._prefix) else None
+        return name[len(self._timer_prefix) :] if name.startswith(self._timer_prefix) else None
 
     def _key(self, key: bytes) -> bytes:
         return records_of(self.day) + key
 
-    def _carry(self, effect: Effect) -> None:
+    def _translate_effect(self, effect: Effect) -> None:
         core = self._core
         match effect:
             case Persist(key, value):
@@ -300,9 +306,9 @@ class DayRun:
             case Send(peer, message):
                 core.emit(Send(peer, wrap(self.day, self.engine.encode(message), message)))
             case SetTimer(name, delay):
-                core.emit(SetTimer(self._prefix + name, delay))
+                core.emit(SetTimer(self._timer_prefix + name, delay))
             case CancelTimer(name):
-                core.emit(CancelTimer(self._prefix + name))
+                core.emit(CancelTimer(self._timer_prefix + name))
             case Finalize(block_hash, certificate):
                 self._finalize(block_hash, certificate)
             case Accuse(peer, reason, evidence) if evidence:
@@ -318,11 +324,11 @@ class DayRun:
             return
         self._view.keep_certificate(block_hash, certificate)
         # HYB-37: a restarted engine of the same day resumes from here.
-        self._carry(Persist(CERTIFIED, block_hash + certificate))
+        self._translate_effect(Persist(CERTIFIED, block_hash + certificate))
         self._decided(header)
 
 
 def _domain(chain_id: int, day: Day) -> int:
     """Return the day's 63-bit signing domain, so that signatures cannot be replayed on another day (HYB-30)."""
-    text = b"raclette/hybrid/day" + chain_id.to_bytes(8, "big") + nonce_of(day.number) + day.snail_hash
-    return int.from_bytes(blake2b(text, digest_size=8).digest(), "big") >> 1
+    preimage = b"raclette/hybrid/day" + chain_id.to_bytes(8, "big") + nonce_of(day.number) + day.snail_hash
+    return int.from_bytes(blake2b(preimage, digest_size=8).digest(), "big") >> 1

@@ -1,7 +1,8 @@
 """Staging of snail branches that fork far below the head, until they have more work than ours (HYB-9).
 
-Snail blocks are kept for ever (HYB-5), and old work may be cheap, so such branches are only checked and counted outside
-the tree. Pruning instead would break the proof-of-work engine, which refers to its blocks by hash.
+The *snail chain* is the hybrid protocol's proof-of-work chain, and the *tree* holds all its accepted blocks. They stay
+there (HYB-5), and old work may be cheap, so a deep branch is first only checked and weighed outside the tree. Evicting
+it later would break the proof-of-work engine, which refers to its blocks by hash. HYB-n are rules of spec/hybrid.md.
 
 A branch too long to buffer is downloaded twice, as in Bitcoin Core 24 (pull request 25717, "Implement anti-DoS headers
 sync"). The first pass sums the work and notes the last hash of each `BRANCH_BYTES_MAX` span; the second adds a span to
@@ -11,11 +12,11 @@ the tree if it ends as noted.
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 
-# Of one peer's branch: some 1,800 usual blocks, or fifty that are full of fruits and signatures.
+# Buffer for one peer's branch: about 1,800 typical blocks, or fifty full ones.
 BRANCH_BYTES_MAX = 1024 * 1024
-# Peers whose branches are learned at once: as many as a node has. The branch with the least work is evicted.
+# Most branches staged at once, one for each peer that a node can have. The branch with the least work is evicted.
 BRANCHES_MAX = 64
-# Headers kept of what was dropped: a header is judged by the two medians of eleven below it.
+# Headers that outlive their dropped blocks: checking the next header needs its ancestors' median timestamps.
 ANCESTORS_KEPT = 64
 
 
@@ -28,21 +29,23 @@ class Branch:
         """Start at the tree's block `fork`, which has this cumulative `work`."""
         self.fork = self.tip = fork
         self.fork_work = self.work = work
+        # The current span. `bytes` is its size; `headers` has its headers and those just below it, by hash.
         self.blocks: list[Block] = []
         self.headers: dict[bytes, Header] = {}
         self.bytes = 0
-        # First pass: the last hash of each span that was dropped. Second pass: of those still to come.
+        # First pass: the last hash of each dropped span, oldest first.
         self.noted: list[bytes] = []
+        # Second pass: the last hash of each span still to come, the next one last. Empty in the first pass.
         self.marks: list[bytes] = []
 
     def add(self, block: Block) -> None:
-        """Append the next block."""
+        """Append the next block. Drops a full span, unless it ends as the second pass expects."""
         self.blocks.append(block)
         self.tip = self.headers[block.hash] = block.header
         self.work += block.header.difficulty
         self.bytes += block_bytes(block)
         if self.bytes > BRANCH_BYTES_MAX and block.hash not in self.marks[-1:]:
-            # In a second pass: the peer has changed its branch since, and what it shows now is weighed like any other.
+            # If this was a second pass, the peer has changed its branch, and a new first pass begins.
             self.marks.clear()
             self.noted.append(block.hash)
             self._drop_blocks()
@@ -50,7 +53,8 @@ class Branch:
     def take(self, work: int) -> list[Block] | None:
         """Remove and return the blocks that may enter the tree, whose head has `work`.
 
-        Returns None if they were dropped: the second pass then begins, with `tip` back at the fork.
+        The list is empty until the branch is heavier or, in the second pass, a span is complete. Returns None if it is
+        heavier but spans were dropped: the second pass then begins, with `tip` back at the fork.
         """
         if self.marks:
             if self.marks[-1] != self.tip.hash:
@@ -79,26 +83,26 @@ class Branches:
     """At most one branch of each peer."""
 
     def __init__(self) -> None:
-        self._of: dict[bytes, Branch] = {}
+        self._by_peer: dict[bytes, Branch] = {}
 
     def __len__(self) -> int:
-        return len(self._of)
+        return len(self._by_peer)
 
     def get(self, peer: bytes) -> Branch | None:
         """Return this peer's branch, if any."""
-        return self._of.get(peer)
+        return self._by_peer.get(peer)
 
     def add(self, peer: bytes, block: Block, branch: Branch) -> Branch | None:
         """Append a block to `branch` and assign it to `peer`. Returns None if it was evicted for lack of room."""
         branch.add(block)
-        self._of[peer] = branch
-        if len(self._of) > BRANCHES_MAX:
-            del self._of[min(self._of, key=lambda peer: (self._of[peer].work, peer))]
-        return self._of.get(peer)
+        self._by_peer[peer] = branch
+        if len(self._by_peer) > BRANCHES_MAX:
+            del self._by_peer[min(self._by_peer, key=lambda peer: (self._by_peer[peer].work, peer))]
+        return self._by_peer.get(peer)
 
     def forget(self, peer: bytes) -> None:
         """Drop a peer's branch."""
-        self._of.pop(peer, None)
+        self._by_peer.pop(peer, None)
 
 
 def block_bytes(block: Block) -> int:

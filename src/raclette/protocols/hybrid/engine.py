@@ -1,11 +1,16 @@
 """Hybrid consensus engine: a proof-of-work snail chain elects committees, which order the log by BFT.
 
 Source: R. Pass and E. Shi, "Hybrid Consensus: Efficient Consensus in the Permissionless Model", DISC 2017 (ePrint
-2016/917), and TrueChain's reading of it (2018). The miners of recent stable snail blocks form the committee of a day.
-spec/hybrid.md numbers the rules, lists the deviations and shows why two committees never order the same block.
+2016/917), and TrueChain's reading of it (2018). spec/hybrid.md has the rules HYB-n and the safety argument.
 
-Each event goes to `Snail` (the `nakamoto` engine on its own chain), `DayRun` (the inner BFT engine, if this node has
-a seat) or `Log`. The engine then rechecks held blocks, switches committees and complains as needed.
+- The *log* is the chain with the transactions. Its *tip* is the last ordered block. A block is *final* once it has a
+  *proof*: signatures of a third of the committee's *seats* (votes, of which a miner may have several).
+- A *day* is the term of one committee. Its *election* is the snail block that gave the seats to recent miners. The day
+  *in charge* orders the next log block. A day that does not hand over in time is *closed by force*.
+- A *fruit* is an easier proof of work that competes for a seat. *Records* are the engine's persisted key-value pairs.
+
+Each event goes to `Snail` (the `nakamoto` engine on its own chain), `DayRun` (the *inner* BFT engine, if this node has
+a seat) or `Log`. The engine then rechecks buffered blocks and switches committees as needed.
 """
 
 from bisect import bisect_left
@@ -69,18 +74,20 @@ class HybridEngine(DecidingEngine):
         rules = Rules(parameters, setup.chain.genesis.hash)
         self.log = Log(self.core, rules)
         self.snail = Snail(self.core, rules, seal, self.log.proof_for)
+        # `Log` and `Snail` need each other, so the log gets its references after both exist.
         self.log.snail, self.log.news, self.log.has_grown = self.snail.chain, self.snail.renew, self.snail.has_grown
         seats = max(parameters.committee_size, len(parameters.node_ids))
         self.codec = Codec(setup.chain.chain_id, seats, self._running)
         super().__init__(self.codec)
         self.run: DayRun | None = None
-        # The day that is in charge, as far as we can tell.
+        # The last day known to be in charge.
         self.day: Day = self.snail.chain.schedule().day
-        # The day that orders the next block, and what it was last derived from.
-        self._next: Day | None = None
-        self._next_from: tuple[object, ...] = ()
+        # Cached result of `_find_next`, and the state of both chains for which it is valid.
+        self._next_day: Day | None = None
+        self._next_day_key: tuple[object, ...] = ()
+        # After `_start`, only the records of days whose inner engine is not running.
         self._records = {key: value for key, value in setup.records.items() if not key.startswith(ARCHIVE)}
-        # Inner engines get records of their own, and these must not stay in memory.
+        # Inner engines get their own day's records, so the setup need not keep all records in memory.
         self.core.setup = setup._replace(records={}, archive=None)
         self._handlers: dict[type, Handler] = {
             Signed: self.log.on_signed,
@@ -92,8 +99,9 @@ class HybridEngine(DecidingEngine):
             Complaint: IgnorePeer(self.snail.on_complaint),
             FreshFruit: self._on_fruit,
         }
-        # The log's tip at the last tick.
+        # Height of the log's tip at the last tick.
         self._tip_at_tick = 0
+        # When (ns) the current stall was noticed or last complained about; None without a stall.
         self._waiting_since: int | None = None
 
     # --- event handling -------------------------------------------------------------------------------------------
@@ -101,6 +109,7 @@ class HybridEngine(DecidingEngine):
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
         self.core.now = event.now
+        # Both chains use the same offset of the wall clock (`engine.contract.time_of_day`).
         self.snail.chain.ahead = getattr(self.core.chain, "ahead", 0)
         self.snail.archive.begin_event()
         tip = self.log.tip.hash
@@ -114,11 +123,11 @@ class HybridEngine(DecidingEngine):
                     self.log.show(peer, block, certificate)
                 else:
                     self.log.show_unproved(block)
-                    self._feed(event)
+                    self._feed_inner(event)
             case Sealed(_, header):
                 self.snail.sealed(header)
             case Pending():
-                self._feed(event)
+                self._feed_inner(event)
             case Started():
                 self._start()
             case _:
@@ -128,12 +137,12 @@ class HybridEngine(DecidingEngine):
         return self.core.take_effects()
 
     def _start(self) -> None:
-        """Restore the snail chain, then the log; the committee follows (HYB-51)."""
+        """Restore the snail chain, then the log; `_settle` then starts the inner engine (HYB-51)."""
         records = self._records
         self._records = {key: value for key, value in records.items() if key.startswith(day.RECORD)}
         self.snail.start([restore_block(key, records[key]) for key in records if key.startswith(snail.RECORD)])
-        own = {key[len(log.RECORD_SIGNED) :] for key in records if key.startswith(log.RECORD_SIGNED)}
-        self.log.restore([restore_block(key, records[key]) for key in records if key.startswith(log.RECORD)], own)
+        signed = {key[len(log.RECORD_SIGNED) :] for key in records if key.startswith(log.RECORD_SIGNED)}
+        self.log.restore([restore_block(key, records[key]) for key in records if key.startswith(log.RECORD)], signed)
         self.core.emit(SetTimer(TICK, repeat_interval(self.core.parameters.timeout_ms)))
 
     def _on_message(self, event: Received, peer: bytes, message: Message) -> None:
@@ -142,7 +151,7 @@ class HybridEngine(DecidingEngine):
             if message.inner is not None and run is not None and run.day.snail_hash == message.election:
                 run.feed(Received(event.now, peer, message.inner))
             elif self._is_sender_ahead(message):
-                self.snail.ask(peer, b"")
+                self.snail.ask(peer, target=b"")  # for all blocks up to its head
             return
         handler = self._handlers.get(type(message))
         if handler is not None:
@@ -174,24 +183,24 @@ class HybridEngine(DecidingEngine):
         elif self.run is not None and (inner := self.run.timer(name)) is not None:
             self.run.feed(TimerFired(self.core.now, inner))
 
-    def _feed(self, event: Event) -> None:
+    def _feed_inner(self, event: Event) -> None:
         if self.run is not None:
             self.run.feed(event)
 
-    # --- acting ---------------------------------------------------------------------------------------------------
+    # --- changes of day, and periodic work ------------------------------------------------------------------------
 
     def _settle(self, tip: bytes) -> None:
-        """Take blocks and switch days until nothing changes."""
+        """Recheck the log and switch days until neither chain moves. `tip` is the tip's hash before the event."""
         while True:
-            moved, self.snail.moved = self.snail.moved, False
-            advanced, tip = self.log.tip.hash != tip, self.log.tip.hash
-            if moved or advanced:
+            snail_moved, self.snail.moved = self.snail.moved, False
+            log_moved, tip = self.log.tip.hash != tip, self.log.tip.hash
+            if snail_moved or log_moved:
                 self.log.recheck()
-            changed = self._change_day()
-            if (moved or advanced) and not changed:
-                # HYB-32: it may be time to end the day, or a mark be judged that could not be before. HYB-36: the log
-                # may have gone past the inner engine.
-                self._feed(Pending(self.core.now))
+            started = self._change_day()
+            if (snail_moved or log_moved) and not started:
+                # Wake the inner engine. It may now be able to propose or accept the day's end (HYB-32), or the log may
+                # have overtaken it (HYB-36).
+                self._feed_inner(Pending(self.core.now))
             if not (self.snail.moved or self.log.tip.hash != tip):
                 return
 
@@ -213,7 +222,7 @@ class HybridEngine(DecidingEngine):
         self.run = DayRun(
             self.core,
             current,
-            self._base(current),
+            self._base_of_day(current),
             self.snail.chain,
             self._tip,
             partial(self.log.ordered, current),
@@ -225,14 +234,15 @@ class HybridEngine(DecidingEngine):
     def _find_next(self) -> Day | None:
         """Return the day that orders the next block, cached until the snail chain or the log changes."""
         snail, log = self.snail.chain, self.log
-        source = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)
-        if source != self._next_from:
-            self._next_from = source
-            self._next = self._day_of_tip() if log.ends_unproved else log.next_day(log.tip)
-        return self._next
+        cache_key = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)
+        if cache_key != self._next_day_key:
+            self._next_day_key = cache_key
+            # HYB-34: the next day begins only when this day's last block is proved.
+            self._next_day = self._day_of_tip() if log.ends_unproved else log.next_day(log.tip)
+        return self._next_day
 
-    def _base(self, current: Day) -> Header:
-        """Return the block that the day starts on."""
+    def _base_of_day(self, current: Day) -> Header:
+        """Return the last log block before this day's first."""
         header = self.log.tip
         while day_of(header) == current.number:
             parent = self.core.chain.header(header.parent_hash)
@@ -246,9 +256,10 @@ class HybridEngine(DecidingEngine):
 
         A day closed by force may return on another snail branch; without its records a member would equivocate.
         """
-        going_on = marked(self.snail.chain, self.log.final)
-        if going_on is not None:
-            for key in [key for key in self._records if key < day.RECORD + nonce_of(going_on.number)]:
+        first_needed = marked(self.snail.chain, self.log.final)
+        if first_needed is not None:
+            # Keys sort by day, since the day's number follows the prefix in big-endian form.
+            for key in [key for key in self._records if key < day.RECORD + nonce_of(first_needed.number)]:
                 del self._records[key]
                 self.core.emit(Persist(key, None))
 
@@ -256,8 +267,8 @@ class HybridEngine(DecidingEngine):
         """Remove and return this day's records from before a restart or pause (HYB-51)."""
         self._forget_days()
         prefix = records_of(current)
-        found = [key for key in self._records if key.startswith(prefix)]
-        return {key[len(prefix) :]: self._records.pop(key) for key in found}
+        keys = [key for key in self._records if key.startswith(prefix)]
+        return {key[len(prefix) :]: self._records.pop(key) for key in keys}
 
     def _tick(self) -> None:
         """Retransmit what may have been lost (HYB-26), and complain about a stall (HYB-12)."""
@@ -267,8 +278,8 @@ class HybridEngine(DecidingEngine):
         self.log.ask_again()
         self._prune_snail_chain()
         stalled, self._tip_at_tick = self._tip_at_tick == tip, tip
-        heard = not self.core.parameters.election_interval  # HYB-19
-        if heard and run is not None and stalled and self.core.chain.has_pending(self.log.tip):
+        may_complain = not self.core.parameters.election_interval  # HYB-19
+        if may_complain and run is not None and stalled and self.core.chain.has_pending(self.log.tip):
             self._complain(run.day)
         else:
             self._waiting_since = None
@@ -278,10 +289,10 @@ class HybridEngine(DecidingEngine):
         chain, snail, parameters = self.core.chain, self.snail.chain, self.core.parameters
         oldest = chain.canonical(chain.kept.header) if isinstance(chain, ChainReads) else None
         # A header names the election of its own day or of the next.
-        named = snail.elected_at(oldest.mix_hash) if oldest is not None and oldest.number else None
-        before = snail.elected_before(named) if named is not None else None
-        if before is not None:
-            snail.prune(min(before.elected, snail.head.number - parameters.stable_depth - parameters.patience))
+        named_day = snail.elected_at(oldest.mix_hash) if oldest is not None and oldest.number else None
+        previous_day = snail.elected_before(named_day) if named_day is not None else None
+        if previous_day is not None:
+            snail.prune(min(previous_day.elected, snail.head.number - parameters.stable_depth - parameters.patience))
 
     def _day_of_tip(self) -> Day:
         return self.snail.chain.schedule().find(day_of(self.log.tip)) or self.day
@@ -320,6 +331,7 @@ class HybridEngine(DecidingEngine):
 
         An inner engine's evidence can be checked only while its day runs here.
         """
+        # An inner engine's evidence is wrapped in two items; that of conflicting log signatures has five.
         if len(rlp.decode_list(evidence)) != 2:
             return check_evidence(self.core.chain.chain_id, evidence)
         election, inner = decode_inner(evidence)
@@ -330,7 +342,7 @@ class HybridEngine(DecidingEngine):
 
     @property
     def promise_reader(self) -> PromiseReader:
-        """The reader of a member's promises. The node needs it before any inner engine runs."""
+        """The reader of the votes in records and messages, for the node's self-checks. Needs no running day."""
         inner = import_module(f"{self.core.inner.module.__name__}.promise_reader")
         return member_reader(inner.READER, self.core.chain)
 
@@ -349,7 +361,10 @@ class HybridEngine(DecidingEngine):
         self.snail.chain.check_archive()
 
     def certifies_rival(self, header: Header, certificate: bytes, own: Header) -> bool:
-        """Return whether a committee that had not retired below `own` has proved the block."""
+        """Return whether `certificate` proves a rival of our final block `own`.
+
+        The signers must be the committee of the day of `own`'s parent, or a later one.
+        """
         proof, parent = decode_proof(certificate), self.core.chain.header(own.parent_hash)
         return parent is not None and proof.entry.day >= day_of(parent) and self.log.is_by_committee(proof)
 

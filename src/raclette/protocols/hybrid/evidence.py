@@ -1,4 +1,10 @@
-"""Hybrid equivocation evidence: two log entries for one position (five RLP items), or an inner engine's (two)."""
+"""Encoding and checking of evidence that a member of a hybrid committee has equivocated.
+
+A *day* is the term of one committee, and its *election* is the hash of the proof-of-work block that chose it. An
+*entry* is what a member signs for a block that the committee has ordered. Evidence is either two different entries for
+one day, election and height (five RLP items), or wraps evidence from the *inner* BFT engine that the committee runs
+(two items). HYB-n are rules of spec/hybrid.md.
+"""
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
@@ -20,17 +26,17 @@ def encode_evidence(first: Signed, second: Signed) -> bytes:
 def check_evidence(chain_id: int, evidence: bytes) -> tuple[Claim, Claim]:
     """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown.
 
-    Whether the signer had a seat is not checked.
+    The caller must verify the signatures. Whether the signer was a committee member is not checked.
     """
-    signer_item, *said = rlp.decode_list(evidence, 5)
+    signer_item, *entries_and_signatures = rlp.decode_list(evidence, 5)
     signer = as_bytes(signer_item, NODE_ID_BYTES)
-    entries = [decode_entry(as_list(item)) for item in said[::2]]
-    places = [(entry.day, entry.election, entry.number) for entry in entries]
-    if places[0] != places[1] or entries[0] == entries[1]:
+    entries = [decode_entry(as_list(item)) for item in entries_and_signatures[::2]]
+    positions = [(entry.day, entry.election, entry.number) for entry in entries]
+    if positions[0] != positions[1] or entries[0] == entries[1]:
         raise DecodeError("evidence", "two entries for two places, or twice the same, contradict nothing")
     first, second = (
         Claim(signer, entry_digest(chain_id, entry), as_bytes(signature, SIGNATURE_BYTES))
-        for entry, signature in zip(entries, said[1::2], strict=True)
+        for entry, signature in zip(entries, entries_and_signatures[1::2], strict=True)
     )
     return first, second
 

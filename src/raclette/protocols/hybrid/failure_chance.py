@@ -1,6 +1,12 @@
 """Failure chance of a hybrid chain: one term for each assumption of the safety argument in spec/hybrid.md.
 
-Each term is for the best strategy known; none is proved to be the best possible.
+The proof-of-work *snail chain* gives the *seats* (votes) of each committee to recent miners, by their blocks or
+*fruits* (easier proofs of work). Committees order the *log*, each for one *day*. A day that does not hand over is *cut*
+(its members stop signing), and `patience` snail blocks later *closed* at the last log block whose *proof* (the members'
+signatures) the snail chain has *recorded*. HYB-n and NAK-n are rules of spec/hybrid.md and spec/nakamoto.md.
+
+`share` is the attacker's fraction of the hash power. Each term is for the best strategy known; none is proved to be the
+best possible.
 """
 
 from fractions import Fraction
@@ -15,7 +21,7 @@ YEAR_S = 365 * 86_400
 DELAY_S = 0.1
 # A block may be dated just after the median of the last eleven: this many intervals before it was found (NAK-16).
 BACK_DATED = 6
-# HYB-44: share of the seats for a share of the work, where all fruits have the same chance.
+# HYB-44: factor by which an attacker raises its share of the seats if easy and hard fruits have the same chance.
 EQUAL_LOTS_GAIN = 1.12
 # HYB-26: a proof that Byzantine members do not announce is published within so many `timeout_ms`.
 SILENT_TIMEOUTS = 2
@@ -42,7 +48,7 @@ def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> 
     blocks = YEAR_S / parameters.block_interval_s
     # Without a fixed schedule a member can make any block elect.
     elections = blocks / (parameters.election_interval or 1)
-    share = _effective(parameters, share, delay_s)
+    share = _effective_share(parameters, share, delay_s)
     gain = EQUAL_LOTS_GAIN if parameters.fruits and parameters.fruit_lots == "equal" else 1
     seats = float(parameters.captured(Fraction(min(1, gain * share)).limit_denominator(10_000)))
     stability, record = _stability(parameters, share, 0), _record(parameters, share, 2 * delay_s)
@@ -57,19 +63,24 @@ def total_per_year(share: float, **chosen: Any) -> float:
 
 def per_partition(parameters: Parameters, share: float, lasting_s: float, delay_s: float = DELAY_S) -> float:
     """Return an upper bound on the chance that one partition, of any sides and at the worst time, forks the log."""
-    share = _effective(parameters, share, delay_s)
+    share = _effective_share(parameters, share, delay_s)
     return min(1, _stability(parameters, share, lasting_s) + _record(parameters, share, lasting_s + 2 * delay_s))
 
 
 def pause(parameters: Parameters, share: float) -> float:
-    """Return the part of the time in which HYB-18 pauses the log, if `share` withholds or back-dates its blocks."""
+    """Return the fraction of time in which the log pauses if the attacker withholds or back-dates its blocks.
+
+    It pauses while the last 3 * `patience` intervals have fewer than `patience` snail blocks (HYB-18).
+    """
     patience = parameters.patience
-    honest = sum(poisson((1 - share) * 3 * patience, patience))
+    # `poisson(mean, n)` gives the chances of 0 to n - 1 blocks. A back-dated block shortens the window.
+    withheld = sum(poisson((1 - share) * 3 * patience, patience))
     back_dated = sum(poisson((1 - share) * max(0, 3 * patience - BACK_DATED), patience))
-    return honest + min(1, share / (1 - share)) * (back_dated - honest)
+    # The attacker mines at most share / (1 - share) of the chain's blocks, and can back-date only those.
+    return withheld + min(1, share / (1 - share)) * (back_dated - withheld)
 
 
-def _effective(parameters: Parameters, share: float, delay_s: float) -> float:
+def _effective_share(parameters: Parameters, share: float, delay_s: float) -> float:
     """Return the attacker's share of the work that counts: honest blocks found within one delay are siblings."""
     honest = (1 - share) / (1 + (1 - share) * delay_s / parameters.block_interval_s)
     return share / (share + honest)
@@ -81,10 +92,14 @@ def _doublings(parameters: Parameters, seconds: float) -> float:
 
 
 def _stability(parameters: Parameters, share: float, unheard_s: float) -> float:
-    """Return the chance of replacing a given stable block; back-dating lets the attacker need fewer, harder blocks."""
+    """Return the chance of replacing a given stable block; back-dating lets the attacker need fewer, harder blocks.
+
+    `unheard_s` is the time in which honest blocks do not help, as in a partition.
+    """
     interval = parameters.block_interval_s
 
     def work(number: int) -> float:
+        """Return the work of the attacker's block `number` (from 0), relative to an honest block."""
         return 2 ** _doublings(parameters, max(number, BACK_DATED) * interval)
 
     return by_private_branch(share, work, replaced=parameters.stable_depth, unheard=unheard_s / interval)
@@ -93,7 +108,8 @@ def _stability(parameters: Parameters, share: float, unheard_s: float) -> float:
 def _record(parameters: Parameters, share: float, unheard_s: float) -> float:
     """Return the chance that no block from a given cut to its closing has the record.
 
-    The attacker dates its blocks ahead, to make them cheap. A branch older than `stable_depth` is `_stability`'s.
+    Honest miners lack the proof for `unheard_s` after it is published. The attacker dates its blocks ahead, to make
+    them cheap. Branches that fork deeper than `stable_depth` are counted by `_stability`.
     """
     interval = parameters.block_interval_s
     cheapest = 2 ** _doublings(parameters, -parameters.stable_depth * interval - parameters.future_limit_s)

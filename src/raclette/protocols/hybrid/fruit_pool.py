@@ -1,4 +1,10 @@
-"""Selection and validation of the fruits in snail blocks, by the rules of `fruits`."""
+"""Selection and validation of the fruits in snail blocks, by the rules of `fruits`.
+
+Snail blocks form the hybrid protocol's proof-of-work chain. A *fruit* is an easier proof of work that competes for a
+committee seat. It names an earlier block, its *pointer*, and may be included once, within `freshness` blocks after it.
+
+`lookup` returns a header by hash, and `fruits_of` the fruit hashes in a block. HYB-n are rules of spec/hybrid.md.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -16,8 +22,8 @@ from raclette.protocols.hybrid.fruits import (
     refusal,
 )
 
-# Waiting fruits, about a kilobyte each. Included ones stay until they expire, in case of a reorganisation. Beyond this
-# limit the oldest are dropped.
+# Most fruits in a miner's pool (held by `snail`), about a kilobyte each; beyond this the oldest are dropped. Included
+# fruits stay until they expire, in case of a reorganisation.
 WAITING_MAX = 8_192
 
 
@@ -32,7 +38,7 @@ class FruitRules:
 
     @property
     def block_seal(self) -> SealCheck:
-        """Seal check for snail blocks."""
+        """Proof-of-work check for snail blocks: `seal`, and with fruits also the lottery that makes a fruit a block."""
         return FruitSeal(self.seal, self.expected) if self.expected else self.seal
 
     def target(self, target: int) -> int:
@@ -55,9 +61,9 @@ class FruitRules:
             return
         if not self.expected:
             raise InvalidBlock("fruits-off", "this chain has none")
-        behind = ancestors(parent, self.freshness, lookup)
+        window = ancestors(parent, self.freshness, lookup)
         check_fruits(
-            fruits, parent.number + 1, self.freshness, behind.get, self._included(behind, fruits_of), self.has_work
+            fruits, parent.number + 1, self.freshness, window.get, self._included(window, fruits_of), self.has_work
         )
 
     def pick(
@@ -70,25 +76,25 @@ class FruitRules:
         """Return the fruits for a child of `parent`, and drop expired ones from `waiting`."""
         if not self.expected or not waiting:
             return ()
-        behind = ancestors(parent, self.freshness, lookup)
-        included, number = self._included(behind, fruits_of), parent.number + 1
-        for name in [name for name, fruit in waiting.items() if self._is_gone(fruit, number, lookup)]:
-            del waiting[name]
-        return choose(waiting.values(), number, self.freshness, behind.get, included)
+        window = ancestors(parent, self.freshness, lookup)
+        included, number = self._included(window, fruits_of), parent.number + 1
+        for key in [key for key, fruit in waiting.items() if self._is_expired(fruit, number, lookup)]:
+            del waiting[key]
+        return choose(waiting.values(), number, self.freshness, window.get, included)
 
     def is_wanted(self, fruit: Fruit, head: Header, lookup: Lookup) -> bool:
         """Return whether to keep and relay a fruit: its work is valid and the next block could include it (HYB-43)."""
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
-        return not refusal(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, ())
+        return not refusal(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
 
-    def _is_gone(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:
-        """Return whether a fruit is too old for any future block on any branch."""
+    def _is_expired(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:
+        """Return whether the pointer is unknown or over two windows old; the second allows for reorganisations."""
         pointer = lookup(fruit.pointer)
         return pointer is None or number - pointer.number > 2 * self.freshness
 
     def _included(
-        self, behind: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
+        self, window: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
     ) -> frozenset[bytes]:
-        return frozenset(name for block_hash in behind for name in fruits_of(block_hash))
+        return frozenset(fruit_hash for block_hash in window for fruit_hash in fruits_of(block_hash))

@@ -1,9 +1,18 @@
 """The hybrid log: signing the blocks that the committee orders, and finalising them by threshold proofs.
 
-Signatures of more than a third of the seats (`th`) include an honest member's and so prove a block (HYB-20 to HYB-25).
-They cost one extra hop, but followers need no inner engine's codec, and the snail chain records the same proofs. A
-member's tip runs ahead of finality, and it persists a block before signing it. A proved block whose committee is not
-known yet is held. With `ancestor_proofs`, a proof of a cut or ended day also finalises the blocks below it (HYB-25).
+The *log* is the chain with the transactions. HYB-n are rules of spec/hybrid.md. Terms:
+
+- A *day* is the term of one committee, which orders blocks with an *inner* BFT engine. Its *election* is the block of
+  the proof-of-work *snail chain* that gave out its *seats* (votes). A log block *ends* its day if its `mix_hash` names
+  the next day's election.
+- An *entry* is what a member signs for an ordered block. A *proof* is an entry signed by the *threshold*, a third of
+  the seats rounded up, which includes an honest member (HYB-20 to HYB-25). Miners *record* proofs in snail blocks.
+- A day that does not end in time is *cut*: its members stop signing, and only blocks up to a recorded one count.
+- *Stable* means too deep in the snail chain to be reverted. A *held* block is buffered until it can be validated.
+
+Proofs cost one extra hop, but followers need no inner engine's codec. A member's tip runs ahead of finality, and it
+persists a block before signing it. With `ancestor_proofs`, a proof of a cut or ended day also finalises the blocks
+below it (HYB-25). A `peer` of None means that the proof was not sent by a peer.
 """
 
 from collections.abc import Callable
@@ -26,14 +35,15 @@ from raclette.protocols.hybrid.proofs import PROOFS_KEPT, Proofs
 from raclette.protocols.hybrid.records import Proof, claims_of, decode_proof, encode_proof
 from raclette.protocols.hybrid.snail_chain import SnailChain
 
+# Key prefix of the persisted blocks that are ordered but not final.
 RECORD = b"log/"
 # Hashes of the blocks that this node has signed: after a restart it repeats those signatures, even after the cut.
 RECORD_SIGNED = b"signed/"
-# Numbers above the tip of which signatures are kept: more than any pipeline of an inner engine.
+# Signatures are kept for this many heights above the final block: more than any pipeline of an inner engine.
 AHEAD_MAX = 64
-# A snail chain that is slower than this, over `patience` blocks, is not that of most miners.
+# A snail chain whose last `patience` blocks took over this many times their target time is not that of most miners.
 SLOW = 3
-# Reasons that an honest peer can cause if it has not learned that the day is over.
+# Rejections for which no peer is accused: an honest one causes them if it has not learned that the day is over.
 OVERTAKEN = frozenset(("entry-day", "entry-late"))
 
 
@@ -46,27 +56,28 @@ class Log:
         self.tip = self.final = core.chain.finalized
         # Headers above `final` up to `tip`, by number (the chain adopts them only after the event).
         self._ordered: dict[int, Header] = {}
-        # What the snail chain shall record.
+        # The highest proofs of the last two days, for the snail chain to record.
         self._proofs = Proofs()
         # number -> proof of a block that we have ordered, above one whose proof we lack.
         self._ready: dict[int, Proof] = {}
-        # number -> signer -> what it signed first; above the last final block.
+        # Block number -> signer -> its signed entry; only above the final block.
         self._signed: dict[int, dict[bytes, Signed]] = {}
         self._held = HeldBlocks()
-        # (number, hash, peer) of the highest block that could not be accepted.
-        self._beyond: tuple[int, bytes, bytes] | None = None
-        self._bodies: dict[bytes, int] = {}
+        # (number, hash, peer) of the highest block that could not be validated yet, to fetch it again later.
+        self._sync_target: tuple[int, bytes, bytes] | None = None
+        # Hash -> number of the blocks that are persisted under `RECORD`.
+        self._persisted: dict[bytes, int] = {}
         # Hashes of blocks above the last final one that this node has signed.
         self._own: set[bytes] = set()
         # Number of the final block at the last tick, and ticks without progress; -1 before the first tick.
-        self._final_at_tick = self._ticks = -1
+        self._final_at_tick = self._stalled_ticks = -1
         # Number of the last block whose proof was asked for.
-        self._sought = 0
+        self._requested = 0
         # Counts of blocks that the inner engine ordered in conflict with ours, and of blocks that we abandoned.
         self.conflicts = self.abandoned = 0
         # Set by the engine once there is a snail chain.
         self.snail: SnailChain
-        self.news: Callable[[], None]
+        self.news: Callable[[], None]  # tells the miner that there may be a new proof to record
         # HYB-18: has the snail chain grown since this node started?
         self.has_grown: Callable[[], bool]
 
@@ -74,7 +85,7 @@ class Log:
 
     @property
     def _schedule(self) -> Schedule:
-        """The stable schedule, allowing for one block that others saw first."""
+        """The committee schedule at the stable depth, less `LAG` for a snail block that others saw first."""
         return self.snail.schedule(self._core.parameters.stable_depth - LAG)
 
     def next_day(self, parent: Header) -> Day | None:
@@ -95,9 +106,9 @@ class Log:
         If not, this node was down or is partitioned. The head's age would not show that, since the node mines itself.
         """
         parameters = self._core.parameters
-        deep = self.snail.canonical(max(0, self.snail.head.number - parameters.patience))
-        age = self._core.clock - (deep or self.snail.genesis).timestamp * SECOND
-        return age <= SLOW * parameters.patience * parameters.block_interval_s * SECOND
+        window_start = self.snail.canonical(max(0, self.snail.head.number - parameters.patience))
+        age_ns = self._core.clock - (window_start or self.snail.genesis).timestamp * SECOND
+        return age_ns <= SLOW * parameters.patience * parameters.block_interval_s * SECOND
 
     def may_sign(self, day: Day) -> bool:
         """Return whether a member of this day may still order blocks (HYB-15, HYB-18)."""
@@ -110,7 +121,7 @@ class Log:
         is_late = following is not None and schedule.number >= self._rules.cut(following)
         return is_late and self._schedule.end_of(day.number) is None
 
-    def _judge(self, header: Header, parent: Header, proof: Proof) -> None:
+    def _check_proved(self, header: Header, parent: Header, proof: Proof) -> None:
         """Check that the proved block is the log's next (HYB-24). Raises NotYet, InvalidHeader."""
         entry = proof.entry
         day = self.next_day(parent)
@@ -140,7 +151,7 @@ class Log:
 
     def is_by_committee(self, proof: Proof) -> bool:
         """Return whether the signers reach the threshold of a day that our snail branch has elected (HYB-20)."""
-        day = self._elected(proof.entry)
+        day = self._elected_day(proof.entry)
         return day is not None and sum(day.weights.get(node_id, 0) for node_id in proof.nodes) >= day.threshold
 
     def _check_in_time(self, day: Day, entry: Entry) -> None:
@@ -162,43 +173,43 @@ class Log:
     def ordered(self, day: Day, header: Header) -> None:
         """Adopt and sign the log blocks up to `header`, which the inner engine finalised (HYB-21)."""
         end = self._schedule.end_of(day.number)
-        for step in self._path(day, header):
-            if not self.may_sign(day) or (end is not None and step.number > end.number):
+        for ordered in self._path(day, header):
+            if not self.may_sign(day) or (end is not None and ordered.number > end.number):
                 return
-            block = self._core.chain.block(step.hash)
+            block = self._core.chain.block(ordered.hash)
             if block is None:
                 return
             self._extend(block)
-            self._keep(block)
+            self._persist(block)
             if self.has_grown():
-                self._sign(day.entry(step.number, step.hash, ends=step.mix_hash != day.snail_hash))
+                self._sign(day.entry(ordered.number, ordered.hash, ends=ordered.mix_hash != day.snail_hash))
 
     def _path(self, day: Day, header: Header) -> list[Header]:
         """Return the headers after the tip up to `header`, but not beyond the day's end (HYB-33)."""
         if day_of(self.tip) == day.number and self.tip.mix_hash != day.snail_hash:
             return []
         path: list[Header] = []
-        step: Header | None = header
-        while step is not None and step.number > self.tip.number:
-            path.append(step)
-            step = self._core.chain.header(step.parent_hash)
-        if step is None or step.hash != self.tip.hash or any(day_of(found) != day.number for found in path):
+        ancestor: Header | None = header
+        while ancestor is not None and ancestor.number > self.tip.number:
+            path.append(ancestor)
+            ancestor = self._core.chain.header(ancestor.parent_hash)
+        if ancestor is None or ancestor.hash != self.tip.hash or any(day_of(link) != day.number for link in path):
             if header.number > self.tip.number:
                 self.conflicts += 1
             return []
         path.reverse()
-        for place, found in enumerate(path):
-            if found.mix_hash != day.snail_hash:
-                return path[: place + 1]
+        for index, link in enumerate(path):
+            if link.mix_hash != day.snail_hash:
+                return path[: index + 1]
         return path
 
     def _extend(self, block: Block) -> None:
         self.tip = self._ordered[block.number] = block.header
         self._core.emit(Adopt(block.hash))
 
-    def _keep(self, block: Block) -> None:
+    def _persist(self, block: Block) -> None:
         """Persist a block until it is final, since no other node may have it."""
-        self._bodies[block.hash] = block.number
+        self._persisted[block.hash] = block.number
         self._core.emit(Persist(RECORD + block.hash, block.encoded))
 
     def _sign(self, entry: Entry) -> None:
@@ -208,7 +219,7 @@ class Log:
         claim = self._core.sign(entry_digest(self._core.chain.chain_id, entry))
         signed = Signed(entry, claim)
         self._core.emit(Broadcast(signed))
-        self._file(signed)
+        self._add_signature(signed)
 
     def restore(self, blocks: list[Block], own: set[bytes]) -> None:
         """Restore the ordered, unfinalised blocks and the latest proofs. `own` are the hashes that this node signed."""
@@ -216,17 +227,17 @@ class Log:
         self._own = own
         # Of two blocks with one number, prefer the later day's: the other was abandoned when its day closed (HYB-28).
         for block in sorted(blocks, key=lambda block: (block.number, -day_of(block.header), block.hash)):
-            self._bodies[block.hash] = block.number
+            self._persisted[block.hash] = block.number
             if block.parent_hash == self.tip.hash and import_block(self._core.chain, block):
                 self._extend(block)
 
     def _restore_proofs(self) -> None:
         """Load the highest proof of each of the last two days (HYB-6)."""
-        step: Header | None = self.final
-        while step is not None and step.number and len(self._proofs) < PROOFS_KEPT:
-            if day_of(step) not in self._proofs and (certificate := self._core.chain.certificate(step.hash)):
-                self._proofs[day_of(step)] = decode_proof(certificate)
-            step = self._core.chain.header(step.parent_hash)
+        header: Header | None = self.final
+        while header is not None and header.number and len(self._proofs) < PROOFS_KEPT:
+            if day_of(header) not in self._proofs and (certificate := self._core.chain.certificate(header.hash)):
+                self._proofs[day_of(header)] = decode_proof(certificate)
+            header = self._core.chain.header(header.parent_hash)
 
     def repeat(self) -> bool:
         """Resend own signatures for unfinalised blocks, and return whether any remain (HYB-26)."""
@@ -237,17 +248,17 @@ class Log:
             if header is None or day is None:
                 continue
             entry = day.entry(number, header.hash, ends=header.mix_hash != day.snail_hash)
-            said = self._signed.get(number, {}).get(self._core.me)
+            own_signed = self._signed.get(number, {}).get(self._core.me)
             has_ended = self.snail.schedule().end_of(day.number) is not None
             if self.has_grown() and (self.may_sign(day) or (header.hash in self._own and not has_ended)):
                 self._sign(entry)
-            elif said is not None and said.entry == entry and not has_ended:
+            elif own_signed is not None and own_signed.entry == entry and not has_ended:
                 # An entry signed before the cut can still be recorded if it reaches the miners.
-                self._core.emit(Broadcast(said))
+                self._core.emit(Broadcast(own_signed))
         if self.tip.number == self.final.number:
             return False
-        self._sought = self.final.number + 1
-        self._core.emit(Broadcast(Unproven(self._sought)))
+        self._requested = self.final.number + 1
+        self._core.emit(Broadcast(Unproven(self._requested)))
         return True
 
     def on_unproven(self, peer: bytes, number: int) -> None:
@@ -270,52 +281,56 @@ class Log:
         entry = signed.entry
         if not 0 < entry.number - self.final.number <= AHEAD_MAX or entry.day < day_of(self.final):
             return
-        day = self._elected(entry)
+        day = self._elected_day(entry)
         # A signer without a seat here may have one on an unknown branch, so it is not accused.
         if day is not None and signed.signer in day.weights:
-            self._file(signed)
+            self._add_signature(signed)
 
-    def _elected(self, entry: Entry) -> Day | None:
+    def _elected_day(self, entry: Entry) -> Day | None:
         """Return the entry's day if its election is on our snail branch."""
         # By hash: a search by number would take dozens of reads for an old day, at each recheck of a held block.
         day = self.snail.elected_at(entry.election)
         is_named = day is not None and day.number == entry.day
         return day if is_named and self.snail.depth_of(entry.election) is not None else None
 
-    def _file(self, signed: Signed) -> None:
+    def _add_signature(self, signed: Signed) -> None:
+        """Store and count a signature. It replaces the signer's previous one only of an older or reverted day."""
         number = signed.entry.number
         if number - self.final.number > AHEAD_MAX:
-            return  # our own, which `repeat` says again
-        said = self._signed.setdefault(number, {})
-        earlier = said.get(signed.signer)
-        if earlier is None or earlier.entry.day < signed.entry.day or self._elected(earlier.entry) is None:
-            said[signed.signer] = signed
-            self._count(number, signed.entry)
+            return  # only our own can be this far ahead, and `repeat` signs it again
+        by_signer = self._signed.setdefault(number, {})
+        earlier = by_signer.get(signed.signer)
+        if earlier is None or earlier.entry.day < signed.entry.day or self._elected_day(earlier.entry) is None:
+            by_signer[signed.signer] = signed
+            self._try_prove(number, signed.entry)
         elif earlier.entry.election == signed.entry.election and earlier.entry != signed.entry:
             # HYB-27: two entries for one position of one day.
             self._core.accuse(signed.signer, "equivocation-entry", encode_evidence(earlier, signed))
 
-    def _count(self, number: int, entry: Entry) -> None:
+    def _try_prove(self, number: int, entry: Entry) -> None:
         """Form a proof once the signatures reach the threshold, and process it like a peer's (HYB-22)."""
-        day = self._elected(entry)
-        said = self._signed.get(number, {})
-        signers = sorted(node_id for node_id, signed in said.items() if signed.entry == entry)
+        day = self._elected_day(entry)
+        by_signer = self._signed.get(number, {})
+        signers = sorted(node_id for node_id, signed in by_signer.items() if signed.entry == entry)
         if day is None or day.weigh(signers) < day.threshold:
             return
         block = self._core.chain.block(entry.block_hash)
         if block is None:
             return
-        proof = Proof(entry, tuple((node_id, said[node_id].claim.signature) for node_id in signers))
+        proof = Proof(entry, tuple((node_id, by_signer[node_id].claim.signature) for node_id in signers))
         if self._outlives_us(day, signers):
             self.take(None, block, proof)
         elif self._proofs.keep(day, proof):
             self.news()
 
     def _outlives_us(self, day: Day, signers: list[bytes]) -> bool:
-        """Return whether the others could form this proof without us, or could never form any (HYB-22)."""
-        own = day.weights.get(self._core.me, 0)
-        others = day.weigh(signers) - (own if self._core.me in signers else 0)
-        return others >= day.threshold or len(day.seats) - own < day.threshold
+        """Return whether the others could form this proof without us, or could never form any (HYB-22).
+
+        Otherwise we must not finalise yet: if we crashed, the proof would be lost and the day might close without it.
+        """
+        own_seats = day.weights.get(self._core.me, 0)
+        other_seats = day.weigh(signers) - (own_seats if self._core.me in signers else 0)
+        return other_seats >= day.threshold or len(day.seats) - own_seats < day.threshold
 
     # --- proofs from peers ----------------------------------------------------------------------------------------
 
@@ -344,15 +359,15 @@ class Log:
         """Finalise a proved block if it continues the log or is one that we ordered (HYB-24, HYB-25)."""
         if block.number <= self.final.number:
             return
-        final, day = self.final, self._elected(proof.entry)
-        is_news = day is not None and self._is_about(block.header, proof.entry) and self._proofs.keep(day, proof)
+        old_final, day = self.final, self._elected_day(proof.entry)
+        is_new = day is not None and self._is_about(block.header, proof.entry) and self._proofs.keep(day, proof)
         self._take(peer, block, proof)
-        if is_news and self.final is final:
-            self.news()  # HYB-6: what is not final here may be so elsewhere
-        if peer is not None and final.number < self._sought <= self.final.number < self.tip.number:
-            # HYB-26: one proof for each tick would be slower than the committee.
-            self._sought = self.final.number + 1
-            self._core.emit(Send(peer, Unproven(self._sought)))
+        if is_new and self.final is old_final:
+            self.news()  # HYB-6: record the proof anyway, since the block may be final at other nodes
+        if peer is not None and old_final.number < self._requested <= self.final.number < self.tip.number:
+            # HYB-26: the requested proof has come. Ask for the next now: one per tick would never catch up.
+            self._requested = self.final.number + 1
+            self._core.emit(Send(peer, Unproven(self._requested)))
 
     @staticmethod
     def _is_about(header: Header, entry: Entry) -> bool:
@@ -366,25 +381,28 @@ class Log:
         elif (base := self._base_of(header)) is not None:
             self._take_next(peer, block, proof, base)
         elif peer is not None and header.number > self.tip.number and header.hash not in self._held:
-            kept = self._hold(peer, block, proof)
+            is_held = self._hold(peer, block, proof)
             # One request, for the lowest orphan, fetches all its ancestors.
-            if kept and header.parent_hash not in self._held:
+            if is_held and header.parent_hash not in self._held:
                 self._core.emit(Fetch(peer, header.hash))
 
     def _take_ordered(self, peer: bytes | None, header: Header, proof: Proof) -> None:
-        """Apply proofs in order, so blocks keep their own. Rechecks waiting ones: the day may be cut (HYB-15)."""
+        """Queue the proof of a block that we ordered, and finalise lowest first, so each block keeps its own proof.
+
+        Proofs that have waited are validated again, since the day may have been cut meanwhile (HYB-15).
+        """
         parent = self._core.chain.header(header.parent_hash)
-        if parent is None or not self._passes(peer, Block(header), parent, proof):
+        if parent is None or not self._validate(peer, Block(header), parent, proof):
             return
         self._ready[header.number] = proof
         while self._ready:
             ordered = self._ordered[min(self._ready)]
             if ordered.parent_hash != self.final.hash and not self._proves_ancestors(ordered):
                 return
-            following = self._ready.pop(ordered.number)
-            if following is not proof and not self._passes(None, Block(ordered), self.final, following):
+            next_proof = self._ready.pop(ordered.number)
+            if next_proof is not proof and not self._validate(None, Block(ordered), self.final, next_proof):
                 return
-            self._finalize(ordered, following)
+            self._finalize(ordered, next_proof)
 
     def _recorded_end(self, day: Day) -> int:
         """Return the number of the highest block of a cut or ended day whose record is stable; else 0."""
@@ -406,14 +424,14 @@ class Log:
         """Return a block's highest ancestor in the log; None unless its proof would finalise all blocks in between."""
         if header.parent_hash == self.final.hash:
             return self.final
-        step = self._core.chain.header(header.parent_hash) if self._proves_ancestors(header) else None
-        while step is not None and step.number > self.final.number and step != self._ordered.get(step.number):
-            step = self._core.chain.header(step.parent_hash)
-        return step if step is not None and (step.number > self.final.number or step == self.final) else None
+        cursor = self._core.chain.header(header.parent_hash) if self._proves_ancestors(header) else None
+        while cursor is not None and cursor.number > self.final.number and cursor != self._ordered.get(cursor.number):
+            cursor = self._core.chain.header(cursor.parent_hash)
+        return cursor if cursor is not None and (cursor.number > self.final.number or cursor == self.final) else None
 
     def _take_next(self, peer: bytes | None, block: Block, proof: Proof, base: Header) -> None:
         """Finalise a descendant of `base`, abandoning conflicting blocks that we ordered (HYB-28)."""
-        if not self._passes(peer, block, self.final, proof) or not import_block(self._core.chain, block):
+        if not self._validate(peer, block, self.final, proof) or not import_block(self._core.chain, block):
             return
         if self.tip.number > base.number:
             self._abandon_above(base)
@@ -424,14 +442,15 @@ class Log:
         """Forget what we have ordered above this block."""
         self.abandoned += self.tip.number - back_to.number
         self.tip = back_to
-        for number in [known for known in self._ordered if known > back_to.number]:
+        for number in [height for height in self._ordered if height > back_to.number]:
             del self._ordered[number]
             self._ready.pop(number, None)
         self._core.emit(Adopt(back_to.hash))
 
-    def _passes(self, peer: bytes | None, block: Block, parent: Header, proof: Proof) -> bool:
+    def _validate(self, peer: bytes | None, block: Block, parent: Header, proof: Proof) -> bool:
+        """Return whether the proved block is valid. If not, it may be held for later, or its sender accused."""
         try:
-            self._judge(block.header, parent, proof)
+            self._check_proved(block.header, parent, proof)
         except NotYet:
             if peer is not None:
                 self._hold(peer, block, proof)
@@ -445,8 +464,8 @@ class Log:
     def _hold(self, peer: bytes, block: Block, proof: Proof) -> bool:
         """Hold a block that cannot be judged yet, and return whether there was room."""
         number = block.number
-        if self._beyond is None or number > self._beyond[0]:
-            self._beyond = (number, block.hash, peer)
+        if self._sync_target is None or number > self._sync_target[0]:
+            self._sync_target = (number, block.hash, peer)
         if number > self.tip.number:
             self._held.add(peer, block, proof)
         return block.hash in self._held
@@ -459,13 +478,13 @@ class Log:
             self._ready.pop(number, None)
         self.final = header
         core.emit(Finalize(header.hash, encode_proof(proof)))
-        for block_hash in [known for known, number in self._bodies.items() if number <= header.number]:
-            del self._bodies[block_hash]
+        for block_hash in [key for key, number in self._persisted.items() if number <= header.number]:
+            del self._persisted[block_hash]
             core.emit(Persist(RECORD + block_hash, None))
             if block_hash in self._own:
                 self._own.remove(block_hash)
                 core.emit(Persist(RECORD_SIGNED + block_hash, None))
-        for number in [known for known in self._signed if known <= header.number]:
+        for number in [height for height in self._signed if height <= header.number]:
             del self._signed[number]
         if self._announces(header, proof):
             block = core.chain.block(header.hash)
@@ -478,9 +497,9 @@ class Log:
 
         Signers with a third of the seats are skipped, since they may themselves wait for a proof.
         """
-        day = self._elected(proof.entry)
-        smaller = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
-        return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(smaller, proof.nodes[0]))
+        day = self._elected_day(proof.entry)
+        eligible = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
+        return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(eligible, proof.nodes[0]))
 
     # --- reacting to the snail chain ------------------------------------------------------------------------------
 
@@ -493,13 +512,13 @@ class Log:
                 self.take(held.peer, held.block, held.proof)
         for number in sorted(self._signed):
             for entry in dict.fromkeys(signed.entry for signed in self._signed.get(number, {}).values()):
-                self._count(number, entry)
+                self._try_prove(number, entry)
         self._take_recorded()
-        beyond = self._beyond
-        if beyond is not None and not self._held:
-            self._beyond = None
-            if beyond[0] > self.tip.number:
-                self._core.emit(Fetch(beyond[2], beyond[1]))
+        target = self._sync_target
+        if target is not None and not self._held:
+            self._sync_target = None
+            if target[0] > self.tip.number:
+                self._core.emit(Fetch(target[2], target[1]))
 
     def _take_recorded(self) -> None:
         """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
@@ -547,30 +566,32 @@ class Log:
         """Request the lowest orphan's ancestors again and, on a stall, the next block's proof (HYB-26)."""
         lowest = self._held.lowest()
         stalled, self._final_at_tick = self._final_at_tick == self.final.number, self.final.number
-        self._ticks = self._ticks + 1 if stalled else int(self._ticks < 0)
-        if self._ticks:
-            self._hand_over()
+        # The first tick counts as 1, so that a restarted node republishes at once.
+        self._stalled_ticks = self._stalled_ticks + 1 if stalled else int(self._stalled_ticks < 0)
+        if self._stalled_ticks:
+            self._republish()
         if stalled:
             for peer in sorted({held.peer for held in self._held.values()}):
                 self._core.emit(Send(peer, Unproven(self.final.number + 1)))
         if lowest is not None and lowest.block.parent_hash != self.final.hash:
             self._core.emit(Fetch(lowest.peer, lowest.block.hash))
-        elif lowest is None and self._beyond is not None and self._beyond[0] > self.tip.number:
-            self._core.emit(Fetch(self._beyond[2], self._beyond[1]))
+        elif lowest is None and self._sync_target is not None and self._sync_target[0] > self.tip.number:
+            self._core.emit(Fetch(self._sync_target[2], self._sync_target[1]))
 
-    def _hand_over(self) -> None:
+    def _republish(self) -> None:
         """Republish our proofs, which no peer may have: each tick until recorded, then with back-off (HYB-26)."""
         schedule = self.snail.schedule()
         proofs = list(self._proofs.unrecorded(schedule, self._rules))
         last = self._proofs.get(day_of(self.final))
-        if last is not None and last not in proofs and self._ticks & (self._ticks - 1) == 0:
+        # Back off: only when the count of ticks is a power of two.
+        if last is not None and last not in proofs and self._stalled_ticks & (self._stalled_ticks - 1) == 0:
             proofs.append(last)
         for proof in proofs:
             held = self._held.get(proof.entry.block_hash)
             block = held.block if held is not None else self._core.chain.block(proof.entry.block_hash)
             if block is not None:
                 self._publish(block, proof)
-        if self._recorded(schedule) > self.final.number == self.tip.number:
+        if self._highest_recorded(schedule) > self.final.number == self.tip.number:
             self._core.emit(Broadcast(Unproven(self.final.number + 1)))
 
     def _publish(self, block: Block, proof: Proof) -> None:
@@ -578,7 +599,7 @@ class Log:
         self._core.emit(Publish(Logged(block.header, encode_proof(proof), claims, block)))
 
     @staticmethod
-    def _recorded(schedule: Schedule) -> int:
+    def _highest_recorded(schedule: Schedule) -> int:
         """Return the number of the highest log block that the snail chain has recorded."""
         ends = [schedule.past.end.number] if schedule.past is not None else []
         return max(

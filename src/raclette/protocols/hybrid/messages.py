@@ -1,7 +1,12 @@
-"""Hybrid message types. Each is immutable and lists the signatures that the gate verifies.
+"""Hybrid message types. Each is immutable, and its `claims` are the signatures that the node verifies on receipt.
+
+The proof-of-work *snail chain* elects a committee for each *day* (term of office); an *election* is the hash of the
+electing snail block. The committee orders the blocks of the *log* with an *inner* BFT engine, and its members sign an
+*entry* for each. A *fruit* is an easier proof of work that competes for a seat. HYB-n are rules of spec/hybrid.md.
 
 Committee members exchange `Daily` (inner engine messages) and `Signed`, followers of the log `Logged`, and miners
-`SnailBlock`, `Complaint`, `FreshFruit` and the snail chain's sync messages.
+`SnailBlock`, `Complaint`, `FreshFruit` and the snail chain's sync messages. `term_number`, `sender`, `closed` and
+`refers_to` serve code that inspects the messages of any protocol.
 """
 
 from dataclasses import dataclass, replace
@@ -19,8 +24,8 @@ from raclette.protocols.hybrid.fruits import Fruit
 
 def entry_digest(chain_id: int, entry: Entry) -> bytes:
     """Return the digest that a member signs for a log block (HYB-21)."""
-    what = (entry.day, entry.election, entry.number, entry.block_hash, int(entry.ends))
-    return digest_of("raclette/hybrid/entry", chain_id, *what)
+    fields = (entry.day, entry.election, entry.number, entry.block_hash, int(entry.ends))
+    return digest_of("raclette/hybrid/entry", chain_id, *fields)
 
 
 def complaint_digest(chain_id: int, election: bytes) -> bytes:
@@ -64,7 +69,7 @@ class Daily:
 
 @dataclass(frozen=True, slots=True)
 class DailyBlock:
-    """Wrapped inner message that carries a log block."""
+    """A `Daily` message that carries a log block. `block` is None until the node has attached the body."""
 
     kind: ClassVar[str] = "daily-block"
 
@@ -96,7 +101,7 @@ class DailyBlock:
 
 
 @cache
-def _named(base: type, kind: str) -> type:
+def _class_for_kind(base: type, kind: str) -> type:
     """Return a subclass per inner kind, so that statistics count messages by that kind."""
     return type(base.__name__, (base,), {"kind": kind, "__slots__": ()})
 
@@ -106,15 +111,15 @@ def wrap(day: Day, payload: bytes, inner: Message) -> "Daily | DailyBlock":
     wrapped: Daily | DailyBlock
     if carries_block(inner):
         block = inner.header, inner.block
-        wrapped = _named(DailyBlock, inner.kind)(day.number, day.snail_hash, payload, inner, *block)
+        wrapped = _class_for_kind(DailyBlock, inner.kind)(day.number, day.snail_hash, payload, inner, *block)
     else:
-        wrapped = _named(Daily, inner.kind)(day.number, day.snail_hash, payload, inner)
+        wrapped = _class_for_kind(Daily, inner.kind)(day.number, day.snail_hash, payload, inner)
     return wrapped
 
 
 @dataclass(frozen=True, slots=True)
 class Signed:
-    """HYB-21: a member has seen this block ordered. One with `ends` is the paper's signed stop."""
+    """HYB-21: a member's signed statement that it has seen the entry's block ordered."""
 
     kind: ClassVar[str] = "entry"
 
@@ -148,7 +153,7 @@ class Signed:
 
 @dataclass(frozen=True, slots=True)
 class Logged(Decided):
-    """HYB-22: a block of the log with the signatures of more than a third of its committee."""
+    """HYB-22: a block of the log with its proof: the signatures of at least a third of its committee's seats."""
 
     kind: ClassVar[str] = "logged"
 
@@ -168,7 +173,7 @@ class Unproven:
 
 @dataclass(frozen=True, slots=True)
 class SnailBlock:
-    """A new block of the snail chain, whole: it is small."""
+    """A new snail block, sent with its body since that is small. `proof` lists the signatures in the body."""
 
     kind: ClassVar[str] = "snail-block"
 
@@ -187,7 +192,10 @@ class SnailBlock:
 
 @dataclass(frozen=True, slots=True)
 class SnailQuestion:
-    """Request for the snail blocks from `locator` (newest first) to `target`, or to the peer's head if empty."""
+    """Request for the snail blocks up to the hash `target`, or to the peer's head if that is empty.
+
+    `locator` has hashes of the requester's branch, newest first, from which the peer finds where to begin.
+    """
 
     kind: ClassVar[str] = "snail-question"
 

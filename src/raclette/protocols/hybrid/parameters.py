@@ -1,4 +1,10 @@
-"""Genesis parameters of a hybrid chain (HYB-60). Depths are in snail blocks."""
+"""Genesis parameters of a hybrid chain (HYB-60). Depths are in snail blocks.
+
+The proof-of-work *snail chain* gives the *seats* (votes) of a committee to recent miners, by their blocks or *fruits*
+(easier proofs of work). The committee orders the *log* of transactions for one *day*, its term. A day that does not
+hand over is *cut* (its members stop signing) and later *closed* at the last log block that the snail chain has
+recorded. HYB-n are rules of spec/hybrid.md; "the paper" is Pass and Shi's Hybrid Consensus.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -20,17 +26,18 @@ from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisatio
 SEATS = VALIDATORS_MAX
 # Snail blocks between elections: as many as a day with 8 seats lasts.
 ELECTION_INTERVAL = 8
-# A tenth of the hash power replaces a block that lies so deep in two attempts of ten thousand million; one that is 4
-# deep in one of 170, which is six elections a day.
+# A tenth of the hash power replaces a block this deep with a chance of 2e-10; at depth 4 the chance is 1 in 170.
 STABLE_DEPTH = 20
-# A miner that finds all blocks from the cut to the closing leaves final blocks unrecorded: the same race.
+# A miner that finds all blocks from the cut to the closing can leave final blocks unrecorded. That is as hard as
+# replacing so many blocks, so the two values are equal.
 PATIENCE = STABLE_DEPTH
 # Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
 CHANCE_MAX = Fraction(1, 1_000_000)
-# The same for a year, by all terms of `failure_chance`, and the parameters that raise it. The block interval does so in
-# both directions: against `half_life_s`, and against delays.
+# The chance of a fork within a year (`failure_chance`) above which we warn.
 YEARLY_CHANCE_MAX = 0.1
+# The parameters that this warning may name. The block interval is in both lists: it must be long compared with network
+# delays, and short compared with `half_life_s`.
 _SAFER_IF_GREATER = (
     "committee_size",
     "stable_depth",
@@ -56,6 +63,7 @@ class Parameters(ProtocolParameters):
 
     timeout_names = ("timeout_ms", "complain_ms")
 
+    # The values written into a new genesis. The fields' defaults apply where a genesis omits them, and never change.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType(
         {
             "committee_size": SEATS,
@@ -74,7 +82,7 @@ class Parameters(ProtocolParameters):
         description="BFT protocol that a committee runs.",
         json_schema_extra=lambda schema: schema.update(enum=[*inner_protocols()]),
     )
-    # The paper's csize. A third of the seats may lie; how many honest miners that takes: `probabilities.by_blocks`.
+    # The paper's csize. Fewer than a third of the seats may be Byzantine; `captured` gives the chance that this fails.
     committee_size: int = Field(
         8,
         ge=1,
@@ -89,8 +97,8 @@ class Parameters(ProtocolParameters):
     )
     # The paper's lambda: a reorganisation that is deeper elects two committees.
     stable_depth: int = Field(4, ge=2, le=10_000, description="Depth at which a snail block counts as stable.")
-    # Also what tells a node that it is cut off: fewer blocks than this in three times as many intervals. How
-    # often that is so with all miners at work: `failure_chance.pause`.
+    # A node also pauses, as if partitioned, if it sees fewer blocks than this in three times as many intervals
+    # (HYB-18). `failure_chance.pause` tells how often that happens without a partition.
     patience: int = Field(
         8,
         ge=1,
@@ -111,7 +119,7 @@ class Parameters(ProtocolParameters):
         "equal",
         description="Chance of a fruit to give its finder a seat: the same for each, or in proportion to its work.",
     )
-    # The paper's R times kappa.
+    # R times kappa in the FruitChains paper.
     freshness: int = Field(
         68, ge=2, le=FRESHNESS_MAX, description="Snail blocks behind it within which a block takes fruits in."
     )
@@ -160,26 +168,26 @@ class Parameters(ProtocolParameters):
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the parameters for a new genesis (HYB-61).
+        """Return the parameters for a new genesis: the user's `chosen` values, completed from `fresh` (HYB-61).
 
         `complain_ms` disables `election_interval`, few seats shorten it, and a short fruit window lowers
         `stable_depth`. A lower `stable_depth` lowers `patience` with it, but not below its default.
         """
-        fresh = dict(cls.fresh)
+        defaults = dict(cls.fresh)
         size = chosen.get("committee_size", SEATS)
         if "complain_ms" in chosen:
-            del fresh["election_interval"]
+            del defaults["election_interval"]
         elif isinstance(size, int) and size >= 1:
-            fresh["election_interval"] = min(size, ELECTION_INTERVAL)
+            defaults["election_interval"] = min(size, ELECTION_INTERVAL)
         if not chosen.get("fruits"):
-            del fresh["fruit_lots"]
+            del defaults["fruit_lots"]
         window = chosen.get("freshness")
         if isinstance(window, int) and chosen.get("fruits"):
-            fresh["stable_depth"] = max(2, min(STABLE_DEPTH, window // 2))
-        depth = chosen.get("stable_depth", fresh["stable_depth"])
+            defaults["stable_depth"] = max(2, min(STABLE_DEPTH, window // 2))
+        depth = chosen.get("stable_depth", defaults["stable_depth"])
         if isinstance(depth, int):
-            fresh["patience"] = max(cls.model_fields["patience"].default, min(PATIENCE, depth))
-        return {**fresh, **chosen}
+            defaults["patience"] = max(cls.model_fields["patience"].default, min(PATIENCE, depth))
+        return {**defaults, **chosen}
 
     @property
     def voters(self) -> int:
@@ -187,7 +195,10 @@ class Parameters(ProtocolParameters):
         return len(self.validators)
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """Return 1 if the first committee lacks a quorum; later ones are elected from the online miners."""
+        """Return 1 if `offline` validators leave the first committee without a quorum, else 0.
+
+        Later committees are elected from the online miners.
+        """
         return Fraction(offline > Committee(self.node_ids, 0).may_be_offline)
 
     def cautions(self) -> Iterator[str]:
@@ -233,17 +244,17 @@ class Parameters(ProtocolParameters):
         """Warn of values that together make a fork within a year too likely; name those that may raise the chance."""
         from raclette.protocols.hybrid.failure_chance import of_new_genesis, total_per_year  # it imports this module
 
-        usual = of_new_genesis()
-        names = [name for name in _SAFER_IF_GREATER if getattr(self, name) < getattr(usual, name)]
-        names += [name for name in _SAFER_IF_LESS if getattr(self, name) > getattr(usual, name)]
+        baseline = of_new_genesis()
+        names = [name for name in _SAFER_IF_GREATER if getattr(self, name) < getattr(baseline, name)]
+        names += [name for name in _SAFER_IF_LESS if getattr(self, name) > getattr(baseline, name)]
         if not names or not self.election_interval:
             return
         capped = {name: min(getattr(self, name), _DEPTH_COMPUTED_MAX) for name in ("stable_depth", "patience")}
         chance = total_per_year(float(ATTACKER), **self.model_dump(exclude={"validators", "complain_ms"}) | capped)
         if chance > YEARLY_CHANCE_MAX:
-            given, safe = (", ".join(f"{name} {getattr(one, name)}" for name in names) for one in (self, usual))
+            actual, safe = (", ".join(f"{name} {getattr(side, name)}" for name in names) for side in (self, baseline))
             yield (
-                f"{given}: a tenth of the hash power can fork the log within a year with a chance of up to "
+                f"{actual}: a tenth of the hash power can fork the log within a year with a chance of up to "
                 f"{100 * chance:.0f} %; recommended: {safe}"
             )
 
@@ -251,6 +262,7 @@ class Parameters(ProtocolParameters):
         """Return the probability that this share of the hash power wins a third of the seats in an election."""
         third = (self.committee_size + 2) // 3
         if self.fruits:
+            # Hoarding fruits for one of an election's ten windows raises the share by this much (`fruits.elect`).
             return by_lot(share + share * (1 - share) / 10, self.committee_size, third)
         return by_blocks(share, self.committee_size, third)
 

@@ -1,4 +1,8 @@
-"""Buffer for proved log blocks that await their parents or more of the snail chain."""
+"""Buffer for proved log blocks that await their parents or more of the snail chain.
+
+The *log* is the chain that hybrid committees order, and a block's *proof* is its committee's signatures. Checking them
+needs the proof-of-work *snail chain*, which elects the committees. HYB-n are rules of spec/hybrid.md.
+"""
 
 from collections import Counter
 from typing import NamedTuple
@@ -6,7 +10,7 @@ from typing import NamedTuple
 from raclette.chain.block import Block
 from raclette.protocols.hybrid.records import Proof
 
-# Blocks held, of all peers and of each.
+# Most blocks in the buffer: in total, and from one peer.
 HELD_MAX = 64
 HELD_PER_PEER = 8
 
@@ -37,13 +41,16 @@ class HeldBlocks(dict[bytes, Held]):
         return sorted(self.values(), key=lambda held: (held.block.number, held.block.hash))
 
     def _make_room(self, peer: bytes) -> bool:
-        """Return whether `peer` may add a block. If full, evict the highest of a peer that holds more (HYB-24)."""
-        places = Counter(held.peer for held in self.values())
-        if places[peer] >= HELD_PER_PEER or len(self) < HELD_MAX:
-            return places[peer] < HELD_PER_PEER
-        greedy = max(places, key=lambda other: (places[other], other))
-        if places[greedy] <= places[peer] + 1:
+        """Return whether `peer` may add a block (HYB-24).
+
+        A full buffer evicts the highest block of the peer with the most, if that has at least two more than `peer`.
+        """
+        counts = Counter(held.peer for held in self.values())
+        if counts[peer] >= HELD_PER_PEER or len(self) < HELD_MAX:
+            return counts[peer] < HELD_PER_PEER
+        top_sender = max(counts, key=lambda other: (counts[other], other))
+        if counts[top_sender] <= counts[peer] + 1:
             return False
-        given_up = [held.block for held in self.values() if held.peer == greedy]
-        del self[max(given_up, key=lambda block: (block.number, block.hash)).hash]
+        evictable = [held.block for held in self.values() if held.peer == top_sender]
+        del self[max(evictable, key=lambda block: (block.number, block.hash)).hash]
         return True

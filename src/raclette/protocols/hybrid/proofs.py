@@ -1,4 +1,9 @@
-"""Highest proved entries of the log: what the next snail block records, and what is repeated until one has."""
+"""The highest proofs of the hybrid log, kept for miners to record and for the node to republish until they have.
+
+The *log* is the chain that committees order, each for one *day* (its term). An *entry* names a log block, and a *proof*
+is an entry signed by a third of the committee's seats. The proof-of-work *snail chain* elects the committees and
+records their proofs. A day is *cut* when its deadline for handing over has passed. HYB-n are rules of spec/hybrid.md.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -35,11 +40,11 @@ class Proofs(dict[int, Proof]):
         return next(self.unrecorded(schedule, rules), None)
 
     def unrecorded(self, schedule: Schedule, rules: Rules) -> Iterator[Proof]:
-        """Yield the proofs that the block after `schedule` may record, those of the day that ends first."""
+        """Yield the proofs that the snail block after `schedule` may record, the older day's first."""
         for day in (schedule.before, schedule.day):
             proof = self.get(day.number) if day is not None else None
             if proof is not None:
                 with suppress(InvalidBlock):
-                    # Another branch may have given our day to others.
+                    # Fails, for example, if the entry is already recorded or this branch elected another committee.
                     rules.check_entry(schedule, proof.entry, proof.nodes)
                     yield proof

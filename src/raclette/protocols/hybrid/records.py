@@ -1,6 +1,15 @@
 """Encoding of snail block bodies: the miner's claim, at most one log entry, complaints, and fruits.
 
-Each record is one kind byte followed by RLP, except the claim, which comes first and has no kind byte.
+Snail blocks form the proof-of-work chain that elects a committee for each *day* (term of office). A body is a list of
+*records*:
+
+- The miner's *claim* (`MinerRecord`) names the miner. It is unrelated to the class `Claim`, a signature to verify.
+- An *entry* names a block of the *log*, the chain that committees order. With the members' signatures it is a *proof*.
+- A *complaint* is a member's signed report that its committee orders nothing.
+- A *fruit* is an easier proof of work that competes for a committee seat.
+
+Each record is one kind byte followed by RLP, except the claim, which comes first and has no kind byte. An *election* is
+the hash of the snail block that elected a day. HYB-n are rules of spec/hybrid.md.
 """
 
 from collections.abc import Sequence
@@ -40,7 +49,7 @@ class Proof(NamedTuple):
 
 
 class Body(NamedTuple):
-    """A snail block's body, decoded. `signatures` are the claims of entry and complaints."""
+    """A snail block's body, decoded. `signatures` are those of the proof and the complaints, not verified here."""
 
     claim: fruits.MinerRecord
     proof: Proof | None
@@ -87,14 +96,14 @@ def decode_proof(data: bytes) -> Proof:
     """Invert `encode_proof`. Raises DecodeError."""
     *entry_items, signer_items = rlp.decode_list(data, 6)
     entry = decode_entry(entry_items)
-    listed = as_list(signer_items)
-    if not 1 <= len(listed) <= VALIDATORS_MAX:
-        raise DecodeError("proof-shape", f"{len(listed)} signers")
+    pairs = as_list(signer_items)
+    if not 1 <= len(pairs) <= VALIDATORS_MAX:
+        raise DecodeError("proof-shape", f"{len(pairs)} signers")
     signers = []
-    for item in listed:
+    for item in pairs:
         node_id, signature = expect(as_list(item), 2)
         signers.append((as_bytes(node_id, NODE_ID_BYTES), as_bytes(signature, SIGNATURE_BYTES)))
-    # HYB-23: in ascending order, so that a repeated signer cannot be written down.
+    # HYB-23: the strictly ascending order rules out a repeated signer.
     if any(first[0] >= second[0] for first, second in pairwise(signers)):
         raise DecodeError("proof-signers", "not in ascending order of node ids")
     return Proof(entry, tuple(signers))
@@ -109,7 +118,7 @@ def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
 def encode_records(
     claim: fruits.MinerRecord, proof: Proof | None, complaints: Sequence[Complaint], ripe: Sequence[Fruit]
 ) -> tuple[bytes, ...]:
-    """Encode a snail block's body."""
+    """Encode a snail block's body; `ripe` are the fruits to include."""
     records = [claim.encode()]
     if proof is not None:
         records.append(frame(ENTRY, _proof_items(proof)))
@@ -127,7 +136,7 @@ def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
     claim = fruits.MinerRecord.decode(records[0])
     proof: Proof | None = None
     complaints: list[Complaint] = []
-    ripe: list[Fruit] = []
+    block_fruits: list[Fruit] = []
     kinds = [record[0] if record else 0 for record in records[1:]]
     if kinds != sorted(kinds) or kinds.count(ENTRY) > 1:
         raise DecodeError("snail-records", "out of order, or two entries")
@@ -135,19 +144,19 @@ def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
         if kind == ENTRY:
             proof = decode_proof(record[1:])
         elif kind == COMPLAINT:
-            complaints.append(_complaint(chain_id, rlp.decode_list(record[1:], 3)))
+            complaints.append(_decode_complaint(chain_id, rlp.decode_list(record[1:], 3)))
         elif kind == FRUIT:
-            ripe.append(Fruit.decode(record[1:]))
+            block_fruits.append(Fruit.decode(record[1:]))
         else:
             raise DecodeError("snail-records", f"kind {kind}")
-    if len(complaints) > COMPLAINTS_MAX or len(ripe) > FRUITS_MAX:
-        raise DecodeError("snail-records", f"{len(complaints)} complaints, {len(ripe)} fruits")
+    if len(complaints) > COMPLAINTS_MAX or len(block_fruits) > FRUITS_MAX:
+        raise DecodeError("snail-records", f"{len(complaints)} complaints, {len(block_fruits)} fruits")
     signatures = claims_of(chain_id, proof) if proof is not None else ()
     signatures += tuple(complaint.claim for complaint in complaints)
-    return Body(claim, proof, tuple(complaints), tuple(ripe), signatures)
+    return Body(claim, proof, tuple(complaints), tuple(block_fruits), signatures)
 
 
-def _complaint(chain_id: int, items: list[Item]) -> Complaint:
+def _decode_complaint(chain_id: int, items: list[Item]) -> Complaint:
     election_item, node_id, signature = items
     election = as_bytes(election_item, HASH_BYTES)
     author, signed = as_bytes(node_id, NODE_ID_BYTES), as_bytes(signature, SIGNATURE_BYTES)

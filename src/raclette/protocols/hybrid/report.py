@@ -1,4 +1,10 @@
-"""The latest committees: their compact form in the engine's status, and its reader for `Declaration.rotation`."""
+"""The latest committees: their compact form in the engine's status, and its reader for `Declaration.rotation`.
+
+A *day* is the term of one committee, and the day *in charge* orders the next block. The proof-of-work *snail chain*
+gives a day's *seats* (votes) to the miners of its last blocks, or of *fruits* (easier proofs of work) drawn from its
+last `fruit_segment` blocks. A day that does not hand over in time is *closed by force*. HYB-n are rules of
+spec/hybrid.md.
+"""
 
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping
@@ -18,19 +24,20 @@ DAYS_MAX = 16
 def days_in_status(schedule: Schedule, parameters: Parameters, in_charge: int) -> dict[str, Any]:
     """Return the status fields that `read_rotation` needs.
 
-    A day's `seats` are places in `miners`, separated by spaces. One more day than is reported tells where the next
+    For each day, `seats` has indexes into `miners`, separated by spaces; `elected` is a snail height, and `end` the
+    number of the last block that it ordered. One extra day is included, whose end tells where the oldest reported day
     began.
     """
-    days = list(islice(_in_memory(schedule), DAYS_MAX + 1))[::-1]
+    days = list(islice(_days_in_memory(schedule), DAYS_MAX + 1))[::-1]
     miners = dict.fromkeys(node for day, _ in days for node in day.members)
-    places = {node: str(place) for place, node in enumerate(miners)}
+    indexes = {node: str(index) for index, node in enumerate(miners)}
     return {
         "miners": ["0x" + node.hex() for node in miners],
         "days": [
             {
                 "number": day.number,
                 "elected": day.elected,
-                "seats": " ".join([places[node] for node in day.seats]),
+                "seats": " ".join([indexes[node] for node in day.seats]),
                 "threshold": day.threshold,
                 "end": None if end is None else end.number,
                 "forced": end is not None and end.forced,
@@ -38,11 +45,11 @@ def days_in_status(schedule: Schedule, parameters: Parameters, in_charge: int) -
             for day, end in days
         ],
         "fruit_segment": SEGMENT_WINDOWS * parameters.freshness if parameters.fruits else 0,
-        "change_due": _due(schedule, parameters, in_charge),
+        "change_due": _next_change_height(schedule, parameters, in_charge),
     }
 
 
-def _in_memory(schedule: Schedule) -> Iterator[tuple[Day, End | None]]:
+def _days_in_memory(schedule: Schedule) -> Iterator[tuple[Day, End | None]]:
     """Yield the days and their ends, newest first, without reading the archive: health checks call `status`."""
     yield schedule.day, None
     if schedule.before is not None:
@@ -53,29 +60,31 @@ def _in_memory(schedule: Schedule) -> Iterator[tuple[Day, End | None]]:
         past = past.before if past.stored is None else None
 
 
-def _due(schedule: Schedule, parameters: Parameters, in_charge: int) -> int:
+def _next_change_height(schedule: Schedule, parameters: Parameters, in_charge: int) -> int:
     """Return the snail height of the next regular handover (HYB-32), else election (HYB-10, HYB-16, HYB-19)."""
     if schedule.day.number > in_charge:
         return schedule.day.elected + parameters.stable_depth
     interval = parameters.election_interval
     if not interval:
         return max(schedule.number + 1, schedule.since + parameters.committee_size)
+    # Without fruits an election needs one block for each seat.
     earliest = max(schedule.number + 1, schedule.since, 0 if parameters.fruits else parameters.committee_size)
-    return earliest + -earliest % interval
+    return earliest + -earliest % interval  # rounded up to a multiple
 
 
 def read_rotation(history: History) -> Rotation:
     """Return the latest committees of the snail chain's heaviest branch."""
     status = history.consensus()
     miners = [bytes.fromhex(node[2:]) for node in status["miners"]]
-    segment, days, before = status["fruit_segment"], [], 0
+    segment, days, previous_end = status["fruit_segment"], [], 0
     for day in status["days"]:
-        owners = [miners[int(place)] for place in day["seats"].split()]
+        owners = [miners[int(index)] for index in day["seats"].split()]
+        # The snail heights whose blocks or fruits earned the seats.
         mined = range(max(0, day["elected"] - (segment or len(owners))) + 1, day["elected"] + 1)
         last = _last_block(history, day["number"]) if day["end"] is None else day["end"]
-        blocks, state = range(before + 1, last + 1), _state(day, status["day"])
+        blocks, state = range(previous_end + 1, last + 1), _state(day, status["day"])
         days.append(ElectedDay(day["number"], owners, day["threshold"], mined, bool(segment and mined), blocks, state))
-        before = last
+        previous_end = last
     if days[0].number > 1:  # its first block is unknown
         del days[0]
     leader = bytes.fromhex((status["leader"] or "0x")[2:])
@@ -95,5 +104,5 @@ def _last_block(history: History, day: int) -> int:
     head = history.head
     if day_of(head) <= day:
         return head.number
-    kept = range(history.first, head.number)
-    return history.first - 1 + bisect_right(kept, day, key=lambda number: day_of(history.canonical(number) or head))
+    unpruned = range(history.first, head.number)
+    return history.first - 1 + bisect_right(unpruned, day, key=lambda number: day_of(history.canonical(number) or head))

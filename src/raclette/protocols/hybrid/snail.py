@@ -1,6 +1,12 @@
 """Host of the unchanged proof-of-work engine that runs the snail chain (HYB-1 to HYB-6).
 
-It translates that engine's effects into moves of the `SnailChain` head, hybrid messages, records and block requests.
+The *snail chain* orders no transactions: it elects a committee for each *day* (term of office). A snail block's body
+holds *records*: the miner's identity (its *claim*), a *proof* (a committee's signatures on a block that it ordered),
+members' *complaints* about a stalled committee, and *fruits* (easier proofs of work that compete for committee seats).
+A *candidate* is a block whose nonce is being searched. HYB-n are rules of spec/hybrid.md.
+
+`Snail` translates the engine's effects into moves of the `SnailChain` head, hybrid messages, writes and block requests.
+A branch that forks far below the head is *staged* outside the block tree until it proves heavier (`deep_branches`).
 """
 
 from collections.abc import Callable
@@ -31,15 +37,15 @@ RECORD = b"snail/"
 # Blocks and bytes of one answer.
 ANSWER_BLOCKS_MAX = 128
 ANSWER_BYTES_MAX = 64 * 1024
-# How far below the head a block is still taken unasked, and passed on. With `asert` work is the cheaper, the longer ago
-# a block should have been made: so far down a quarter of the head's at the defaults.
+# Greatest depth below the head at which a gossiped block is accepted and relayed. With the difficulty rule `asert`,
+# mining on older blocks is cheaper: at this depth, with the defaults, a quarter of the head's cost.
 SIDE_MAX = 64
 # Bodies of the latest candidates, for nonces that arrive late (as `nakamoto.mining`).
 CANDIDATES_MAX = 4
 
 
 class Snail:
-    """Miner, gossip and sync of the snail chain. `moved` is True if the head moved in this event."""
+    """Miner, gossip and sync of the snail chain. `moved` is set when the head moves; the hybrid engine resets it."""
 
     def __init__(
         self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Schedule], Proof | None]
@@ -58,12 +64,14 @@ class Snail:
             seal_check=self.fruit_rules.block_seal,
         )
         self.moved = False
+        # Depth in blocks of the deepest reorganisation since the start.
         self.deepest = 0
         # Complaints about the newest day, by author, and fruits by hash: what the next block may hold.
         self.complaints: dict[bytes, Complaint] = {}
         self._fruits: dict[bytes, Fruit] = {}
+        # Goes into each claim, so that successive candidates differ.
         self._counter = 0
-        # Root -> records, of our latest candidates.
+        # Body root -> records, of our latest candidates.
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
         self._questions = Questions()
         self._branches = Branches()
@@ -79,22 +87,22 @@ class Snail:
 
     def feed(self, event: Event, *, relay: bool = False) -> None:
         """Pass an event to the proof-of-work engine and persist new blocks; with `relay`, publish them too."""
-        answer = self._engine.handle(event)
+        effects = self._engine.handle(event)
         for block in self.chain.take_news():
             self._core.emit(Persist(RECORD + block.hash, block.encoded))
             if relay:
                 self._core.emit(Publish(self.message(block)))
-        for effect in answer:
-            self._carry(effect)
+        for effect in effects:
+            self._translate_effect(effect)
 
-    def _carry(self, effect: Effect) -> None:
+    def _translate_effect(self, effect: Effect) -> None:
         core = self._core
         match effect:
             case Adopt(block_hash):
                 self.deepest = max(self.deepest, self.chain.adopt(block_hash))
                 self.moved = True
                 newest = self.chain.schedule().day.snail_hash
-                self.complaints = {member: said for member, said in self.complaints.items() if said.election == newest}
+                self.complaints = {member: item for member, item in self.complaints.items() if item.election == newest}
             case Publish():
                 pass  # our own block: `feed` has published it
             case Fetch(peer, block_hash):
@@ -107,7 +115,7 @@ class Snail:
                 core.emit(effect)
 
     def start(self, records: list[Block]) -> None:
-        """Take up the stored blocks that are not archived, lowest first, and begin to mine."""
+        """Replay the stored blocks that are not archived, lowest first, and begin to mine."""
         head = self.chain.head.hash
         for block in sorted(records, key=lambda block: (block.number, block.hash)):
             if self.chain.is_archived(block.hash):  # a crash came before this deletion
@@ -126,9 +134,9 @@ class Snail:
         self.feed(Started(self._core.now))
 
     def archive_old(self) -> None:
-        """Write the event's changes to the archive, and then delete the former records of its new blocks (HYB-5)."""
-        moved = self.chain.archive_old()
-        self._core.emit(*self.archive.take_effects(), *(Persist(RECORD + block_hash, None) for block_hash in moved))
+        """Write the event's changes to the archive, then delete the newly archived blocks' `RECORD` keys (HYB-5)."""
+        archived = self.chain.archive_old()
+        self._core.emit(*self.archive.take_effects(), *(Persist(RECORD + block_hash, None) for block_hash in archived))
 
     def sealed(self, header: Header) -> None:
         """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""
@@ -161,10 +169,10 @@ class Snail:
             except InvalidBlock:
                 continue
             complaints.append(complaint)
-        ripe = self.fruit_rules.pick(self._fruits, parent, self.chain.header, self.chain.fruits_of)
+        fruits = self.fruit_rules.pick(self._fruits, parent, self.chain.header, self.chain.fruits_of)
         self._counter += 1
         claim = MinerRecord(self._core.me, self._pointer(parent).hash, self._counter)
-        records = encode_records(claim, self._proof_for(schedule), complaints[:COMPLAINTS_MAX], ripe)
+        records = encode_records(claim, self._proof_for(schedule), complaints[:COMPLAINTS_MAX], fruits)
         self._candidates[body_root(records)] = records
         if len(self._candidates) > CANDIDATES_MAX:
             del self._candidates[next(iter(self._candidates))]
@@ -173,8 +181,8 @@ class Snail:
     def _pointer(self, parent: Header) -> Header:
         """Return the stable block that a new fruit points to."""
         for _ in range(self._core.parameters.stable_depth):
-            above = self.chain.header(parent.parent_hash) if parent.number else None
-            parent = above or parent
+            ancestor = self.chain.header(parent.parent_hash) if parent.number else None
+            parent = ancestor or parent
         return parent
 
     # --- messages -------------------------------------------------------------------------------------------------
@@ -187,7 +195,7 @@ class Snail:
         """Process a gossiped block. One far below the head, where work may be cheap, only triggers a sync request."""
         if block.number + SIDE_MAX < self.chain.head.number:
             if self.chain.header(block.hash) is None:
-                self.ask(peer, b"")
+                self.ask(peer, target=b"")
             return
         if self.chain.header(block.hash) is not None:
             # HYB-18: a peer may have sent it in an answer before the gossip came.
@@ -200,35 +208,35 @@ class Snail:
     def on_blocks(self, peer: bytes, answer: SnailBlocks) -> None:
         """Process a page of requested blocks, and request the next."""
         branch = self._branches.get(peer)
-        asked = self._questions.answered(self._core.now, peer, answer, branch.tip if branch is not None else None)
-        if asked is None:
+        request = self._questions.answered(self._core.now, peer, answer, branch.tip if branch is not None else None)
+        if request is None:
             return  # a duplicate, or an answer to a request from before a restart; not a fault
         last = answer.blocks[-1].header if answer.blocks else None
         for block in answer.blocks:
-            if not self._is_well_formed(peer, block) or not self._learn(peer, block):
+            if not self._is_well_formed(peer, block) or not self._add_or_stage(peer, block):
                 self._branches.forget(peer)
                 return
             branch = self._branches.get(peer)
             if branch is not None and branch.tip.hash != block.hash:
-                # HYB-9: the second pass begins where the branch leaves the tree.
+                # HYB-9: the staged branch proved heavier but was too long to buffer. Fetch it again from its fork.
                 self.ask(peer, b"", branch.tip)
                 return
-        if last is None or not answer.more or last.number <= asked.upto:
+        if last is None or not answer.more or last.number <= request.upto:
             self._branches.forget(peer)
         elif self._branches.get(peer) is not None or self.chain.header(last.hash) is not None:
-            # The next page: our own branch does not name the blocks of a lighter one, so the last of them does.
+            # Request the next page after `last`, which our locator lacks while the peer's branch is lighter.
             self.ask(peer, b"", last)
 
-    def _learn(self, peer: bytes, block: Block) -> bool:
+    def _add_or_stage(self, peer: bytes, block: Block) -> bool:
         """Add a block to the tree, or stage it until its branch is heavier (HYB-9). Returns whether to continue."""
         branch = self._branches.get(peer)
         if branch is not None and branch.tip.hash != block.parent_hash:
             self._branches.forget(peer)
             branch = None
-        if branch is None and not self._leaves_far_below(block):
+        if branch is None and not self._forks_far_below(block):
             self.feed(BlockReceived(self._core.now, peer, block, b""))
             return True
-        if not self._follows(peer, block, branch):
+        if not self._has_valid_header(peer, block, branch):
             return False
         if branch is None:
             fork = self.chain.header(block.parent_hash)
@@ -237,25 +245,26 @@ class Snail:
             branch = Branch(fork, self.chain.work(fork.hash))
         if self._branches.add(peer, block, branch) is None:
             return False
-        learned = branch.take(self.chain.work(self.chain.head.hash))
-        if learned and not branch.marks:
+        released = branch.take(self.chain.work(self.chain.head.hash))
+        # `marks` are the parts of the branch that are still to be fetched again.
+        if released and not branch.marks:
             self._branches.forget(peer)
-        for one in learned or ():
-            self.feed(BlockReceived(self._core.now, peer, one, b""))
+        for staged_block in released or ():
+            self.feed(BlockReceived(self._core.now, peer, staged_block, b""))
         return True
 
-    def _leaves_far_below(self, block: Block) -> bool:
+    def _forks_far_below(self, block: Block) -> bool:
         """Return whether the block is new and its parent is far below the head."""
         parent = self.chain.header(block.parent_hash)
         is_far = parent is not None and parent.number + SIDE_MAX < self.chain.head.number
         return is_far and self.chain.header(block.hash) is None
 
-    def _follows(self, peer: bytes, block: Block, branch: Branch | None) -> bool:
+    def _has_valid_header(self, peer: bytes, block: Block, branch: Branch | None) -> bool:
         """Return whether the header is valid on a staged branch or the tree; accuses the peer if it is invalid."""
-        beside = branch.headers if branch is not None else {}
+        staged_headers = branch.headers if branch is not None else {}
 
         def lookup(block_hash: bytes) -> Header | None:
-            return beside.get(block_hash) or self.chain.header(block_hash)
+            return staged_headers.get(block_hash) or self.chain.header(block_hash)
 
         parent = lookup(block.parent_hash)
         try:
@@ -278,7 +287,7 @@ class Snail:
         return True
 
     def ask(self, peer: bytes, target: bytes, above: Header | None = None) -> None:
-        """Request the blocks up to `target` or the peer's head, after `above` or the staged branch (HYB-7)."""
+        """Request the blocks up to `target` (empty: the peer's head), after `above` or the staged branch (HYB-7)."""
         core = self._core
         if peer == core.me or not self._questions.may_ask(core.now, peer):
             return
@@ -294,7 +303,7 @@ class Snail:
         if not self._core.may_answer(peer):
             return
         blocks: list[Block] = []
-        proofs: list[Claim] = []
+        signatures: list[Claim] = []
         size, more = 0, False
         for block in self.chain.after(question.locator, question.target):
             size += block_bytes(block)
@@ -302,8 +311,8 @@ class Snail:
                 more = True
                 break
             blocks.append(block)
-            proofs += self.chain.signatures_in(block.hash)
-        self._core.emit(Send(peer, SnailBlocks(tuple(blocks), more, tuple(proofs))))
+            signatures += self.chain.signatures_in(block.hash)
+        self._core.emit(Send(peer, SnailBlocks(tuple(blocks), more, tuple(signatures))))
 
     def on_complaint(self, complaint: Complaint) -> None:
         """Keep and relay a peer's complaint once (HYB-12), unless elections have a fixed interval (HYB-19)."""

@@ -1,5 +1,9 @@
 """Old snail blocks in the engine's archive, each with its work and committee schedule (HYB-5, HYB-52).
 
+Snail blocks form the proof-of-work chain that elects a committee for each *day* (term of office). A block *settles* a
+day's *end* when it fixes the last block that this committee ordered. `committee_schedule` defines the stored types. The
+*archive* is key-value storage that is read on demand. HYB-n are rules of spec/hybrid.md.
+
 Records of blocks, days and ends never change, and refer only to records that were written before them. The index
 always holds one branch from block 1 on, without gaps. So the archive is consistent after any number of its writes.
 
@@ -40,12 +44,12 @@ T = TypeVar("T")
 
 
 class Leaf(NamedTuple):
-    """A snail block with what follows from it."""
+    """Any block of the tree, not only a tip, with its decoded body (None for genesis) and the schedule after it."""
 
     block: Block
     body: Body | None
     schedule: Schedule
-    # Of the block and all its ancestors, in expected hashes.
+    # Total work of the block and all its ancestors, in expected hashes.
     work: int
 
 
@@ -56,7 +60,8 @@ class SnailArchive:
         """Open the archive; `first` is the day of the genesis validators, which has no record."""
         self._records = records
         self._chain_id = chain_id
-        self._first = first
+        self._first_day = first
+        # Caches of decoded records, by the hash in their keys.
         self._leaves: dict[bytes, Leaf] = {}
         self._days: dict[bytes, Day] = {}
         self._ends: dict[bytes, Past] = {}
@@ -84,17 +89,20 @@ class SnailArchive:
     def note_side(self, number: int, block_hash: bytes) -> None:
         """Record an archived block that the index will not have, so that `prune` finds it."""
         key = SIDE + number.to_bytes(8, "big")
-        if block_hash not in (noted := self._records.get(key) or b""):
-            self._records.put(key, noted + block_hash)
+        if block_hash not in (side_hashes := self._records.get(key) or b""):
+            self._records.put(key, side_hashes + block_hash)
 
     def prune(self) -> None:
-        """Raise `first` by one. Deletes the blocks that the previous call gave up, so that a crash leaves none."""
+        """Raise `first` by one, after deleting the blocks just below its old value.
+
+        Deletion lags by one call, so the next call completes one that a crash has interrupted.
+        """
         keys = (SIDE + (self.first - 1).to_bytes(8, "big"), _number_key(self.first - 1))
         for key in keys:
             hashes = self._records.get(key) or b""
-            for at in range(0, len(hashes), HASH_BYTES):
-                self._records.put(BLOCK + hashes[at : at + HASH_BYTES], None)
-                self._leaves.pop(hashes[at : at + HASH_BYTES], None)
+            for offset in range(0, len(hashes), HASH_BYTES):
+                self._records.put(BLOCK + hashes[offset : offset + HASH_BYTES], None)
+                self._leaves.pop(hashes[offset : offset + HASH_BYTES], None)
             if hashes:
                 self._records.put(key, None)
         self.first += 1
@@ -152,16 +160,16 @@ class SnailArchive:
         except DecodeError as error:
             raise damaged(key, error) from error
 
-    def _load(self, cache: dict[bytes, T], kind: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
+    def _load(self, cache: dict[bytes, T], prefix: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
         """Return a decoded record through its cache, which drops the least recently used."""
-        found = cache[name] = cache.pop(name, None) or self._read(kind + name, lambda value: decode(name, value))
+        record = cache[name] = cache.pop(name, None) or self._read(prefix + name, lambda value: decode(name, value))
         if len(cache) > CACHED_MAX:
             del cache[next(iter(cache))]
-        return found
+        return record
 
     def _day(self, election: bytes) -> Day:
-        if election == self._first.snail_hash:
-            return self._first
+        if election == self._first_day.snail_hash:
+            return self._first_day
         return self._load(self._days, DAY, election, _decode_day)
 
     def _past(self, name: bytes) -> Past | None:
@@ -208,15 +216,16 @@ def _encode(leaf: Leaf) -> Iterator[tuple[bytes, bytes]]:
     """Yield the keys and values of a block's records; the block's own is the last."""
     name = leaf.block.hash
     number, day, before, entry, entry_before, complaints, since, past = leaf.schedule
+    # A day is stored only with the block that elected it, and an end only with the block that settled it.
     if day.snail_hash == name:
         yield DAY + name, rlp.encode([int_to_bytes(day.number), int_to_bytes(day.elected), list(day.seats)])
     if past is not None and past.end.at == number:
-        _, last, block_hash, forced, at = past.end
+        _, log_number, block_hash, forced, settled_at = past.end
         end = [
-            int_to_bytes(last),
+            int_to_bytes(log_number),
             block_hash,
             int_to_bytes(int(forced)),
-            int_to_bytes(at),
+            int_to_bytes(settled_at),
             int_to_bytes(past.same_since),
         ]
         yield END + name, rlp.encode([past.day.snail_hash, *end, _name_of(past.before), _name_of(past.jump)])

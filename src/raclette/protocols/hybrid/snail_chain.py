@@ -1,5 +1,10 @@
 """Block tree of the snail chain, which the proof-of-work engine uses as its chain.
 
+The *snail chain* elects a committee for each *day* (term of office), which orders the blocks of the *log*. The *seats*
+(votes) go to the miners of recent blocks or of *fruits*, easier proofs of work that blocks include. A snail block's
+body is a list of *records*, among them fruits and a *proof*: a committee's signatures on a log block. A `Leaf` is any
+block of the tree with the data derived from it. HYB-n are rules of spec/hybrid.md.
+
 A snail block has an ordinary header with empty state fields; its transactions root commits to its `records`
 (`fruits.body_root`). The tree keeps the committee schedule after each block and validates records against it.
 Recent blocks are in memory; older ones move to the `SnailArchive`, from which they are read when needed (HYB-5).
@@ -25,14 +30,14 @@ from raclette.protocols.hybrid.records import Body, Proof, decode_records
 from raclette.protocols.hybrid.snail_archive import Leaf, SnailArchive
 from raclette.protocols.records import Archive
 
-# Seats are drawn from the fruits of this many freshness windows, so hoarding for a whole window gains a share a at most
-# a (1 - a) / 10 (see `fruits.elect`).
+# Seats are drawn from the fruits of this many windows of `freshness` blocks (a fruit's lifetime). A miner with a share
+# s of the hash power then gains at most s (1 - s) / 10 by hoarding fruits (see `fruits.elect`).
 SEGMENT_WINDOWS = 10
 # Blocks below the head that stay in memory, and are checked again at a start; more if an election needs more.
 RECENT_BLOCKS = 1_024
 # Archived blocks deleted in one event.
 PRUNED_AT_ONCE = 32
-# What a block on this parent shall record: (schedule after the parent, parent) -> records.
+# Callback that supplies a new block's body: (schedule after the parent, parent) -> records.
 Fill = Callable[[Schedule, Header], tuple[bytes, ...]]
 
 
@@ -64,7 +69,7 @@ class SnailChain:
         self.chain_id = chain_id
         self.genesis = genesis
         self.finalized = genesis
-        # As the log's chain says: see `engine.contract.time_of_day`.
+        # Offset of the wall clock, which the hybrid engine copies from the log (`engine.contract.time_of_day`).
         self.ahead = 0
         self._rules = rules
         self._fruit_rules = fruit_rules
@@ -74,14 +79,14 @@ class SnailChain:
         self._archive = SnailArchive(records or Archive(), chain_id, first.day)
         # Genesis and the blocks that are not archived, and a heap of the latter's (number, hash).
         self._leaves: dict[bytes, Leaf] = {genesis.hash: Leaf(Block(genesis), None, first, 0)}
-        self._lowest: list[tuple[int, bytes]] = []
-        # The head's branch, where the archive's index does not have it.
+        self._archive_queue: list[tuple[int, bytes]] = []
+        # Number -> hash on the head's branch, where the archive's index does not have it.
         self._canonical: dict[int, bytes] = {0: genesis.hash}
         self.head = self._leaf(self._at(self._archive.height)).block.header
         self.added = 0
-        # Election and highest block of the last search for proofs, and those found, lowest first: a node that syncs
-        # asks for each log block of a day, which may have more snail blocks than the archive's cache.
-        self._searched = (b"", b"")
+        # Cache of `recorded`: the (election hash, top block hash) of the last search, and its proofs, lowest first. A
+        # syncing node asks for each log block of a day, which may span more snail blocks than the archive caches.
+        self._search_key = (b"", b"")
         self._proofs: list[Proof] = []
         # Blocks that entered the tree since `take_news`.
         self._news: list[Block] = []
@@ -90,6 +95,8 @@ class SnailChain:
         return len(self._leaves)
 
     # --- chain view of the proof-of-work engine -------------------------------------------------------------------
+
+    # These methods implement `ChainView`. There is no state, mempool or finality, so several return constants.
 
     def header(self, block_hash: bytes) -> Header | None:
         block = self.block(block_hash)
@@ -100,7 +107,7 @@ class SnailChain:
         return leaf.block if leaf is not None else self._archive.block(block_hash)
 
     def canonical(self, number: int) -> Header | None:
-        return self._leaf(found).block.header if (found := self._at(number)) else None
+        return self._leaf(block_hash).block.header if (block_hash := self._at(number)) else None
 
     def certificate(self, block_hash: bytes) -> bytes:
         return b""
@@ -144,12 +151,12 @@ class SnailChain:
         if block.hash in self._leaves or self.is_archived(block.hash):
             return
         self._leaves[block.hash] = self._derive(block)
-        heappush(self._lowest, (block.number, block.hash))
+        heappush(self._archive_queue, (block.number, block.hash))
         self._news.append(block)
         self.added += 1
 
     def _derive(self, block: Block) -> Leaf:
-        """Validate a block's records and return what follows from it. Raises UnknownParent, InvalidBlock."""
+        """Validate a block's records, and compute its schedule and total work. Raises UnknownParent, InvalidBlock."""
         parent = self._find(block.parent_hash)
         if parent is None or parent.block.number < self.lowest_parent:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
@@ -168,8 +175,8 @@ class SnailChain:
         """Move the blocks of all branches that are far below the head to the archive, and return their hashes."""
         moved: list[bytes] = []
         upto = self.head.number - self._recent
-        while self._lowest and self._lowest[0][0] <= upto:
-            number, block_hash = heappop(self._lowest)
+        while self._archive_queue and self._archive_queue[0][0] <= upto:
+            number, block_hash = heappop(self._archive_queue)
             if self._at(number) != block_hash:
                 self._archive.note_side(number, block_hash)
             self._archive.add(self._leaves.pop(block_hash))
@@ -180,7 +187,7 @@ class SnailChain:
 
     @property
     def lowest_parent(self) -> int:
-        """The lowest number of a block that can get a child: validation reads the recent ancestors."""
+        """The lowest height at which a block can get a child, whose validation needs unpruned ancestors."""
         return self._archive.first + self._recent if self._archive.first > 1 else 0
 
     def prune(self, needed: int) -> None:
@@ -209,18 +216,18 @@ class SnailChain:
     # --- queries of the hybrid engine -----------------------------------------------------------------------------
 
     def adopt(self, block_hash: bytes) -> int:
-        """Make a known block the head. Returns how many blocks of the former branch were left."""
+        """Make a known block the head. Returns how many blocks of the former branch were reverted."""
         branch: dict[int, bytes] = {}
-        before, step = self.head, self._leaf(block_hash).block
-        self.head = step.header
-        while self._at(step.number) != step.hash:
-            branch[step.number] = step.hash
-            step = self._leaf(step.parent_hash).block
-        for number in range(step.number + 1, before.number + 1):
+        old_head, ancestor = self.head, self._leaf(block_hash).block
+        self.head = ancestor.header
+        while self._at(ancestor.number) != ancestor.hash:
+            branch[ancestor.number] = ancestor.hash
+            ancestor = self._leaf(ancestor.parent_hash).block
+        for number in range(ancestor.number + 1, old_head.number + 1):
             self._canonical.pop(number, None)
-        self._archive.truncate(step.number)
+        self._archive.truncate(ancestor.number)
         self._canonical |= branch
-        return before.number - step.number
+        return old_head.number - ancestor.number
 
     def take_news(self) -> list[Block]:
         """Return the blocks that entered the tree since the last call."""
@@ -259,8 +266,8 @@ class SnailChain:
         # No block after the one that settled the day's end records any of its entries.
         end = self.schedule().end_of(day.number)
         top = self.head.hash if end is None else self._at(end.at)
-        if self._searched != (day.snail_hash, top):
-            self._searched, self._proofs = (day.snail_hash, top), list(self._proofs_below(day, top))[::-1]
+        if self._search_key != (day.snail_hash, top):
+            self._search_key, self._proofs = (day.snail_hash, top), list(self._proofs_below(day, top))[::-1]
         return next((proof for proof in self._proofs if proof.entry.number >= number), None)
 
     def _proofs_below(self, day: Day, top: bytes) -> Iterator[Proof]:
@@ -314,6 +321,7 @@ class SnailChain:
         yield from reversed(side)
 
     def _after_on_branch(self, locator: tuple[bytes, ...], end: int) -> Iterator[Block]:
+        """Yield the head's branch after the first locator hash on it, up to height `end`; nothing if that is pruned."""
         start = 0
         for block_hash in locator:
             block = self.block(block_hash)
@@ -325,7 +333,7 @@ class SnailChain:
         for number in range(start + 1, end + 1):
             yield self._leaf(self._at(number)).block
 
-    # --- inside ---------------------------------------------------------------------------------------------------
+    # --- lookups and elections ------------------------------------------------------------------------------------
 
     def _at(self, number: int) -> bytes:
         """Return the hash at this number on the head's branch; empty above the head, or if it is pruned."""
@@ -347,14 +355,14 @@ class SnailChain:
 
     def _seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, oldest first, or of the fruits that the lottery picks (HYB-10)."""
-        wanted = self._rules.length
+        seat_count = self._rules.length
         if not self._fruit_rules.expected:
-            last = islice(self._bodies(block, body), wanted)
-            return tuple(reversed([step.claim.node_id for step in last]))
+            last = islice(self._bodies(block, body), seat_count)
+            return tuple(reversed([recent.claim.node_id for recent in last]))
         segment = islice(self._bodies(block, body), SEGMENT_WINDOWS * self._fruit_rules.freshness)
-        found = [fruit for step in segment for fruit in step.fruits]
-        work = self._work_of if self._fruit_rules.by_work else _equal
-        return tuple(fruit.claim.node_id for fruit in elect(found, wanted, block.number, work))
+        candidates = [fruit for recent in segment for fruit in recent.fruits]
+        work = self._work_of if self._fruit_rules.by_work else _equal_work
+        return tuple(fruit.claim.node_id for fruit in elect(candidates, seat_count, block.number, work))
 
     def _work_of(self, fruit: Fruit) -> int:
         """Return the difficulty of a fruit's pointer block (HYB-41)."""
@@ -362,14 +370,14 @@ class SnailChain:
 
     def _bodies(self, block: Block, body: Body) -> Iterator[Body]:
         """Yield the bodies of a new block and its ancestors, newest first."""
-        step: Body | None = body
-        while step is not None:
-            yield step
+        current: Body | None = body
+        while current is not None:
+            yield current
             leaf = self._leaf(block.parent_hash)
-            block, step = leaf.block, leaf.body
+            block, current = leaf.block, leaf.body
 
 
-def _equal(fruit: Fruit) -> int:
+def _equal_work(fruit: Fruit) -> int:
     """Return 1, so that every fruit has the same chance."""
     return 1
 
@@ -377,7 +385,7 @@ def _equal(fruit: Fruit) -> int:
 def check_shape(block: Block) -> None:
     """Check that a snail header has empty state fields and commits to its records (HYB-3). Raises InvalidBlock."""
     header = block.header
-    bare = Header(
+    expected = Header(
         parent_hash=header.parent_hash,
         number=header.number,
         timestamp=header.timestamp,
@@ -387,5 +395,5 @@ def check_shape(block: Block) -> None:
         extra_data=header.extra_data,
         nonce=header.nonce,
     )
-    if bare != header:
+    if expected != header:
         raise InvalidBlock("snail-header", "its root does not match its records, or its state fields are not empty")

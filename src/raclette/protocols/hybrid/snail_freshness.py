@@ -1,4 +1,9 @@
-"""Check that a restarted node has seen the snail chain grow, and so knows the one that miners extend now."""
+"""Check that a restarted node has seen the snail chain grow, and so knows the one that miners extend now.
+
+The *snail chain* is the proof-of-work chain that elects hybrid committees. If a node's clock stopped while it was off,
+an outdated chain looks current, and the node could sign for a committee whose term is over. So it signs only after this
+check has passed (HYB-18 in spec/hybrid.md).
+"""
 
 from collections.abc import Callable
 
@@ -10,17 +15,21 @@ from raclette.protocols.hybrid.parameters import Parameters
 class Growth:
     """HYB-18: whether a newly mined block has joined the head's branch since the node started.
 
-    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. Nothing counts
-    against them: a block that the chain does not accept may be old work that any peer can replay.
+    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. No block undoes a
+    passed check: one that the chain does not accept may be old work that any peer can replay.
     """
 
     def __init__(self, on_branch: Callable[[bytes], Header | None], parameters: Parameters, *, is_new: bool) -> None:
-        """Start unproved, unless the node `is_new` and so has never signed."""
+        """Start unproved, unless the node `is_new` and so has never signed.
+
+        `on_branch` returns the header of a hash if it is on the head's branch.
+        """
         self._on_branch = on_branch
         self._is_proved = is_new
-        # A node whose newest block is this old (s) lags by half of `patience`, even if clocks differ.
+        # Greatest age in seconds of a block that counts as newly mined: half of a committee's grace period for handing
+        # over (`patience` blocks), plus the tolerated clock skew.
         self._age_max = parameters.patience * parameters.block_interval_s // 2 + parameters.future_limit_s
-        # The last newly mined block: it joins the chain once its ancestors are here.
+        # Hash of the last newly mined block, which joins the chain once its ancestors are here.
         self._found = b""
 
     def note(self, header: Header, clock: int) -> None:

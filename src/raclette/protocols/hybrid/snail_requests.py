@@ -1,4 +1,9 @@
-"""Tracking of snail block requests per peer, with adaptive retry timeouts (HYB-7)."""
+"""Tracking of snail block requests per peer, with adaptive retry timeouts (HYB-7).
+
+Snail blocks form the hybrid protocol's proof-of-work chain (spec/hybrid.md). A node syncs them in pages, and each
+request (*question*) admits one answer. Answers carry no request id, so duplicates that retries cause are recognised by
+counting and by their blocks. Times are in nanoseconds.
+"""
 
 from typing import NamedTuple
 
@@ -6,26 +11,24 @@ from raclette.chain.header import Header
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.hybrid.messages import SnailBlocks
 
-# A question to one peer is not repeated before this, for the answer is on its way. Each repetition doubles the time, up
-# to the second figure: a round trip over the slowest links that we know of.
+# Least and greatest retry timeout. Each retry doubles it, up to a round trip over the slowest links that we know of.
 PATIENCE = 1_000 * MILLISECOND
 PATIENCE_MAX = 64_000 * MILLISECOND
-# Peers remembered as asked.
+# Most peers tracked; the least recently asked one is forgotten first.
 ASKED_MAX = 1_024
-# Most outstanding answers of one peer, one per question: a minute's worth on a stalled link.
+# Most outstanding answers that are counted for one peer.
 OWED_MAX = 64
 
 
 class Asked(NamedTuple):
-    """Request state of one peer. Its branch is known up to block `upto`; `stale` pending answers are duplicates."""
+    """Request state of one peer."""
 
-    at: int = -PATIENCE_MAX
-    owed: int = 0
-    upto: int = 0
-    stale: int = 0
-    # Questions since the last answer, and for how long (ns) the next one waits.
-    tries: int = 0
-    patience: int = PATIENCE
+    at: int = -PATIENCE_MAX  # when the last request was sent
+    owed: int = 0  # outstanding answers
+    upto: int = 0  # the last request was for blocks above this height
+    stale: int = 0  # how many of the outstanding answers are to requests for earlier pages
+    tries: int = 0  # requests since the last accepted answer
+    patience: int = PATIENCE  # the retry timeout
 
 
 class Questions:
@@ -40,35 +43,40 @@ class Questions:
 
     def may_ask(self, now: int, peer: bytes) -> bool:
         """Return whether the peer has answered or its retry timeout has passed."""
-        asked = self._asked.get(peer, Asked())
-        return not asked.tries or now - asked.at >= asked.patience
+        state = self._asked.get(peer, Asked())
+        return not state.tries or now - state.at >= state.patience
 
     def ask(self, now: int, peer: bytes, upto: int, *, goes_on: bool) -> None:
         """Record a request for the blocks above `upto`; `goes_on` if it continues the last page."""
-        asked = self._asked.pop(peer, Asked())
+        state = self._asked.pop(peer, Asked())
         self._asked[peer] = Asked(
-            now,
-            min(asked.owed + 1, OWED_MAX),
-            upto,
-            asked.owed if goes_on else asked.stale,
-            asked.tries + 1,
-            min(2 * asked.patience, PATIENCE_MAX) if asked.tries else asked.patience,
+            at=now,
+            owed=min(state.owed + 1, OWED_MAX),
+            upto=upto,
+            stale=state.owed if goes_on else state.stale,
+            tries=state.tries + 1,
+            patience=min(2 * state.patience, PATIENCE_MAX) if state.tries else state.patience,
         )
         if len(self._asked) > ASKED_MAX:
             del self._asked[next(iter(self._asked))]
 
     def answered(self, now: int, peer: bytes, answer: SnailBlocks, tip: Header | None) -> Asked | None:
-        """Record an answer and return its request's state; None if it is unsolicited or a duplicate page."""
-        asked = self._asked.get(peer)
-        if asked is None or not asked.owed:
+        """Record an answer and return its request's state; None if it is unsolicited or a duplicate page.
+
+        `tip` is the last block of the branch that is being buffered from this peer, if any.
+        """
+        state = self._asked.get(peer)
+        if state is None or not state.owed:
             return None
-        asked = asked._replace(owed=asked.owed - 1, stale=max(asked.stale - 1, 0))
-        blocks, patience = answer.blocks, asked.patience
+        state = state._replace(owed=state.owed - 1, stale=max(state.stale - 1, 0))
+        blocks, timeout = answer.blocks, state.patience
         follows = not blocks or tip is None or blocks[0].parent_hash == tip.hash
-        if self._asked[peer].stale and not (follows and (not blocks or blocks[-1].number > asked.upto)):
-            self._asked[peer] = asked
+        # While duplicates are expected, accept only a page that is empty, or follows `tip` and goes beyond `upto`.
+        if self._asked[peer].stale and not (follows and (not blocks or blocks[-1].number > state.upto)):
+            self._asked[peer] = state
             return None
-        if asked.tries == 1:
-            patience = min(max(2 * (now - asked.at), patience // 2, PATIENCE), PATIENCE_MAX)
-        self._asked[peer] = asked._replace(tries=0, patience=patience)
-        return asked
+        if state.tries == 1:
+            # Only a request without retries gives an unambiguous round-trip time.
+            timeout = min(max(2 * (now - state.at), timeout // 2, PATIENCE), PATIENCE_MAX)
+        self._asked[peer] = state._replace(tries=0, patience=timeout)
+        return state
