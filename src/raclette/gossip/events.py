@@ -1,7 +1,12 @@
-"""Input events and output effects of the gossip state machine.
+"""Input events and output effects of the gossip state machine (`machine.py`), which implements Plumtree.
 
-An item's 32-byte id is the hash of its payload, computed by the receiver so that it cannot be forged. The node
-validates, stores and serves the payloads. `now` is in nanoseconds.
+The node passes events to the machine and carries out the effects that it returns. An *eager* link carries payloads at
+once; a *lazy* link carries only announcements of their ids. A link is eager or lazy separately for each *origin*, the
+peer from which the forwarding node received an item.
+
+An *item* is a transaction or a block message. Its 32-byte id is a hash, computed by the receiver so that it cannot be
+forged. The machine sees only ids: the node validates, stores and serves the payloads. `peer` is a node id, and `now` is
+in nanoseconds.
 """
 
 from enum import IntEnum
@@ -38,7 +43,7 @@ class PeerDown(NamedTuple):
 
 
 class GotItems(NamedTuple):
-    """A frame of payloads arrived; `ids` are theirs. Answered by `Deliver` with those never seen before."""
+    """A peer sent the payloads of `ids`. The machine answers with a `Deliver` of the ids that are new to it."""
 
     now: int
     peer: bytes
@@ -65,7 +70,7 @@ class GotGraft(NamedTuple):
 
 
 class GotPrune(NamedTuple):
-    """A peer had these items already: it wants announcements of what comes to us the same way."""
+    """A peer received `ids` as duplicates, and wants only announcements of further items from their origins."""
 
     now: int
     peer: bytes
@@ -100,7 +105,10 @@ class Offer(NamedTuple):
 
 
 class TimerFired(NamedTuple):
-    """A timer that the machine set. The links of the peers in `moving` are busy with a transfer."""
+    """The expiry of a `SetTimer`.
+
+    `moving` holds the peers whose links are busy with a transfer; they get more time to answer a GRAFT.
+    """
 
     now: int
     name: str

@@ -1,4 +1,9 @@
-"""Timing and memory limits of gossip."""
+"""Timing and memory limits of gossip, which implements Plumtree (`machine.py`).
+
+A node pushes items (transactions or blocks) to its *eager* peers, and only announces their ids (IHAVE) to its *lazy*
+peers. An item that was announced but has not arrived is *missing*. A GRAFT requests it and makes the link eager; a
+PRUNE reports duplicates and makes the link lazy. A *frame* is one message on a link.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -18,22 +23,23 @@ class TopicLimits:
     batch_items: int = 1_000
     # Delay of announcements to lazy peers: the eager copy normally arrives first, so no graft is needed.
     ihave_delay: int = 100 * MILLISECOND
-    # How long an announced item may fail to arrive before we graft: an eager path longer than the lazy one by this much
-    # is worth changing.
+    # How long the node waits for an announced item before it sends a GRAFT. An eager path that is this much slower than
+    # the lazy one is worth replacing.
     missing_delay: int = 300 * MILLISECOND
     # How long a grafted item may take before other announcers are asked: a slow round trip.
     graft_delay: int = 1 * SECOND
-    # How often that delay begins again for an item, because the link of a peer that was asked is busy with a transfer.
+    # How many times `graft_delay` may restart for one item because an asked peer's link is busy with a transfer.
     graft_extensions: int = 10
     # Ids remembered as seen. Two sets of half this size; 32-byte ids cost about 130 bytes each.
     seen_max: int = 200_000
-    # Ids older than this are forgotten (nothing honest is still under way then).
+    # Seen ids are forgotten at about this age, when no honest peer is still forwarding the item.
     seen_age: int = 10 * MINUTE
     # Duplicates minus new items that a peer may send before it is pruned. 1 is Plumtree's rule for one source; with
     # many sources a higher value prunes only links that are useless for all (50 nodes, 8 links each, 100 items a round:
     # 900 grafts with 1, fewer than 10 with 16; about 1.5 copies per node with both).
     waste_max: int = 1
-    # Duplicates named in a PRUNE: a sample that shows the ways they came.
+    # Maximum number of duplicate ids in a PRUNE. Its receiver looks up which peers sent it these items, and stops
+    # pushing those peers' items over this link.
     prune_ids: int = 64
     # Whether peers may prune the items that this node publishes itself. A duplicate of a transaction only shows that
     # the direct link was slow for a moment, and without that link the peer would get the next one only by repair.
@@ -52,11 +58,13 @@ class GossipLimits:
     )
     # Ids in one announcement or graft; more are ignored. 128 KiB of ids.
     control_ids_max: int = 4_000
-    # Open announcements of missing items, per topic, of all peers together: about 25 MB. A full table takes them from
-    # the peers that have most, so each of n peers can always open an n-th of them, within its share.
+    # Announcements of missing items that are tracked per topic, over all peers: about 25 MB. A full table evicts from
+    # the peers with the most entries, so each of n peers can always use an n-th of it, up to its quota.
     missing_max: int = 64_000
-    # One peer's share. It shrinks by one for each item that the peer is asked for and does not send, to the minimum.
+    # One peer's quota of tracked announcements. It starts at the maximum, and shrinks by one for each requested item
+    # that the peer does not send, down to the minimum.
     missing_peer_max: int = 8_000
     missing_peer_min: int = 256
-    # Time in which a whole share grows back: an honest peer also fails to send what a block has taken meanwhile.
+    # Nanoseconds in which `missing_peer_max` such failures are forgiven. Honest peers fail too, when a block has
+    # removed an announced transaction from their mempool.
     missing_recovery: int = 1 * MINUTE

@@ -1,11 +1,16 @@
 """Bounded tracking of announced items that have not arrived, and of when and from which peer to request them.
 
-An announcement costs its sender nothing, so no bound is filled first come, first served:
+This is the repair step of Plumtree gossip (`tree.py`). Peers announce the ids of transactions or blocks. If an item has
+not arrived after `missing_delay`, the node requests (*grafts*) it in rounds of `graft_delay`. An announcement is *open*
+while it is tracked here. A peer's *share* is its quota of open announcements. Times are in nanoseconds.
 
-- Each open announcement counts against its own peer. A full table takes them from the peers that have most.
-- Each item that a peer was asked for and did not send shrinks its share, until deliveries or time restore it.
-- Announcers with fewer such failures are asked first, and each round asks as many as all earlier rounds together. So k
-  peers that withhold an item delay it by about log2(k) rounds.
+An announcement costs its sender nothing, so the first peer to announce must not be able to crowd out the others:
+
+- When the table is full, announcements are evicted from the peers that have the most.
+- Each requested item that a peer does not send is a *failure*. It shrinks the peer's share, until deliveries or time
+  restore it.
+- Announcers with fewer failures are asked first, and each round asks as many as all earlier rounds together. So k peers
+  that withhold an item delay it by about log2(k) rounds.
 """
 
 from collections import deque
@@ -15,7 +20,11 @@ from raclette.gossip.limits import GossipLimits, TopicLimits
 
 
 class _Missing:
-    """An item's `announcers`. The first `asked` have an open request; `requests` counts those of all rounds."""
+    """One missing item, with the peers that have announced it.
+
+    The first `asked` of the `announcers` have an unanswered request. `requests` counts the requests of all rounds, and
+    `extensions` how often a round was prolonged because an asked peer's link was busy.
+    """
 
     __slots__ = ("announcers", "asked", "extensions", "item", "requests")
 
@@ -32,122 +41,132 @@ class MissingItems:
         self._topic = topic
         self._limits = limits
         self._items: dict[bytes, _Missing] = {}
-        # Two queues, because each has one constant delay: deadlines in each are in order.
+        # (deadline, entry) of the items that wait for their first request, and of those that wait for an answer. Each
+        # queue has one constant delay, so it stays sorted. An entry without announcers is obsolete, and is skipped.
         self._announced: deque[tuple[int, _Missing]] = deque()
         self._asked: deque[tuple[int, _Missing]] = deque()
-        # Each peer's open announcements in order of arrival, and the number of all.
+        # Peer -> item id -> entry: the open announcements in order of arrival. `_count` is their total over all peers.
         self._open: dict[bytes, dict[bytes, _Missing]] = {}
         self._count = 0
-        # Peer -> items that it failed to send, and the time of that count.
+        # Peer -> (number of failures, time at which that number was computed).
         self._failures: dict[bytes, tuple[int, int]] = {}
 
     def __len__(self) -> int:
         return len(self._items)
 
     def announced(self, now: int, peer: bytes, items: Sequence[bytes]) -> int:
-        """Note that `peer` has the unseen `items`. Return the number of those for which it has no room."""
-        own = self._open.setdefault(peer, {})
-        news = [item for item in dict.fromkeys(items) if item not in own]
-        room = self._make_room(peer, min(len(news), max(0, self._share(now, peer) - len(own))))
-        for item in news[:room]:
-            known = self._items.get(item)
-            if known is None:
-                known = self._items[item] = _Missing(item)
-                self._announced.append((now + self._topic.missing_delay, known))
-            known.announcers.append(peer)
-            own[item] = known
-        self._count += room
-        return len(news) - room
+        """Record that `peer` has the unseen `items`. Return how many announcements were refused for lack of room."""
+        peer_entries = self._open.setdefault(peer, {})
+        new_items = [item for item in dict.fromkeys(items) if item not in peer_entries]
+        accepted = self._make_room(peer, min(len(new_items), max(0, self._share(now, peer) - len(peer_entries))))
+        for item in new_items[:accepted]:
+            entry = self._items.get(item)
+            if entry is None:
+                entry = self._items[item] = _Missing(item)
+                self._announced.append((now + self._topic.missing_delay, entry))
+            entry.announcers.append(peer)
+            peer_entries[item] = entry
+        self._count += accepted
+        return len(new_items) - accepted
 
     def _share(self, now: int, peer: bytes) -> int:
-        most = self._limits.missing_peer_max
-        return max(most - self._failed(now, peer), min(self._limits.missing_peer_min, most))
+        """Return how many open announcements the peer may have now."""
+        full_share = self._limits.missing_peer_max
+        return max(full_share - self._current_failures(now, peer), min(self._limits.missing_peer_min, full_share))
 
     def _make_room(self, peer: bytes, wanted: int) -> int:
-        """Return how many more announcements the peer may open; if not all fit, cut the largest holders alike."""
-        left = self._limits.missing_max
-        if self._count + wanted <= left:
+        """Return how many of `wanted` new announcements the peer may open, after evicting others if necessary.
+
+        A full table is divided by max-min fairness: all peers above a common cap lose their newest announcements.
+        """
+        capacity = self._limits.missing_max
+        if self._count + wanted <= capacity:
             return wanted
-        sizes = sorted(len(own) + wanted * (other == peer) for other, own in self._open.items())
-        level = 0
-        for place, size in enumerate(sizes):
-            level = left // (len(sizes) - place)
-            if size > level:
+        demands = sorted(len(entries) + wanted * (other == peer) for other, entries in self._open.items())
+        cap = 0
+        for index, demand in enumerate(demands):
+            cap = capacity // (len(demands) - index)
+            if demand > cap:
                 break
-            left -= size
-        for other, own in self._open.items():
-            while len(own) > level:
-                self._withdraw(other, own.popitem()[1])
-        return min(wanted, level - len(self._open[peer]))
+            capacity -= demand
+        for other, entries in self._open.items():
+            while len(entries) > cap:
+                self._withdraw(other, entries.popitem()[1])
+        return min(wanted, cap - len(self._open[peer]))
 
-    def _withdraw(self, peer: bytes, known: _Missing) -> None:
-        """Remove one announcement, and the item with its last one."""
-        self._open[peer].pop(known.item, None)
+    def _withdraw(self, peer: bytes, entry: _Missing) -> None:
+        """Remove the peer's announcement of an item, and stop tracking the item if no announcer remains."""
+        self._open[peer].pop(entry.item, None)
         self._count -= 1
-        place = known.announcers.index(peer)
-        del known.announcers[place]
-        known.asked -= place < known.asked
-        if not known.announcers:
-            del self._items[known.item]
+        index = entry.announcers.index(peer)
+        del entry.announcers[index]
+        entry.asked -= index < entry.asked
+        if not entry.announcers:
+            del self._items[entry.item]
 
-    def _failed(self, now: int, peer: bytes) -> int:
-        """Return the peer's failures that are not forgiven yet."""
+    def _current_failures(self, now: int, peer: bytes) -> int:
+        """Return the peer's failure count, which decays linearly by one full share per `missing_recovery`."""
         count, since = self._failures.get(peer, (0, now))
         return max(0, count - (now - since) * self._limits.missing_peer_max // self._limits.missing_recovery)
 
-    def _count_failures(self, now: int, peer: bytes, count: int) -> None:
-        self._failures[peer] = min(self._failed(now, peer) + count, 2 * self._limits.missing_peer_max), now
+    def _add_failures(self, now: int, peer: bytes, count: int) -> None:
+        """Add `count`, which may be negative, to the peer's failures. The total is capped at two full shares."""
+        self._failures[peer] = min(self._current_failures(now, peer) + count, 2 * self._limits.missing_peer_max), now
 
     def delivered(self, now: int, peer: bytes, count: int) -> None:
         """Forgive a peer one failure for each of `count` new items that it has sent."""
         if count and peer in self._failures:
-            self._count_failures(now, peer, -count)
+            self._add_failures(now, peer, -count)
             if self._failures[peer][0] <= 0:
                 del self._failures[peer]
 
     def arrived(self, item: bytes) -> None:
         """Stop tracking an item."""
-        known = self._items.pop(item, None)
-        if known is not None:
-            for peer in known.announcers:
+        entry = self._items.pop(item, None)
+        if entry is not None:
+            for peer in entry.announcers:
                 del self._open[peer][item]
-            self._count -= len(known.announcers)
-            known.announcers.clear()
+            self._count -= len(entry.announcers)
+            entry.announcers.clear()
 
     def down(self, peer: bytes) -> None:
         """Forget a peer whose link is gone; over a new link it announces its items again."""
-        for known in list(self._open.get(peer, {}).values()):
-            self._withdraw(peer, known)
+        for entry in list(self._open.get(peer, {}).values()):
+            self._withdraw(peer, entry)
         self._open.pop(peer, None)
         self._failures.pop(peer, None)
 
     def due(self, now: int, moving: Container[bytes] = ()) -> dict[bytes, list[bytes]]:
-        """Return the ids to graft now, by peer. An item is dropped when all its announcers have failed to send it."""
+        """Start the next round for each item whose deadline has passed; return the ids to request now, by peer.
+
+        `moving` holds the peers whose links are busy with a transfer; they get more time to answer. An item is dropped
+        when all its announcers have failed to send it.
+        """
         grafts: dict[bytes, list[bytes]] = {}
-        silent: dict[bytes, int] = {}
-        failed = {peer: self._failed(now, peer) for peer in self._failures}
+        new_failures: dict[bytes, int] = {}
+        past_failures = {peer: self._current_failures(now, peer) for peer in self._failures}
         for queue in (self._announced, self._asked):
             while queue and queue[0][0] <= now:
-                _, known = queue.popleft()
-                is_on_its_way = any(peer in moving for peer in known.announcers[: known.asked])
-                if is_on_its_way and known.extensions < self._topic.graft_extensions:
-                    known.extensions += 1
-                    self._asked.append((now + self._topic.graft_delay, known))
+                _, entry = queue.popleft()
+                is_on_its_way = any(peer in moving for peer in entry.announcers[: entry.asked])
+                if is_on_its_way and entry.extensions < self._topic.graft_extensions:
+                    entry.extensions += 1
+                    self._asked.append((now + self._topic.graft_delay, entry))
                     continue
-                for peer in known.announcers[: known.asked]:
-                    silent[peer] = silent.get(peer, 0) + 1
-                    self._withdraw(peer, known)
-                if not known.announcers:
+                for peer in entry.announcers[: entry.asked]:
+                    new_failures[peer] = new_failures.get(peer, 0) + 1
+                    self._withdraw(peer, entry)
+                if not entry.announcers:
                     continue
-                if failed and len(known.announcers) > 1:
-                    known.announcers.sort(key=lambda peer: failed.get(peer, 0))
-                known.asked = min(max(1, known.requests), len(known.announcers))
-                known.requests += known.asked
-                for peer in known.announcers[: known.asked]:
-                    grafts.setdefault(peer, []).append(known.item)
-                self._asked.append((now + self._topic.graft_delay, known))
-        for peer, count in silent.items():
-            self._count_failures(now, peer, count)
+                if past_failures and len(entry.announcers) > 1:
+                    entry.announcers.sort(key=lambda peer: past_failures.get(peer, 0))
+                entry.asked = min(max(1, entry.requests), len(entry.announcers))
+                entry.requests += entry.asked
+                for peer in entry.announcers[: entry.asked]:
+                    grafts.setdefault(peer, []).append(entry.item)
+                self._asked.append((now + self._topic.graft_delay, entry))
+        for peer, count in new_failures.items():
+            self._add_failures(now, peer, count)
         return grafts
 
     def next_deadline(self) -> int | None:

@@ -1,22 +1,29 @@
-"""A bounded set of seen ids with their origins, in two generations; the older is dropped as a whole."""
+"""The bounded set of item ids that gossip has seen, by which it detects duplicates.
+
+Each id maps to its *origin*, the peer that first sent the item. Ids are added to the newer of two generations. When
+that is full or too old, it replaces the older one, whose ids are forgotten. Times are in nanoseconds.
+"""
 
 from collections.abc import Iterable
 
-# Stands for the peer that brought an item which was not kept.
+# Sentinel that replaces the origin of an item which the node received and then dropped, as from a full mempool.
 LACKING = b"lacking"
 
 
 class SeenSet:
-    """At most `count_max` ids, including the last `count_max // 2` of the last `age_max // 2` ns."""
+    """A set of at most `count_max` ids with their origins.
 
-    __slots__ = ("_age", "_born", "_count", "_new", "_old")
+    An id stays at least until `count_max // 2` newer ones were added or `age_max // 2` has passed.
+    """
+
+    __slots__ = ("_generation_ns", "_generation_size", "_new", "_old", "_rotated_at")
 
     def __init__(self, count_max: int, age_max: int) -> None:
-        self._count = max(1, count_max // 2)
-        self._age = age_max // 2
+        self._generation_size = max(1, count_max // 2)
+        self._generation_ns = age_max // 2
         self._new: dict[bytes, bytes | None] = {}
         self._old: dict[bytes, bytes | None] = {}
-        self._born = 0
+        self._rotated_at = 0
 
     def __contains__(self, item: bytes) -> bool:
         return item in self._new or item in self._old
@@ -35,39 +42,39 @@ class SeenSet:
         return [item for item in items if item not in new and item not in old]
 
     def lacks(self, items: Iterable[bytes]) -> None:
-        """Note that `items` came and were not kept."""
+        """Mark `items` as dropped by the node. They stay in the set until `forget_lacking` or their expiry."""
         for generation in (self._new, self._old):
             generation.update((item, LACKING) for item in items if item in generation)
 
     def forget_lacking(self, items: Iterable[bytes]) -> None:
-        """Remove those of `items` that were marked by `lacks`."""
+        """Remove those of `items` that were marked by `lacks`, so that gossip can request them again."""
         new, old = self._new, self._old
         for item in [item for item in items if new.get(item) is LACKING or old.get(item) is LACKING]:
             new.pop(item, None)
             old.pop(item, None)
 
     def origin(self, item: bytes) -> bytes | None:
-        """Return the peer that first sent the item; None if it is local or forgotten."""
+        """Return the peer that first sent the item; None if it is local or forgotten, LACKING if it was dropped."""
         return self._new[item] if item in self._new else self._old.get(item)
 
     def fresh(self, now: int, items: Iterable[bytes], origin: bytes | None) -> list[bytes]:
         """Remember `items`; return those that were not remembered before, once each, in order."""
-        if now - self._born >= self._age:
+        if now - self._rotated_at >= self._generation_ns:
             self._rotate(now)
-        out = []
+        added = []
         new, old = self._new, self._old
         for item in items:
             if item in new or item in old:
                 continue
-            if len(new) >= self._count:
+            if len(new) >= self._generation_size:
                 self._rotate(now)
                 new, old = self._new, self._old
             new[item] = origin
-            out.append(item)
-        return out
+            added.append(item)
+        return added
 
     def _rotate(self, now: int) -> None:
         # After a pause of two generations even the newer one is too old.
-        self._old = {} if now - self._born >= 2 * self._age else self._new
+        self._old = {} if now - self._rotated_at >= 2 * self._generation_ns else self._new
         self._new = {}
-        self._born = now
+        self._rotated_at = now
