@@ -14,7 +14,7 @@ UNITS = {"coin": ETHER, "coins": ETHER, "ether": ETHER, "gwei": GWEI, "wei": WEI
 _AMOUNT = re.compile(
     rf"\+?(?P<whole>[0-9]{{0,60}})(?:\.(?P<part>[0-9]{{0,{DECIMALS}}}))?(?:\s{{0,8}}(?P<unit>[A-Za-z]{{1,20}}))?"
 )
-# Ambiguous or invalid spellings, each with its hint.
+# (pattern, advice) for ambiguous or invalid amounts. The advice of the first match ends the error message.
 _HINTS = (
     (r"[-\u2212\u2013]", "it is below zero"),
     (rf"[0-9]*\.[0-9]{{{DECIMALS + 1},}}", "it has more decimals than that"),
@@ -30,23 +30,23 @@ _HINTS = (
 
 def parse_amount(text: str, *, unit: str = "coin") -> int:
     """Parse "2.5", ".5 ETH", "3 gwei" or "100wei" into wei; `unit` is the default. Raises ConfigError."""
-    typed = bare(text)
-    found = _AMOUNT.fullmatch(typed)
-    if found is None or not (found["whole"] or found["part"]):
-        hint = next((f"; {said}" for pattern, said in _HINTS if re.match(pattern, typed)), "")
+    stripped = bare(text)
+    match = _AMOUNT.fullmatch(stripped)
+    if match is None or not (match["whole"] or match["part"]):
+        hint = next((f"; {advice}" for pattern, advice in _HINTS if re.match(pattern, stripped)), "")
         raise ConfigError(
             f"{text[:80]!r} is not an amount; accepted: a number like 1.5, at most {DECIMALS} decimals, "
             f"and an optional unit{hint}"
         )
-    scale = UNITS.get((found["unit"] or unit).lower())
-    if scale is None:
+    wei_per_unit = UNITS.get((match["unit"] or unit).lower())
+    if wei_per_unit is None:
         raise ConfigError(
-            f"{text[:80]!r} is not an amount: unknown unit {found['unit']!r}; accepted: {', '.join(UNITS)}"
+            f"{text[:80]!r} is not an amount: unknown unit {match['unit']!r}; accepted: {', '.join(UNITS)}"
         )
-    part = found["part"] or ""
-    ones: int = 10 ** len(part)
-    wei, rest = divmod(int(found["whole"] + part) * scale, ones)
-    if rest:
+    fraction = match["part"] or ""
+    denominator: int = 10 ** len(fraction)
+    wei, remainder = divmod(int(match["whole"] + fraction) * wei_per_unit, denominator)
+    if remainder:
         raise ConfigError(f"{text[:80]!r} is not an amount: no whole number of wei")
     if wei > WEI_MAX:
         raise ConfigError(f"{text[:80]!r} is not an amount; accepted: at most 2**256 - 1 wei")

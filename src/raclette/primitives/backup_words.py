@@ -1,6 +1,8 @@
-"""An account key as the 25 backup words of the wallet page (`webapp/static/wallet/backup-words.js`).
+"""Conversion between an account key and the 25 backup words of the browser wallet.
 
-The first word marks the format. The others are the key's 32 bytes, as BIP-39 encodes entropy in English.
+The first word, FORMAT_1, marks the format. The other 24 are the key's 32 bytes, as BIP-39 encodes entropy in English.
+Unlike a recovery phrase, they hold the key itself and not a seed. `webapp/static/wallet/backup-words.js` implements the
+same format.
 """
 
 from collections.abc import Sequence
@@ -19,7 +21,7 @@ _WORD_BITS, _CHECKSUM_BITS = 11, 8
 
 
 def _english() -> "Mnemonic":
-    eth_account()
+    eth_account()  # imports the package without letting it raise the recursion limit
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 
     return Mnemonic(Language.ENGLISH)
@@ -40,5 +42,5 @@ def key_of_words(words: Sequence[str]) -> AccountKey | None:
         number = number << _WORD_BITS | english.wordlist.index(word)
     try:
         return AccountKey((number >> _CHECKSUM_BITS).to_bytes(SECRET_BYTES))
-    except Misuse:
+    except Misuse:  # the number is not a valid secp256k1 secret
         return None

@@ -1,4 +1,7 @@
-"""The name and precision of a chain's own money."""
+"""The name and precision of a chain's own currency, for showing and parsing amounts.
+
+Amounts are always integers in wei. One whole unit, called a *coin* on a chain without a named currency, is 10**18 wei.
+"""
 
 from typing import NamedTuple
 
@@ -7,7 +10,7 @@ from raclette.primitives.errors import ConfigError
 
 
 class Currency(NamedTuple):
-    """Money with `decimals` decimals. Amounts are in wei, so one whole unit is always 10**18."""
+    """A named currency. `decimals` is how many decimal places users may enter; it does not change the scale."""
 
     name: str
     symbol: str
@@ -20,8 +23,8 @@ class Currency(NamedTuple):
 
     def number(self, wei: int) -> str:
         """Format an amount exactly, with at least the currency's decimals: "2.50"."""
-        whole, _, part = format_amount(wei).partition(".")
-        return f"{whole}.{part.ljust(self.decimals, '0')}".removesuffix(".")
+        whole, _, fraction = format_amount(wei).partition(".")
+        return f"{whole}.{fraction.ljust(self.decimals, '0')}".removesuffix(".")
 
     def show(self, wei: int) -> str:
         """Format an amount with its symbol: "2.50 TAL"."""

@@ -1,3 +1,3 @@
-"""Defaults that `--help` shows, kept apart from the registries because those take long to import."""
+"""Defaults that `--help` shows, kept here so that it need not import the slow-loading registry of protocols."""
 
 DEFAULT_PROTOCOL = "pbft"

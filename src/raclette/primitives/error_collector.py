@@ -15,11 +15,11 @@ class ErrorCollector:
     """A collector of ConfigError messages, in order and without duplicates."""
 
     def __init__(self) -> None:
-        self._found: dict[str, None] = {}
+        self._messages: dict[str, None] = {}  # an ordered set
 
     def add(self, text: str) -> None:
         """Record an error message."""
-        self._found.setdefault(text)
+        self._messages.setdefault(text)
 
     def attempt(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | None:
         """Return the result of `read`, or record its ConfigError and return None."""
@@ -30,13 +30,13 @@ class ErrorCollector:
             return None
 
     def __bool__(self) -> bool:
-        return bool(self._found)
+        return bool(self._messages)
 
     def error(self) -> ConfigError:
-        """Return one ConfigError with all messages."""
-        told = list(self._found)[:TOLD_MAX]
-        rest = len(self._found) - len(told)
-        return ConfigError("; ".join(told) + (f"; and {rest:,} more mistakes" if rest else ""))
+        """Return one ConfigError that lists the first TOLD_MAX messages and counts the others."""
+        listed = list(self._messages)[:TOLD_MAX]
+        omitted = len(self._messages) - len(listed)
+        return ConfigError("; ".join(listed) + (f"; and {omitted:,} more mistakes" if omitted else ""))
 
     def tell(self) -> None:
         """Raise ConfigError if any error was recorded."""

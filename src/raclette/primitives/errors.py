@@ -5,7 +5,8 @@ programmer. Damage to the *store* stops the node. Safety invariants raise `Invar
 asserts.
 """
 
-# The words of every advice to start without a database, which may be the only copy of final blocks.
+# Shared wording of all error messages that advise starting without the database. It warns against deletion, because the
+# database may hold the only copy of finalised blocks.
 GIVE_UP_DATABASE = "move the database away and keep it, since the chain loses the final blocks that only it has"
 
 
@@ -91,6 +92,7 @@ class ConfigError(Misuse):
 class StoreDamaged(RacletteError):
     """Corrupt data on disk. `what` names the table and key; the message adds recovery advice."""
 
+    # The recovery advice that ends every message.
     HELPS = (
         f"To restore a backup or fetch the chain again, {GIVE_UP_DATABASE}. A validator would forget its votes with "
         "it, and then does not sign: keep the folder's other files, and run the command that `raclette status` names"

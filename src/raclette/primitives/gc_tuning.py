@@ -1,7 +1,11 @@
 """Tuning of Python's cyclic garbage collector.
 
 Blocks, messages and simulated events create many objects that reference counting frees. Collecting after every 700
-allocations (Python's default) costs a third of the time of large blocks and up to a quarter of a hunt.
+allocations (Python's default) costs a third of the time of processing a large block, and up to a quarter of the time of
+randomised simulations. To *freeze* (`gc.freeze`) is to exempt all existing objects from later collections.
+
+The settings affect the whole process. "Only for Raclette's own processes" means that a function must not be called in a
+user's program that imports Raclette as a library.
 """
 
 import atexit
@@ -27,14 +31,17 @@ def collect_only_new() -> None:
 
 
 def collect_after_imports() -> None:
-    """Disable collection until `imported`, and skip the one at exit. Only for Raclette's own processes."""
+    """Disable collection during start-up, until `imported()` is called. Only for Raclette's own processes.
+
+    Also raises the threshold, and freezes all objects at exit so that the interpreter's last collection skips them.
+    """
     gc.disable()
     gc.set_threshold(YOUNG_OBJECTS_MAX, 20, 20)
     atexit.register(gc.freeze)
 
 
 def imported() -> None:
-    """Re-enable collection if it was disabled, excluding all existing objects."""
+    """End the start-up that `collect_after_imports` began: freeze all objects and enable collection again."""
     if not gc.isenabled():
         gc.freeze()
         gc.enable()
@@ -42,11 +49,11 @@ def imported() -> None:
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Exclude a command's late imports from collection, like its first ones. Only for Raclette's own processes."""
-    count = len(sys.modules)
+    """Pause collection in a block, and freeze all objects if it imported modules. Only for Raclette's own processes."""
+    modules_before = len(sys.modules)
     with collector_paused():
         yield
-        if len(sys.modules) > count:
+        if len(sys.modules) > modules_before:
             gc.freeze()
 
 

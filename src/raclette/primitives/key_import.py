@@ -1,4 +1,9 @@
-"""Import of account keys from the file formats of wallets and tools."""
+"""Import of account keys from the file formats of wallets and tools.
+
+`read_key` detects the format from the text: JSON, PEM, or free text with a hexadecimal key or a BIP-39 recovery phrase.
+*Backup words* are Raclette's own format: the marker word `FORMAT_1`, then 24 words that encode the key itself. A
+*presale wallet* is the JSON file of Ethereum's presale of 2014.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -31,8 +36,9 @@ _QUOTES = "\"'`“”„‘’"
 # Text that wallets put around a key's digits: `export PRIVATE_KEY=...`, "Private key: ...", a comment.
 _LABEL = re.compile(r"(?:export )?[\w ]{0,40}(?:key|secret)[\w ]{0,20}[=:]", re.IGNORECASE)
 _COMMENT = re.compile(r"(?:^|\s)#(?!\d).*", re.MULTILINE)
-# Digits of a key among other text, and their label.
+# A candidate for a private key: 64 hex digits among other text.
 _DIGITS = re.compile(r"(?<![\w/])(?:0[xX])?([0-9a-fA-F]{64})(?!\w)")
+# Words in the label before a candidate, which tell a private key from a hash or a public key.
 _IS_PRIVATE = re.compile(r"priv|secret", re.IGNORECASE)
 _IS_KEY = re.compile(r"priv|secret|key", re.IGNORECASE)
 _IS_NO_KEY = re.compile(r"pub|hash|root|salt|\btx|transaction|block|signature", re.IGNORECASE)
@@ -74,7 +80,10 @@ def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
 
 
 def other_reading(text: str) -> AccountKey | None:
-    """Return the key that a phrase of 24 words means if it is a backup without its first word; else None."""
+    """Return the key that a phrase of 24 words would give as backup words; None for any other text.
+
+    Backup words without their marker word are also a valid recovery phrase, but that of a different account.
+    """
     try:
         phrases = phrases_in(_COMMENT.sub("", same_text(text)))
     except Misuse:
@@ -85,45 +94,46 @@ def other_reading(text: str) -> AccountKey | None:
 def _from_text(text: str) -> AccountKey:
     """Return the single key or phrase among labels, addresses and comments. Raises Misuse."""
     text = _COMMENT.sub("", text).strip()
-    keys = {secret: AccountKey(bytes.fromhex(secret)) for secret in _digits_in(text) if _is_secret(secret)}
-    found = [*keys.values()]
+    hex_keys = {secret: AccountKey(bytes.fromhex(secret)) for secret in _digits_in(text) if _is_secret(secret)}
+    candidates = [*hex_keys.values()]
     phrases: list[str] = []
     try:
         phrases = phrases_in(text)
     except Misuse:
-        if not found:
+        if not candidates:
             raise
-    found += map(_from_phrase, phrases)
-    different = {key.secret for key in found}
-    if len(different) > 1:
-        raise Misuse(f"has {len(different)} different keys; accepted: one key per file")
-    if not different:
+    candidates += map(_from_phrase, phrases)
+    distinct_secrets = {key.secret for key in candidates}
+    if len(distinct_secrets) > 1:
+        raise Misuse(f"has {len(distinct_secrets)} different keys; accepted: one key per file")
+    if not distinct_secrets:
         return _from_digits(text)
-    key = found[0]
-    named = {address.lower() for address in _ADDRESS.findall(text)}
-    if named and key.address.hex() not in named:
+    key = candidates[0]
+    stated_addresses = {address.lower() for address in _ADDRESS.findall(text)}
+    if stated_addresses and key.address.hex() not in stated_addresses:
         raise Misuse(f"has the key of 0x{key.address.hex()}, not of the address in it: import that one's private key")
-    if phrases and not named:
+    if phrases and not stated_addresses:
         check_first_account(text)
     return key
 
 
 def _digits_in(text: str) -> set[str]:
     """Return the hex strings that may be private keys; only those labelled as keys, if there are any."""
-    called: set[str] = set()
+    labelled: set[str] = set()
     others: set[str] = set()
     heading = ""
     for line in text.split("\n"):
         start = 0
-        for found in _DIGITS.finditer(line):
-            label, start = line[start : found.start()], found.end()
+        for match in _DIGITS.finditer(line):
+            label, start = line[start : match.start()], match.end()
             label = label if re.search(r"\w", label) else heading
             if _IS_NO_KEY.search(label) and not _IS_PRIVATE.search(label):
                 continue
-            (called if _IS_KEY.search(label) else others).add(found[1].lower())
+            (labelled if _IS_KEY.search(label) else others).add(match[1].lower())
         if re.search(r"\w", line):
+            # A line without a candidate serves as the label of an unlabelled candidate on the next line.
             heading = "" if start else line
-    return called or others
+    return labelled or others
 
 
 def _is_secret(digits: str) -> bool:
@@ -131,6 +141,7 @@ def _is_secret(digits: str) -> bool:
 
 
 def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
+    """Read a keystore or presale wallet, or else search the JSON's values for an unencrypted key or phrase."""
     if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):  # web3.js encrypts whole wallets
         if len(wallet) != 1:
             raise Misuse(f"a list of {len(wallet)}; accepted: one keystore per file")
@@ -161,11 +172,12 @@ def _lines_of(value: Any, name: str = "") -> Iterator[str]:
 
 
 def _from_digits(text: str) -> AccountKey:
+    """Read the whole text as one hexadecimal key, which spaces may divide. Raises Misuse with the likely mistake."""
     text = _COMMENT.sub("", text).strip()
     text = "".join(text[label.end() if (label := _LABEL.match(text)) else 0 :].split()).strip(_QUOTES)
     digits = text[2:] if text[:2] in ("0x", "0X") else text
-    if what := next((what for form, what in _MISTAKEN if re.fullmatch(form, text)), ""):
-        raise Misuse(f"not a private key but {what}; {_ACCEPTED}")
+    if kind := next((kind for pattern, kind in _MISTAKEN if re.fullmatch(pattern, text)), ""):
+        raise Misuse(f"not a private key but {kind}; {_ACCEPTED}")
     if not set(digits) <= set(hexdigits):
         raise Misuse(f"not a private key; {_ACCEPTED}")
     if len(digits) != 2 * SECRET_BYTES:
@@ -178,10 +190,10 @@ def _from_digits(text: str) -> AccountKey:
 
 
 def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
-    text = text[max(0, text.find("-----BEGIN", text.find("-----END EC PARAMETERS"))) :]  # OpenSSL writes those first
-    secret = passphrase().encode() if "ENCRYPTED" in text else None
+    text = text[max(0, text.find("-----BEGIN", text.find("-----END EC PARAMETERS"))) :]  # skip OpenSSL's EC PARAMETERS
+    password = passphrase().encode() if "ENCRYPTED" in text else None
     try:
-        key = load_pem_private_key(text.encode(), secret)
+        key = load_pem_private_key(text.encode(), password)
     except (ValueError, TypeError, UnsupportedAlgorithm):
         raise Misuse("not a private key in PEM form, or another passphrase") from None
     if not isinstance(key, EllipticCurvePrivateKey) or not isinstance(key.curve, SECP256K1):
@@ -200,15 +212,15 @@ def _from_phrase(phrase: str) -> AccountKey:
 
 def _from_presale(wallet: Mapping[str, Any], passphrase: str) -> AccountKey:
     try:
-        sealed = bytes.fromhex(wallet["encseed"])
+        encrypted = bytes.fromhex(wallet["encseed"])
         owner = str(wallet["ethaddr"]).lower().removeprefix("0x")
     except (KeyError, TypeError, ValueError):
         raise Misuse("not a usable presale wallet: expected the fields encseed and ethaddr") from None
-    for spelling in spellings(passphrase):
-        derived = pbkdf2_hmac("sha256", spelling, spelling, _PRESALE_ROUNDS, AES_BYTES)
+    for variant in spellings(passphrase):
+        derived = pbkdf2_hmac("sha256", variant, variant, _PRESALE_ROUNDS, AES_BYTES)
         try:
-            key = AccountKey(keccak256(decrypt_blocks(derived, sealed[:AES_BYTES], sealed[AES_BYTES:])))
-        except ValueError:  # the padding of another passphrase
+            key = AccountKey(keccak256(decrypt_blocks(derived, encrypted[:AES_BYTES], encrypted[AES_BYTES:])))
+        except ValueError:  # invalid padding, so this variant of the passphrase is wrong
             continue
         if key.address.hex() == owner:
             return key

@@ -52,7 +52,7 @@ class Signature(NamedTuple):
 
 
 class AccountKey:
-    """One account's secret. `address` (20 bytes) names the account, `public_key` (33 bytes) seals memos to it."""
+    """An account's secret key, with its `address` (20 bytes) and compressed `public_key` (33 bytes)."""
 
     __slots__ = ("address", "public_key", "secret")
 
@@ -90,7 +90,10 @@ class AccountKey:
         return signature + bytes((y_parity,))
 
     def _extra_entropy(self) -> bytes | None:
-        """Return what a signature's nonce depends on besides key and digest; only payments add anything."""
+        """Return extra input for the ECDSA nonce (RFC 6979, section 3.6); None keeps signatures deterministic.
+
+        `store.unique_signer` overrides this, so that two equal payments become different transactions.
+        """
         return None
 
     def shared_secret(self, public_key: bytes) -> bytes:
@@ -180,6 +183,7 @@ def _compressed(point: bytes) -> bytes:
 
 
 def _point(public_key: bytes, *, compressed: bool) -> bytes:
+    """Validate a public key, and return its 33-byte or 65-byte form. Raises DecodeError."""
     if len(public_key) not in (COMPRESSED_KEY_BYTES, UNCOMPRESSED_KEY_BYTES):
         raise DecodeError("public-key", f"{len(public_key)} bytes; expected 33 (compressed) or 65")
     # libsecp256k1 would also take the hybrid forms 0x06 and 0x07: a second way to write a key.
@@ -191,7 +195,8 @@ def _point(public_key: bytes, *, compressed: bool) -> bytes:
         raise DecodeError("public-key", "not a point of secp256k1") from None
 
 
-# For hexadecimal digits: the bit that makes a letter a capital, where there is a letter, and from digit 8 on.
+# Tables for `bytes.translate` that map a hex digit to ASCII's case bit (0x20) or to 0. The first selects the letters,
+# and the second the digits of value 8 or more.
 _LETTERS = bytes(0x20 if chr(code) in "abcdef" else 0 for code in range(256))
 _FROM_8 = bytes(0x20 if chr(code) in "89abcdef" else 0 for code in range(256))
 
@@ -216,19 +221,19 @@ def parse_addresses(texts: list[str]) -> list[bytes] | None:
         addresses = bytes.fromhex(digits)
     except ValueError:
         return None
-    right = addresses.hex()
+    expected = addresses.hex()
     if not joined.islower():
-        text = right.encode()
+        text = expected.encode()
         digests = [keccak256(text[at : at + width])[:ADDRESS_BYTES] for at in range(0, len(text), width)]
-        right = _with_capitals(text, b"".join(digests))
-    # The only x of each text is its second character.
-    if digits != right or set(map(len, texts)) != {width + 2} or joined[1 :: width + 2] != "x" * len(texts):
+        expected = _with_capitals(text, b"".join(digests))
+    # `replace` has removed "0x" anywhere, so check that each text has the full length and its x in second position.
+    if digits != expected or set(map(len, texts)) != {width + 2} or joined[1 :: width + 2] != "x" * len(texts):
         return None
     return [addresses[at : at + ADDRESS_BYTES] for at in range(0, len(addresses), ADDRESS_BYTES)]
 
 
-# What the QR codes of wallets hold: an address behind a scheme, perhaps with the number of a chain (EIP-681); or an
-# ICAP account, which is two check digits and the address to the base 36 (ISO 13616).
+# Two forms of an address in wallets' QR codes: an "ethereum:" link with an optional chain id (EIP-681), and ICAP, an
+# IBAN (ISO 13616) that consists of "XE", two check digits and the address in base 36.
 _PAYMENT_LINK = re.compile(r"ethereum:(?:pay-)?(\w+)(?:@\w+)?")
 _ICAP = re.compile(r"XE[0-9]{2}[0-9A-Z]{30,31}")
 # Characters of an invalid address that an error repeats: fewer than those of a private key pasted by mistake.
@@ -247,13 +252,13 @@ def parse_address(text: str) -> bytes:
         return _from_icap(digits)
     digits = digits[2:] if digits[:2] in ("0x", "0X") else digits
     shown = text if len(text) <= _SHOWN_MAX else text[:12] + "…"
-    if strange := digits.lstrip(hexdigits)[:1]:
-        raise DecodeError("address", f"{shown!r} is not hexadecimal: it has {strange!r}")
+    if non_hex := digits.lstrip(hexdigits)[:1]:
+        raise DecodeError("address", f"{shown!r} is not hexadecimal: it has {non_hex!r}")
     if len(digits) != 2 * ADDRESS_BYTES:
         raise DecodeError("address", f"{shown!r} has {len(digits)} digits; expected {2 * ADDRESS_BYTES}")
     address = bytes.fromhex(digits)
-    mixed = not digits.islower() and not digits.isupper() and not digits.isdecimal()
-    if mixed and checksum_address(address) != "0x" + digits:
+    is_mixed_case = not digits.islower() and not digits.isupper() and not digits.isdecimal()
+    if is_mixed_case and checksum_address(address) != "0x" + digits:
         raise DecodeError("address", f"{shown!r} fails its EIP-55 checksum; {checksum_address(address)} would pass")
     return address
 
@@ -261,11 +266,12 @@ def parse_address(text: str) -> bytes:
 def is_like_address(text: str) -> bool:
     """Return whether the text looks like an address, possibly mistyped, rather than a name."""
     typed = bare(text)
-    strange = sum(character not in hexdigits for character in typed)
-    return typed[:2] in ("0x", "0X") or typed.startswith("ethereum:") or (len(typed) >= 36 and strange <= 2)
+    non_hex_count = sum(character not in hexdigits for character in typed)
+    return typed[:2] in ("0x", "0X") or typed.startswith("ethereum:") or (len(typed) >= 36 and non_hex_count <= 2)
 
 
 def _from_icap(text: str) -> bytes:
+    """Return the address in an ICAP account, after the IBAN check modulo 97. Raises DecodeError."""
     if int("".join(str(int(character, 36)) for character in text[4:] + text[:4])) % 97 != 1:
         raise DecodeError("address", f"{text!r} fails the check digits of ICAP")
     number = int(text[4:], 36)

@@ -31,7 +31,7 @@ SCRYPT_WORK_FAST = 1 << 4
 SCRYPT_BYTES_MAX = 1 << 30
 # Most work (128 * N * r * p bytes): eight times the standard's.
 SCRYPT_WORK_BYTES_MAX = 1 << 31
-# scrypt's r * p: before and after its work, it hashes 128 bytes for each.
+# Limit of r * p. Whatever N is, scrypt hashes 128 * r * p bytes before and after its main loop.
 SCRYPT_BLOCKS_MAX = 1 << 10
 PBKDF2_ROUNDS_MAX = 10_000_000
 _PBKDF2_FUNCTION = "hmac-sha256"
@@ -44,15 +44,16 @@ class WrongPassphrase(Misuse):
     """The passphrase does not open this keystore."""
 
 
-class _Sealed(NamedTuple):
-    """A keystore's parts. `derive` makes 32 bytes or more from a passphrase."""
+class _ParsedKeystore(NamedTuple):
+    """The validated fields of a keystore that is still encrypted."""
 
     version: int
-    by_blocks: bool
+    by_blocks: bool  # True for AES-CBC, False for AES-CTR
+    # The cipher's initialisation vector.
     vector: bytes
     ciphertext: bytes
     mac: bytes
-    derive: Callable[[bytes], bytes]
+    derive: Callable[[bytes], bytes]  # passphrase -> derived key of at least 32 bytes
 
 
 def encrypt_key(
@@ -60,7 +61,8 @@ def encrypt_key(
 ) -> dict[str, Any]:
     """Return a V3 keystore as JSON data. Raises Misuse.
 
-    `salt` and `vector` are 16 fresh random bytes each, `name` is a UUID, and `work` is scrypt's N, a power of two.
+    `salt` and the initialisation `vector` are 16 fresh random bytes each. `name` is the keystore's id, a UUID.
+    `work` is scrypt's N, a power of two.
     """
     if work < 2 or work & (work - 1):
         raise Misuse(f"scrypt work must be a power of two of at least 2, not {work}")
@@ -79,18 +81,19 @@ def encrypt_key(
 
 def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     """Decrypt a keystore of version 3 or 1. Raises WrongPassphrase, or Misuse if it is malformed."""
-    sealed = _read_form(keystore)
-    for spelling in spellings(passphrase):
-        derived = sealed.derive(spelling)
-        if keccak256(derived[16:32] + sealed.ciphertext) == sealed.mac:
+    parsed = _parse_keystore(keystore)
+    for variant in spellings(passphrase):
+        derived = parsed.derive(variant)
+        if keccak256(derived[16:32] + parsed.ciphertext) == parsed.mac:
             break
     else:
         raise WrongPassphrase("wrong passphrase for this keystore")
-    secret = _decrypted(sealed, derived).lstrip(b"\0").rjust(SECRET_BYTES, b"\0")  # zeros in front: left out, or more
+    # A keystore may hold the secret without its leading zeros, or with extra ones.
+    secret = _decrypted(parsed, derived).lstrip(b"\0").rjust(SECRET_BYTES, b"\0")
     key = AccountKey(secret)
-    claimed = bare(str(_part(keystore, "address") or "")).lower().removeprefix("0x")
-    if claimed and claimed.zfill(2 * ADDRESS_BYTES) != key.address.hex():
-        raise Misuse(f"the keystore says {quoted(claimed)} but holds the key of {checksum_address(key.address)}")
+    stated_address = bare(str(_field(keystore, "address") or "")).lower().removeprefix("0x")
+    if stated_address and stated_address.zfill(2 * ADDRESS_BYTES) != key.address.hex():
+        raise Misuse(f"the keystore says {quoted(stated_address)} but holds the key of {checksum_address(key.address)}")
     return key
 
 
@@ -103,9 +106,9 @@ def spellings(passphrase: str) -> list[bytes]:
 
 def decrypt_blocks(key: bytes, vector: bytes, ciphertext: bytes) -> bytes:
     """Decrypt AES-CBC with PKCS 7 padding. Raises ValueError."""
-    opened = Cipher(AES(key), CBC(vector)).decryptor()
-    unpadded = PKCS7(8 * AES_BYTES).unpadder()
-    return unpadded.update(opened.update(ciphertext) + opened.finalize()) + unpadded.finalize()
+    decryptor = Cipher(AES(key), CBC(vector)).decryptor()
+    unpadder = PKCS7(8 * AES_BYTES).unpadder()
+    return unpadder.update(decryptor.update(ciphertext) + decryptor.finalize()) + unpadder.finalize()
 
 
 def eth_account() -> Any:
@@ -122,52 +125,58 @@ def eth_account() -> Any:
     return Account
 
 
-def _decrypted(sealed: _Sealed, derived: bytes) -> bytes:
-    key = derived[:AES_BYTES] if sealed.version == 3 else keccak256(derived[:AES_BYTES])[:AES_BYTES]
-    if sealed.by_blocks:
+def _decrypted(parsed: _ParsedKeystore, derived: bytes) -> bytes:
+    key = derived[:AES_BYTES] if parsed.version == 3 else keccak256(derived[:AES_BYTES])[:AES_BYTES]
+    if parsed.by_blocks:
         try:
-            return decrypt_blocks(key, sealed.vector, sealed.ciphertext)
+            return decrypt_blocks(key, parsed.vector, parsed.ciphertext)
         except ValueError:
             raise Misuse("not a usable keystore: its ciphertext is no whole number of blocks") from None
-    return Cipher(AES(key), CTR(sealed.vector)).decryptor().update(sealed.ciphertext)
+    return Cipher(AES(key), CTR(parsed.vector)).decryptor().update(parsed.ciphertext)
 
 
-def _read_form(keystore: Mapping[str, Any]) -> _Sealed:
+def _parse_keystore(keystore: Mapping[str, Any]) -> _ParsedKeystore:
     """Parse a keystore and bound its parameters before any key derivation."""
-    version = parse_number(str(_part(keystore, "version")))
+    version = parse_number(str(_field(keystore, "version")))
     if version not in (3, 1):
-        raise Misuse(f"not a V3 keystore: version 3 expected, not {quoted(_part(keystore, 'version'))}")
-    crypto = _part(keystore, "crypto")
-    parameters = _part(crypto, "kdfparams")
+        raise Misuse(f"not a V3 keystore: version 3 expected, not {quoted(_field(keystore, 'version'))}")
+    crypto = _field(keystore, "crypto")
+    parameters = _field(crypto, "kdfparams")
     if not isinstance(parameters, Mapping):
         raise Misuse("not a V3 keystore: crypto.kdfparams is missing")
-    cipher = bare(str(_part(crypto, "cipher"))).lower()
+    cipher = bare(str(_field(crypto, "cipher"))).lower()
     if cipher not in ("aes-128-ctr", "aes-128-cbc"):
         raise Misuse(f"crypto.cipher is {quoted(cipher)}; accepted: aes-128-ctr, aes-128-cbc")
-    vector = _hex(_part(crypto, "cipherparams"), "iv").rjust(AES_BYTES, b"\0")
+    vector = _hex_field(_field(crypto, "cipherparams"), "iv").rjust(AES_BYTES, b"\0")
     if len(vector) != AES_BYTES:
         raise Misuse(f"crypto.cipherparams.iv has {len(vector)} bytes; expected {AES_BYTES}")
-    derive = _derivation(bare(str(_part(crypto, "kdf"))).lower(), parameters)
-    return _Sealed(
-        int(version), cipher.endswith("cbc"), vector, _hex(crypto, "ciphertext"), _hex(crypto, "mac"), derive
+    derive = _derivation(bare(str(_field(crypto, "kdf"))).lower(), parameters)
+    return _ParsedKeystore(
+        int(version),
+        cipher.endswith("cbc"),
+        vector,
+        _hex_field(crypto, "ciphertext"),
+        _hex_field(crypto, "mac"),
+        derive,
     )
 
 
 def _derivation(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], bytes]:
+    """Return the key derivation function `name` with these parameters. Raises Misuse if invalid or too costly."""
     if name not in ("scrypt", "pbkdf2"):
         raise Misuse(f"crypto.kdf is {quoted(name)}; accepted: scrypt, pbkdf2")
-    length, salt = _whole(parameters, "dklen", 32), _hex(parameters, "salt")
+    length, salt = _positive_int(parameters, "dklen", 32), _hex_field(parameters, "salt")
     if length not in DERIVED_BYTES:
         raise Misuse(f"crypto.kdfparams.dklen is {length}; accepted: {DERIVED_BYTES[0]} to {DERIVED_BYTES[-1]}")
     if name == "pbkdf2":
-        function = str(_part(parameters, "prf") or _PBKDF2_FUNCTION)
+        function = str(_field(parameters, "prf") or _PBKDF2_FUNCTION)
         if function.lower() != _PBKDF2_FUNCTION:
             raise Misuse(f"crypto.kdfparams.prf is {quoted(function)}; accepted: {_PBKDF2_FUNCTION}")
-        rounds = _whole(parameters, "c")
+        rounds = _positive_int(parameters, "c")
         if rounds > PBKDF2_ROUNDS_MAX:
             raise Misuse("crypto.kdfparams ask for more time than any wallet uses")
         return lambda passphrase: pbkdf2_hmac("sha256", passphrase, salt, rounds, length)
-    n, r, p = (_whole(parameters, part) for part in "nrp")
+    n, r, p = (_positive_int(parameters, part) for part in "nrp")
     if 128 * n * r > SCRYPT_BYTES_MAX or 128 * n * r * p > SCRYPT_WORK_BYTES_MAX or r * p > SCRYPT_BLOCKS_MAX:
         raise Misuse("crypto.kdfparams ask for more memory or time than any wallet uses")
     if n < 2 or n & (n - 1):
@@ -180,23 +189,23 @@ def _derivation(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], b
     return lambda passphrase: Scrypt(salt=salt, length=length, n=n, r=r, p=p).derive(passphrase)
 
 
-def _part(whole: Any, name: str) -> Any:
+def _field(section: Any, name: str) -> Any:
     """Return a field by case-insensitive name, since wallets differ; None if it is missing."""
-    parts = whole.items() if isinstance(whole, Mapping) else ()
-    return next((value for key, value in parts if str(key).lower() == name), None)
+    fields = section.items() if isinstance(section, Mapping) else ()
+    return next((value for key, value in fields if str(key).lower() == name), None)
 
 
-def _hex(whole: Any, name: str) -> bytes:
-    text = _part(whole, name)
+def _hex_field(section: Any, name: str) -> bytes:
+    text = _field(section, name)
     try:
         return parse_hex(text)
     except (AttributeError, TypeError, ValueError):
         raise Misuse(f"not a usable keystore: {name} is missing, or no hexadecimal text") from None
 
 
-def _whole(parameters: Mapping[str, Any], name: str, default: int | None = None) -> int:
+def _positive_int(parameters: Mapping[str, Any], name: str, default: int | None = None) -> int:
     """Parse a positive integer, which some wallets write as text or with a decimal point."""
-    value = _part(parameters, name)
+    value = _field(parameters, name)
     number = default if value is None else parse_number(str(value))
     if number is None or number <= 0 or number != int(number):
         raise Misuse(f"crypto.kdfparams.{name} is {quoted(value)}; accepted: positive integers")

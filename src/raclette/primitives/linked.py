@@ -13,24 +13,25 @@ class Linked:
     __slots__: ClassVar[tuple[str, ...]] = ()
 
     def __deepcopy__(self, memo: dict[int, Any]) -> Self:
-        reached: list[tuple[Linked, Linked]] = []
+        # (original, copy) pairs. `copied` appends each copy empty; the loop below fills its slots, and may append more.
+        worklist: list[tuple[Linked, Linked]] = []
 
         def copied(value: Any) -> Any:
             if isinstance(value, Linked):
                 if id(value) not in memo:
                     memo[id(value)] = object.__new__(type(value))
-                    reached.append((value, memo[id(value)]))
+                    worklist.append((value, memo[id(value)]))
                 return memo[id(value)]
             if type(value) in (list, tuple):
-                return type(value)([copied(held) for held in value])
+                return type(value)([copied(element) for element in value])
             return deepcopy(value, memo)
 
-        found: Self = copied(self)
-        for original, copy in reached:
-            for kind in type(original).__mro__:
-                for name in getattr(kind, "__slots__", ()):
+        root_copy: Self = copied(self)
+        for original, copy in worklist:
+            for cls in type(original).__mro__:
+                for name in getattr(cls, "__slots__", ()):
                     setattr(copy, name, copied(getattr(original, name)))
-        return found
+        return root_copy
 
 
 __all__ = ["Linked"]

@@ -1,17 +1,22 @@
-"""Fast path for large JSON, such as a genesis with a million accounts: four times as fast as `text.parse_json`."""
+"""Fast path for large JSON, such as a genesis file with a million accounts.
+
+It uses orjson, and is four times as fast as `parse_json` in `primitives/text.py`. It declines all input on which the
+two might differ, and leaves error messages to the slower parser.
+"""
 
 from itertools import chain
 from typing import Any
 
 import orjson
 
-_KINDS = frozenset((dict, list, str, int, bool, type(None)))
+_ACCEPTED_TYPES = frozenset((dict, list, str, int, bool, type(None)))
 
 
 def parse_quickly(text: str, depth_max: int) -> Any:
-    """Return what `text.parse_json` would return, or None if that parser must decide.
+    """Return the parsed JSON, or None if the caller must fall back to `parse_json`.
 
-    That is so for errors, escapes, fractions, numbers beyond 64 bits and duplicate keys (found by counting quotes).
+    It returns None for syntax errors, escapes, floats, integers beyond 64 bits, duplicate keys, and more than
+    `depth_max` levels.
     """
     if "\\" in text:
         return None
@@ -19,8 +24,10 @@ def parse_quickly(text: str, depth_max: int) -> Any:
         data = orjson.loads(text)
     except ValueError:
         return None
-    texts = count_texts(data, depth_max)
-    return data if texts is not None and 2 * texts == text.count('"') else None
+    string_count = count_texts(data, depth_max)
+    # Without escapes, each string has exactly two quotes. Any further quotes mean that orjson has silently dropped a
+    # duplicate key.
+    return data if string_count is not None and 2 * string_count == text.count('"') else None
 
 
 def count_texts(value: Any, depth_max: int) -> int | None:
@@ -28,15 +35,15 @@ def count_texts(value: Any, depth_max: int) -> int | None:
 
     Scalars count as one level.
     """
-    texts, level = 0, [value]
+    string_count, level = 0, [value]
     for _ in range(depth_max):
-        kinds = list(map(type, level))
-        if not _KINDS.issuperset(kinds):
+        types = list(map(type, level))
+        if not _ACCEPTED_TYPES.issuperset(types):
             return None
-        objects = [part for part in level if type(part) is dict]
-        lists = [part for part in level if type(part) is list]
-        texts += kinds.count(str) + sum(map(len, objects))
+        objects = [item for item in level if type(item) is dict]
+        lists = [item for item in level if type(item) is list]
+        string_count += types.count(str) + sum(map(len, objects))
         level = [*chain.from_iterable(map(dict.values, objects)), *chain.from_iterable(lists)]
         if not level:
-            return texts
+            return string_count
     return None

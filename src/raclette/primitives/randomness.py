@@ -1,6 +1,7 @@
 """Seeded randomness without state: a number is a function of (seed, stream, counter).
 
 Source: Steele, Lea, Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014 (splitmix64).
+A *stream* is an integer that selects one of a seed's independent sequences, and the *counter* is a position in it.
 Counter-based, so that two streams never disturb each other and a draw can be repeated without replaying the
 ones before it. Integer arithmetic only: the same bits on every processor.
 """
@@ -11,6 +12,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 _MASK = (1 << 64) - 1
+# The increment of splitmix64: 2**64 divided by the golden ratio.
 _GOLDEN = 0x9E3779B97F4A7C15
 
 

@@ -2,6 +2,10 @@
 
 Source: Ethereum Yellow Paper, appendix B. Decoding rejects non-canonical items, trailing bytes and nesting beyond
 `RLP_DEPTH_MAX`.
+
+The first byte of an item gives its form. Below 0x80, it is a string of that one byte. Otherwise it is an offset (0x80
+for a string, 0xC0 for a list) plus either the payload's length, up to 55, or 55 plus the size of a big-endian length
+that follows.
 """
 
 from collections.abc import Sequence
@@ -24,7 +28,7 @@ def encode_length(length: int, offset: int) -> bytes:
     return bytes((offset + 55 + size,)) + length.to_bytes(size, "big")
 
 
-# Prefixes of strings and lists of fewer bytes than this, made once: a full branch of a trie has 529.
+# Prefixes are precomputed for payloads shorter than this. It covers a full branch node of a Merkle trie, of 529 bytes.
 PREFIXES = 600
 STRING_PREFIXES = [encode_length(length, 0x80) for length in range(PREFIXES)]
 _LIST_PREFIXES = [encode_length(length, 0xC0) for length in range(PREFIXES)]
@@ -47,7 +51,7 @@ def encode(item: Encodable) -> bytes:
     """Encode a byte string or a nested sequence of them. Convert integers with `int_to_bytes` first."""
     if isinstance(item, (bytes, bytearray)):
         return encode_bytes(bytes(item))
-    # As `encode_bytes` for each string, without a call and a copy.
+    # `encode_bytes` is inlined here, which saves a call and a copy for each string.
     parts: list[bytes] = []
     for part in item:
         if type(part) is not bytes:
@@ -67,7 +71,7 @@ def wrap_list(encoded: Sequence[bytes]) -> bytes:
     return (_LIST_PREFIXES[length] if length < PREFIXES else encode_length(length, 0xC0)) + payload
 
 
-# Most integers are small: a kind, a view, the number of a replica.
+# Precomputed encodings of 0 to 255, since most integers in messages are small.
 _SMALL_INTEGERS = [b"", *(bytes((value,)) for value in range(1, 256))]
 
 
@@ -106,7 +110,7 @@ def decode_list(data: bytes, count: int | None = None) -> list[Item]:
 
 
 def as_bytes(item: Item, size: int | None = None) -> bytes:
-    """Assert a string (of `size` bytes, if given). Raises DecodeError."""
+    """Return `item` if it is a byte string, of `size` bytes if given. Raises DecodeError otherwise."""
     if not isinstance(item, bytes):
         raise DecodeError("rlp-type", "expected a string, got a list")
     if size is not None and len(item) != size:
@@ -115,7 +119,7 @@ def as_bytes(item: Item, size: int | None = None) -> bytes:
 
 
 def as_list(item: Item) -> list[Item]:
-    """Assert a list. Raises DecodeError."""
+    """Return `item` if it is a list. Raises DecodeError otherwise."""
     if not isinstance(item, list):
         raise DecodeError("rlp-type", "expected a list, got a string")
     return item
@@ -129,46 +133,48 @@ def header_at(data: bytes, start: int, end: int) -> tuple[bool, int, int]:
     if prefix < 0x80:
         return False, start, start + 1
     is_list = prefix >= 0xC0
-    short = prefix - (0xC0 if is_list else 0x80)
-    if short < 56:
-        body, length = start + 1, short
+    length_code = prefix - (0xC0 if is_list else 0x80)
+    if length_code < 56:
+        payload_start, length = start + 1, length_code
     else:
-        size = short - 55
-        body = start + 1 + size
-        if body > end:
+        length_size = length_code - 55
+        payload_start = start + 1 + length_size
+        if payload_start > end:
             raise DecodeError("rlp-truncated", f"length at byte {start}")
         if data[start + 1] == 0:
             raise DecodeError("rlp-canonical", f"leading zero in the length at byte {start}")
-        length = int.from_bytes(data[start + 1 : body], "big")
+        length = int.from_bytes(data[start + 1 : payload_start], "big")
         if length < 56:
             raise DecodeError("rlp-canonical", f"long form of a short item at byte {start}")
-    if body + length > end:
+    if payload_start + length > end:
         raise DecodeError("rlp-truncated", f"item at byte {start} says {length} bytes")
-    if not is_list and length == 1 and data[body] < 0x80:
+    if not is_list and length == 1 and data[payload_start] < 0x80:
         raise DecodeError("rlp-canonical", f"prefixed single byte at byte {start}")
-    return is_list, body, body + length
+    return is_list, payload_start, payload_start + length
 
 
-def _decode_at(data: bytes, start: int, end: int, depth: int) -> tuple[Item, int]:
-    is_list, body, stop = header_at(data, start, end)
+def _decode_at(data: bytes, start: int, end: int, depth_left: int) -> tuple[Item, int]:
+    """Decode the item at `start`, which must not extend beyond `end`; return it and the offset after it."""
+    is_list, offset, stop = header_at(data, start, end)
     if not is_list:
-        return data[body:stop], stop
-    if depth == 0:
+        return data[offset:stop], stop
+    if depth_left == 0:
         raise DecodeError("rlp-depth", f"nested deeper than {RLP_DEPTH_MAX}")
     items: list[Item] = []
-    while body < stop:
-        prefix = data[body]
-        # Fast path for short strings, the common case.
+    while offset < stop:
+        prefix = data[offset]
+        # Fast paths for strings of up to 255 bytes, the common case. Below 0xB8, `prefix - 0x7F` is the item's size
+        # with its prefix. 0x81 takes the general path, which checks that its single byte needed a prefix.
         if prefix < 0x80:
-            items.append(data[body : body + 1])
-            body += 1
-        elif prefix < 0xB8 and prefix != 0x81 and body + prefix - 0x7F <= stop:
-            items.append(data[body + 1 : body + prefix - 0x7F])
-            body += prefix - 0x7F
-        elif prefix == 0xB8 and body + 1 < stop and 56 <= (length := data[body + 1]) <= stop - body - 2:
-            body += 2 + length  # a signature, for example
-            items.append(data[body - length : body])
+            items.append(data[offset : offset + 1])
+            offset += 1
+        elif prefix < 0xB8 and prefix != 0x81 and offset + prefix - 0x7F <= stop:
+            items.append(data[offset + 1 : offset + prefix - 0x7F])
+            offset += prefix - 0x7F
+        elif prefix == 0xB8 and offset + 1 < stop and 56 <= (length := data[offset + 1]) <= stop - offset - 2:
+            offset += 2 + length  # 56 to 255 bytes, such as a signature
+            items.append(data[offset - length : offset])
         else:
-            item, body = _decode_at(data, body, stop, depth - 1)
+            item, offset = _decode_at(data, offset, stop, depth_left - 1)
             items.append(item)
     return items, stop

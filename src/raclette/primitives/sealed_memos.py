@@ -28,17 +28,18 @@ MEMO_VERSION = 1
 # A page of text. Each byte costs 16 gas and stays in the chain for ever.
 MEMO_TEXT_BYTES_MAX = 4096
 _PREFIX = MEMO_MAGIC + bytes((MEMO_VERSION,))
+# Offsets in a memo: the end of the one-time public key e·G (the *point*), and the end of the masked content key.
 _POINT_END = len(_PREFIX) + 33
-_BOX_END = _POINT_END + 32
+_MASKED_KEY_END = _POINT_END + 32
 _TAG_BYTES = 16
 # Bytes that encryption adds to the text.
-MEMO_OVERHEAD_BYTES = _BOX_END + _TAG_BYTES
+MEMO_OVERHEAD_BYTES = _MASKED_KEY_END + _TAG_BYTES
 # Each content key seals exactly one text, so the cipher's nonce may be constant.
 _CIPHER_NONCE = bytes(12)
 
 
 class Envelope(NamedTuple):
-    """The transaction a memo belongs to: addresses of 20 bytes, the sender's nonce in it."""
+    """The transaction to which a memo is bound. Addresses have 20 bytes; `nonce` is the sender's transaction count."""
 
     chain_id: int
     sender: bytes
@@ -68,8 +69,8 @@ def seal(text: bytes, *, key: AccountKey, receiver_key: bytes, chain_id: int, no
     one_time = AccountKey((int.from_bytes(seed) % (CURVE_ORDER - 1) + 1).to_bytes(32))
     content_key = _content_key(key, one_time.public_key, envelope)
     mask = _mask(one_time.shared_secret(receiver_key), one_time.public_key, envelope)
-    sealed = ChaCha20Poly1305(content_key).encrypt(_CIPHER_NONCE, text, envelope + one_time.public_key)
-    return _PREFIX + one_time.public_key + _xor(content_key, mask) + sealed
+    ciphertext = ChaCha20Poly1305(content_key).encrypt(_CIPHER_NONCE, text, envelope + one_time.public_key)
+    return _PREFIX + one_time.public_key + _xor(content_key, mask) + ciphertext
 
 
 def open_sealed(data: bytes, *, key: AccountKey, chain_id: int, sender: bytes, receiver: bytes, nonce: int) -> bytes:
@@ -84,12 +85,12 @@ def open_sealed(data: bytes, *, key: AccountKey, chain_id: int, sender: bytes, r
     candidates: list[bytes] = []
     if key.address == receiver:
         mask = _mask(key.shared_secret(point), point, envelope)
-        candidates.append(_xor(data[_POINT_END:_BOX_END], mask))
+        candidates.append(_xor(data[_POINT_END:_MASKED_KEY_END], mask))
     if key.address == sender:
         candidates.append(_content_key(key, point, envelope))
     for content_key in candidates:
         try:
-            return ChaCha20Poly1305(content_key).decrypt(_CIPHER_NONCE, data[_BOX_END:], envelope + point)
+            return ChaCha20Poly1305(content_key).decrypt(_CIPHER_NONCE, data[_MASKED_KEY_END:], envelope + point)
         except InvalidTag:
             continue
     raise DecodeError("memo-unreadable", "not for this key, or not in the transaction it was sealed for")

@@ -1,5 +1,6 @@
 """Shared files: the on-chain record, and the encryption of the off-chain content.
 
+A user shares a file by storing it outside the chain, and publishing a *record* with its hash in a transaction.
 The record is JSON, so that every node, explorer and program treats it as ordinary data:
 
     {"sharedFile": 1, "sha256": 64 hex digits, "size": bytes}      of the file as it is stored
@@ -34,16 +35,17 @@ from raclette.primitives.units import KIBIBYTE
 FORMAT = 1
 KEY_BYTES = 32
 PIECE_BYTES = 64 * KIBIBYTE
-# Characters of a link, and UTF-8 bytes of a name: what file systems take.
+# Maximum characters of a link, and maximum UTF-8 bytes of a name, which is the usual limit of file systems.
 LINK_MAX = 2_048
 NAME_BYTES_MAX = 255
-# Sealed keys of a record, the author's among them: with the longest link and name it still fits an entry of `data`.
+# Maximum number of sealed (encrypted) copies of the file key, including the author's. With the longest link and name,
+# the record then still fits into one entry of the ledger `data`, the application that stores users' data.
 KEYS_MAX = 50
-# A record of these limits is smaller, and so is an entry of `data`.
+# Longer data is not parsed: neither a record within the above limits nor an entry of that ledger exceeds this.
 RECORD_BYTES_MAX = 16 * KIBIBYTE
 # 2**53 - 1: exact in every JSON parser.
 SIZE_MAX = 2**53 - 1
-# Transactions have lower nonces (EIP-2681).
+# The transaction nonce under which file keys are sealed. Real transactions have lower nonces (EIP-2681).
 _NONCE = 2**64 - 1
 _TAG_BYTES = 16
 _SHA256 = re.compile("[0-9a-f]{64}")
@@ -69,8 +71,10 @@ class SharedFile(NamedTuple):
         """Return the on-chain form: JSON with sorted keys."""
         record = {"sharedFile": FORMAT, "sha256": self.sha256, "size": self.size}
         keys = ["0x" + key.hex() for key in self.keys]
-        more = {"link": self.link, "name": self.name, "keys": keys, "keyHash": self.key_hash}
-        return orjson.dumps(record | {key: value for key, value in more.items() if value}, option=orjson.OPT_SORT_KEYS)
+        extras = {"link": self.link, "name": self.name, "keys": keys, "keyHash": self.key_hash}
+        return orjson.dumps(
+            record | {key: value for key, value in extras.items() if value}, option=orjson.OPT_SORT_KEYS
+        )
 
     @classmethod
     def decode(cls, data: bytes) -> "SharedFile":
@@ -84,11 +88,12 @@ class SharedFile(NamedTuple):
             record = None
         if not isinstance(record, dict) or "sharedFile" not in record:
             raise DecodeError("no-shared-file", "this is other data, not the record of a shared file")
-        found = record["sharedFile"]
-        if found != FORMAT:
-            named = found if isinstance(found, int) else "without a number"  # as text, nested lists may be too deep
-            said = f"format {named}; this version of Raclette reads format {FORMAT}"
-            raise DecodeError("shared-file-format", said)
+        version = record["sharedFile"]
+        if version != FORMAT:
+            # Only an integer is shown: formatting deeply nested lists could exceed the recursion limit.
+            shown = version if isinstance(version, int) else "without a number"
+            message = f"format {shown}; this version of Raclette reads format {FORMAT}"
+            raise DecodeError("shared-file-format", message)
         link, name, keys = record.get("link", ""), record.get("name", ""), record.get("keys", [])
         digest, size, key_hash = record.get("sha256"), record.get("size", -1), record.get("keyHash", "")
         _check(_is_hash(digest), "sha256", "64 hexadecimal digits")
@@ -102,10 +107,13 @@ class SharedFile(NamedTuple):
     def with_key(self, file_key: bytes, *, author: AccountKey, readers: Iterable[bytes], chain_id: int) -> "SharedFile":
         """Add the file key, sealed for the author and `readers` (33-byte public keys).
 
-        The order does not reveal the owners. Raises DecodeError for an invalid public key.
+        The sealed keys are sorted, so their order does not reveal whose they are. Raises DecodeError for an invalid
+        public key.
         """
         recipients = {author.public_key, *readers}
-        keys = [seal(file_key, key=author, receiver_key=one, chain_id=chain_id, nonce=_NONCE) for one in recipients]
+        keys = [
+            seal(file_key, key=author, receiver_key=reader, chain_id=chain_id, nonce=_NONCE) for reader in recipients
+        ]
         return self._replace(keys=tuple(sorted(keys)), key_hash=sha256(file_key).hexdigest())
 
     def open_key(self, reader: AccountKey, *, chain_id: int, author: bytes) -> bytes:
@@ -128,28 +136,31 @@ class PieceCipher:
     def __init__(self, key: bytes, *, decrypts: bool = False) -> None:
         cipher = ChaCha20Poly1305(key)
         self._apply = cipher.decrypt if decrypts else cipher.encrypt
-        self._size = PIECE_BYTES + (_TAG_BYTES if decrypts else 0)
-        self._held = bytearray()
-        self._number = 0
+        self._piece_bytes = PIECE_BYTES + (_TAG_BYTES if decrypts else 0)
+        self._buffer = bytearray()
+        self._piece_number = 0
 
     def feed(self, data: bytes) -> bytes:
-        """Take the next bytes; return what is done. Raises DecodeError ("wrong-key") if a piece does not decrypt."""
-        self._held += data
-        done = []
+        """Take the next bytes, and return the output of the pieces that are complete.
+
+        Raises DecodeError ("wrong-key") if a piece does not decrypt.
+        """
+        self._buffer += data
+        output = []
         start = 0
-        while len(self._held) - start > self._size:  # the last piece, also a full one, waits for `finish`
-            done.append(self._piece(bytes(self._held[start : start + self._size]), is_last=False))
-            start += self._size
-        del self._held[:start]
-        return b"".join(done)
+        while len(self._buffer) - start > self._piece_bytes:  # the last piece, also a full one, waits for `finish`
+            output.append(self._piece(bytes(self._buffer[start : start + self._piece_bytes]), is_last=False))
+            start += self._piece_bytes
+        del self._buffer[:start]
+        return b"".join(output)
 
     def finish(self) -> bytes:
-        """Return the rest. Raises as `feed`, also if the stream was cut."""
-        return self._piece(bytes(self._held), is_last=True)
+        """Return the output of the last piece. Raises DecodeError as `feed` does, also for a truncated stream."""
+        return self._piece(bytes(self._buffer), is_last=True)
 
     def _piece(self, data: bytes, *, is_last: bool) -> bytes:
-        nonce = self._number.to_bytes(11) + bytes((is_last,))
-        self._number += 1
+        nonce = self._piece_number.to_bytes(11) + bytes((is_last,))
+        self._piece_number += 1
         try:
             return self._apply(nonce, data, None)
         except InvalidTag:

@@ -1,10 +1,11 @@
-"""Node signatures: claims, signers and verifiers, in real (Ed25519) and simulated form.
+"""Node signatures: claims, signers and verifiers, in real (Ed25519) and simulated ("ideal") form.
 
-Messages declare their signatures as claims. The host verifies the claims, in threads or with ideal signatures, before a
-state machine sees the message, so the machine checks only the meaning.
+A *claim* is a signature that is still to be verified, with its author and digest. Each message lists its claims. The
+*host*, the real or simulated runtime of a node, verifies them before the node's state machines see the message, so
+these check only the message's meaning.
 
-A node's 32-byte public key is its id. The same key produces proofs of a verifiable random function (`vrf`), which are
-claims too.
+A node's 32-byte public key is its id. The same key evaluates a verifiable random function (VRF). A VRF proof with its
+output is called a *lot*, as in a lottery: a signer *draws* it, and it is verified as a claim too.
 """
 
 from hashlib import blake2b
@@ -161,6 +162,7 @@ class IdealSignatures:
 
     def lot(self, author: bytes, alpha: bytes) -> bytes:
         """Return the only valid VRF proof and output of `author` for `alpha`."""
+        # Three hashes of 64 bytes are needed to fill LOT_BYTES.
         tags = [blake2b(author + alpha, key=self._secret, person=b"lot %d" % part).digest() for part in range(3)]
         return b"".join(tags)[:LOT_BYTES]
 

@@ -1,7 +1,7 @@
-"""The slowest supported link, from which every deadline over a large transfer derives (spec/network.md).
+"""The speed of the slowest supported link, from which all timeouts of large transfers derive (spec/network.md).
 
-A deadline measures silence, not duration: each byte that moves postpones it by the time that the slowest link needs for
-that byte. So a slow peer is never late, and one that trickles still is.
+A transfer has no limit on its total duration. Each transferred byte postpones the deadline by the time that the slowest
+link needs for one byte. A peer that keeps up this speed never times out, but one that only trickles bytes does.
 """
 
 from raclette.primitives.units import SECOND
@@ -16,9 +16,10 @@ def time_to_carry(size: int) -> int:
 
 
 class Progress:
-    """The progress clock of one connection. All times are in nanoseconds, of any one monotonic clock.
+    """The sliding deadline of one connection. All times are in nanoseconds, of any one monotonic clock.
 
-    It runs out at `deadline`, which is never more than `silence` after the last byte.
+    The caller gives up on the transfer at `deadline`. `silence` is the longest allowed pause: the deadline is never
+    later than that after the last byte.
     """
 
     __slots__ = ("_silence", "deadline")
@@ -28,5 +29,5 @@ class Progress:
         self.deadline = now + silence
 
     def moved(self, now: int, size: int) -> None:
-        """Count `size` bytes that have arrived or left."""
+        """Postpone the deadline for `size` bytes that were received or sent."""
         self.deadline = min(max(self.deadline, now) + time_to_carry(size), now + self._silence)

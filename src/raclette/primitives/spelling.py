@@ -1,4 +1,4 @@
-"""Normalisation and parsing of typed input, and "did you mean" suggestions."""
+"""Normalisation and parsing of text that users type or paste, and "did you mean" suggestions for error messages."""
 
 import difflib
 import re
@@ -8,37 +8,37 @@ from decimal import Decimal
 from string import hexdigits
 
 # White space, and characters without any width: they come along when text is copied from a page or a chat.
-_UNSEEN = (
+_STRIPPED_CHARACTERS = (
     "\t\n\v\f\r \x85\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
     "\u2028\u2029\u202f\u205f\u3000"
     "\u200b\u200c\u200d\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\ufeff"
 )
 # Invisible characters that are no control or format characters: the grapheme joiner, fillers and variation selectors.
 _BLANK = re.compile("[\u034f\u115f\u1160\u180b-\u180f\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]")
-# What names in a wallet and in a chain's directory are made of.
+# The alphabet and maximum length of account names, in a wallet and in the registry of names on a chain.
 NAME_LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789-"
 NAME_MAX = 32
 # Characters of a rejected value that an error message repeats.
 QUOTED_MAX = 60
 # Least similarity (0 to 1) for a suggestion: one or two wrong letters in ten.
-_LIKE = 0.7
+_SIMILARITY_CUTOFF = 0.7
 _DIGITS = "[0-9]+(?:_[0-9]+)*"
-# Characters of a number: enough for the largest that computers measure with, written out.
+# Maximum characters of a number: enough for the largest float without an exponent.
 NUMBER_MAX = 400
-# Exponents of three digits are beyond everything that is measured here, and cost nothing to write out.
+# The exponent is limited to three digits, which covers every float and keeps the number cheap to expand.
 _NUMBER = re.compile(rf"[+-]?(?:{_DIGITS}(?:\.(?:{_DIGITS})?)?|\.{_DIGITS})(?:[eE][+-]?[0-9]{{1,3}})?")
-# Larger values overflow a float.
+# Exclusive limit of a number's magnitude, safely below the overflow of a float at 2**1024.
 _NUMBER_END = Decimal(2) ** 1023
 _HEX_NUMBER = re.compile(r"0[xX][0-9a-fA-F]{1,64}")
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """Return a suggestion such as 'did you mean "share"? ', or an empty string if no word is close."""
-    names = {one.casefold(): one for one in known}
+    names = {name_as_given.casefold(): name_as_given for name_as_given in known}
     typed = same_text(word).casefold()
     # Check anagrams first, since a transposition in a short word falls below the cutoff.
-    turned = [name for name in names if sorted(name) == sorted(typed)]
-    close = turned or difflib.get_close_matches(typed, names, n=1, cutoff=_LIKE)
+    anagrams = [name for name in names if sorted(name) == sorted(typed)]
+    close = anagrams or difflib.get_close_matches(typed, names, n=1, cutoff=_SIMILARITY_CUTOFF)
     return f'did you mean "{names[close[0]]}"? ' if close else ""
 
 
@@ -51,18 +51,18 @@ def as_name(text: str) -> str:
 
 def name_meant(text: str) -> str:
     """Return a suffix such as '; did you mean "erin"?' for a rejected name, or an empty string."""
-    near = as_name(text)
-    return f'; did you mean "{near}"?' if near else ""
+    suggestion = as_name(text)
+    return f'; did you mean "{suggestion}"?' if suggestion else ""
 
 
 def one_slip_away(word: str) -> list[str]:
     """Return all names within one transposition, deletion, substitution or insertion of `word`."""
-    cuts = [(word[:place], word[place:]) for place in range(len(word) + 1)]
-    found = [left + right[1] + right[0] + right[2:] for left, right in cuts if len(right) > 1]
-    found += [left + right[1:] for left, right in cuts if right]
-    found += [left + letter + right[1:] for left, right in cuts if right for letter in NAME_LETTERS]
-    found += [left + letter + right for left, right in cuts for letter in NAME_LETTERS]
-    return [name for name in dict.fromkeys(found) if name not in ("", word)]
+    splits = [(word[:index], word[index:]) for index in range(len(word) + 1)]
+    variants = [left + right[1] + right[0] + right[2:] for left, right in splits if len(right) > 1]
+    variants += [left + right[1:] for left, right in splits if right]
+    variants += [left + letter + right[1:] for left, right in splits if right for letter in NAME_LETTERS]
+    variants += [left + letter + right for left, right in splits for letter in NAME_LETTERS]
+    return [name for name in dict.fromkeys(variants) if name not in ("", word)]
 
 
 def quoted(value: object) -> str:
@@ -70,7 +70,7 @@ def quoted(value: object) -> str:
     if isinstance(value, bytes):
         value = value[:QUOTED_MAX]
         text = value.decode(errors="ignore")
-        if not text.isprintable() or len(text.encode()) < len(value) - 3:  # a letter may have been cut
+        if not text.isprintable() or len(text.encode()) < len(value) - 3:  # truncation may leave 3 stray bytes
             return f"0x{value.hex()}"
         value = text
     return repr(value[:QUOTED_MAX]) if isinstance(value, str) else repr(value)[:QUOTED_MAX]
@@ -93,7 +93,7 @@ def text_in(data: bytes) -> str:
 
 def bare(text: str) -> str:
     """Strip surrounding white space and invisible characters."""
-    return text.strip(_UNSEEN)
+    return text.strip(_STRIPPED_CHARACTERS)
 
 
 def same_text(text: str) -> str:
@@ -102,16 +102,17 @@ def same_text(text: str) -> str:
 
 
 def id_key(text: str) -> str:
-    """Return the form in which typed ids against repetition are compared: ids that look equal have the same.
+    """Normalise an idempotency key, the id that a user gives a payment so that a retry does not pay twice.
 
-    Surrounding spaces, invisible characters, the kind of a space and Unicode forms do not count. Letter case does.
+    Ids that look equal give the same result. Surrounding spaces, invisible characters, the kind of a space and Unicode
+    forms do not count. Letter case does.
     """
     spaced = (" " if letter.isspace() else letter for letter in text)
-    seen = (one for one in spaced if unicodedata.category(one) not in ("Cc", "Cf") and not _BLANK.match(one))
-    return same_text("".join(seen))
+    visible = (char for char in spaced if unicodedata.category(char) not in ("Cc", "Cf") and not _BLANK.match(char))
+    return same_text("".join(visible))
 
 
-# Digits of the node id that a peer appends to its name if that is taken at the tracker.
+# Hex digits of its node id that a peer appends to its name if the name is taken at the tracker (the discovery server).
 NAME_ID_DIGITS = 8
 
 

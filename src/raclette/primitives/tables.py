@@ -1,4 +1,10 @@
-"""The reader of users' tables and lists: rows with line numbers, columns by name, and a summary of what was read.
+"""The parser of lists and CSV-like tables that users write or export, such as voters, hosts and balances.
+
+`parse_table` guesses the delimiter and the header, and returns a `Table`. The caller picks columns and converts each
+row into an *item*, such as one voter. `collect` then removes duplicates and writes the summary that the command prints.
+`ItemColumn` picks the column for lists that need only one.
+
+A *title* is a row of free text above the header or the data. A number's *mark* is its point or comma.
 
 A row gives one item or raises TextError with its line. Whatever is left out (titles, comments, other columns,
 repetitions) is named in the summary. docs/reference/table-files.md describes the accepted forms.
@@ -20,9 +26,10 @@ T = TypeVar("T")
 
 # Items, columns or line numbers that a summary lists.
 _SHOWN_MAX = 3
-# A number with a point or comma, and one where that may also separate thousands; each may have a unit.
+# A number with a point or comma and an optional unit. The group `part` has the digits after the mark.
 _WITH_MARK = re.compile(r"\+?\d*(?P<mark>[.,])(?P<part>\d+)[^\d.,]*")
-_TWO_READINGS = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<part>\d{3})[^\d.,]*")
+# Such a number whose mark may be a decimal or a thousands separator, as in 12.500.
+_AMBIGUOUS_NUMBER = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<part>\d{3})[^\d.,]*")
 # A number whose thousands are separated by apostrophes or spaces, so that its point or comma can only be decimal.
 _GROUPED = re.compile(
     r"\+?(?P<whole>[1-9]\d{0,2}(?P<gap>['’ \u00a0\u2009\u202f])\d{3}(?:(?P=gap)\d{3})*)(?P<rest>(?:[.,]\d+)?[^\d.,]*)"
@@ -32,8 +39,10 @@ _NAMES_SHOWN_MAX = 12
 # Rows among which the header is searched.
 _HEAD_ROWS = 12
 _QUOTED = r'(?<![^,;\s])"(?:[^"]++|"")*+"'
-# Not comments: Excel's errors (#REF!), a column named #, and a number inside a cell (Room #3).
+# A comment begins with # at the start of a line or after a space. Exceptions are Excel's errors (#REF!), a column named
+# #, and a number inside a cell (Room #3).
 _COMMENT = r"(?:^#(?![,;\t]+\w)|(?<=[^\S\n])#(?![,;\t]|\d[^\n]*[,;\t]))(?![A-Z/0]+[!?]|N/A)[^\n]*"
+# Group 1 is a quoted cell, which is matched so that a # inside it begins no comment.
 _QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED})(?: +(?=[,;\t#]|$))?|{_COMMENT}", re.MULTILINE)
 _DECLARED_DELIMITER = re.compile(r'\A\s*"?sep=([^\n"])"?[,;\t ]*$', re.MULTILINE)
 # A cell that can be a column's name, unlike a value or the usual words for a missing one.
@@ -68,14 +77,18 @@ class Reading(Generic[T]):
 
 @dataclass
 class Table:
-    """The rows below the header, if there is one. `delimiter` is a space if words, not cells, were separated."""
+    """A parsed table: its header, if it has one, and its data rows.
+
+    `delimiter` is a space if the lines were split into words. `notes` are lines for the summary, and `used` holds the
+    indexes of the columns that the caller has read.
+    """
 
     header: Row | None
     rows: list[Row]
     delimiter: str
     notes: list[str]
     used: set[int] = field(default_factory=set)
-    # By column, the decimal marks that its amounts prove.
+    # Cache for `amount`: column -> the marks that are known to be decimal separators there.
     _marks: dict[int, set[str]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
@@ -118,8 +131,8 @@ class Table:
         """Return a cell and mark its column as read. Raises TextError if it is empty or the row is too long."""
         self.used.add(column)
         if self.header and len(row.cells) > len(self.header.cells):
-            said = f"{len(row.cells)} cells below a header of {len(self.header.cells)}"
-            raise TextError(f"{said}; accepted: quotes around a cell that contains {self.delimiter!r}", row.line)
+            message = f"{len(row.cells)} cells below a header of {len(self.header.cells)}"
+            raise TextError(f"{message}; accepted: quotes around a cell that contains {self.delimiter!r}", row.line)
         if not row.at(column) and not optional:
             raise TextError(f"column {self.title(column)} is empty; accepted: a value in each row", row.line)
         if self.header and row.at(column) and row.at(column) == self.header.at(column):
@@ -127,38 +140,47 @@ class Table:
         return row.at(column)
 
     def number(self, row: Row, column: int, unit: str) -> str:
-        """Return a cell's number with its own unit, else with `unit`. Raises TextError if either is ambiguous."""
+        """Return a cell as the text of a number with a unit; `unit` is appended if the cell has none.
+
+        Raises TextError if there is no unit at all, or for a number such as 1,500 in a table with semicolons, where a
+        comma may be a decimal separator.
+        """
         if self.delimiter == ";":
-            self._require_one_reading(row, column, ())
+            self._require_unambiguous(row, column, ())
         return self._with_unit(self.cell(row, column), row, column, unit)
 
     def amount(self, row: Row, column: int, unit: str, decimals: int | None = None) -> str:
-        """Return money as `number` does, but refuse 12.500 between any separators unless its column explains it.
+        """Return an amount of money as `number` does, but check for ambiguous marks whatever the delimiter is.
 
-        Another cell explains it if its mark can only be a decimal one. So do three decimals in all cells, if these are
-        the `decimals` of the currency. Apostrophes or spaces may separate thousands.
+        An amount such as 12.500 is accepted only if its column shows that the mark is a decimal separator: another cell
+        uses it unambiguously (3.5), or every cell has exactly the currency's number of `decimals`. Apostrophes or
+        spaces may separate thousands.
         """
         if column not in self._marks:
-            cells = [_ungrouped(one.at(column)) for one in self.rows]
-            found = [one for one in map(_WITH_MARK.fullmatch, cells) if one is not None]
-            is_regular = len(found) == len(cells) and all(len(one["part"]) == decimals for one in found)
-            self._marks[column] = {one["mark"] for one in found if is_regular or not _TWO_READINGS.fullmatch(one[0])}
-        self._require_one_reading(row, column, self._marks[column])
+            cells = [_ungrouped(other.at(column)) for other in self.rows]
+            matches = [match for match in map(_WITH_MARK.fullmatch, cells) if match is not None]
+            is_fixed_point = len(matches) == len(cells) and all(len(match["part"]) == decimals for match in matches)
+            self._marks[column] = {
+                match["mark"] for match in matches if is_fixed_point or not _AMBIGUOUS_NUMBER.fullmatch(match[0])
+            }
+        self._require_unambiguous(row, column, self._marks[column])
         text = self.cell(row, column)
         if _WITH_EXPONENT.match(text):
-            said = f"{quoted(text)} has an exponent, so a spreadsheet may have rounded it"
-            raise TextError(f"{said}; format the column to show all digits, and save the file again", row.line)
+            message = f"{quoted(text)} has an exponent, so a spreadsheet may have rounded it"
+            raise TextError(f"{message}; format the column to show all digits, and save the file again", row.line)
         if _GROUPED.fullmatch(text):
             text = _ungrouped(text).replace(",", ".")
         return self._with_unit(text, row, column, unit)
 
-    def _require_one_reading(self, row: Row, column: int, decimal_marks: Collection[str]) -> None:
+    def _require_unambiguous(self, row: Row, column: int, decimal_marks: Collection[str]) -> None:
+        """Raise TextError if the cell's mark may separate thousands and is not among `decimal_marks`."""
         text = self.cell(row, column)
-        if (found := _TWO_READINGS.fullmatch(text)) and found["mark"] not in decimal_marks:
-            whole, part = found["whole"], found["part"]
-            fraction = f"{whole}.{part.rstrip('0') if part.endswith('0') else f'{part}0'}".removesuffix(".")
-            said = f"{quoted(text)} may have a decimal or a thousands point"
-            raise TextError(f"{said}; accepted: {fraction} or {whole}{part}, whichever is meant", row.line)
+        if (match := _AMBIGUOUS_NUMBER.fullmatch(text)) and match["mark"] not in decimal_marks:
+            whole, part = match["whole"], match["part"]
+            # Suggest the same value with other than three decimals: 12.5 for 12.500, and 12.3450 for 12.345.
+            as_decimal = f"{whole}.{part.rstrip('0') if part.endswith('0') else f'{part}0'}".removesuffix(".")
+            message = f"{quoted(text)} may have a decimal or a thousands point"
+            raise TextError(f"{message}; accepted: {as_decimal} or {whole}{part}, whichever is meant", row.line)
 
     def _with_unit(self, text: str, row: Row, column: int, unit: str) -> str:
         if self.delimiter == ";":  # as spreadsheets write it where decimals follow a comma
@@ -166,24 +188,24 @@ class Table:
         if text[-1].isalpha():
             return text
         if not unit:
-            said = f"{quoted(text)} in column {self.title(column)} has no unit"
-            raise TextError(f"{said}; accepted: a unit in the header or in each cell", row.line)
+            message = f"{quoted(text)} in column {self.title(column)} has no unit"
+            raise TextError(f"{message}; accepted: a unit in the header or in each cell", row.line)
         return f"{text} {unit}"
 
     def remarks(self) -> list[str]:
         """Return which columns were read and which were not, then the notes."""
         filled = {column for row in self.rows for column, cell in enumerate(row.cells) if cell}
-        found = []
+        lines = []
         if self.used and (self.header or len(filled) > 1):
-            for what, columns in (("read", self.used), ("not read", filled - self.used)):
-                found += [f"columns {what}: {listing(map(self.title, sorted(columns)))}"] if columns else []
-        return found + self.notes
+            for status, columns in (("read", self.used), ("not read", filled - self.used)):
+                lines += [f"columns {status}: {listing(map(self.title, sorted(columns)))}"] if columns else []
+        return lines + self.notes
 
 
 def _ungrouped(cell: str) -> str:
     """Remove the apostrophes or spaces between a number's thousands."""
-    found = _GROUPED.fullmatch(cell)
-    return found["whole"].replace(found["gap"], "") + found["rest"] if found else cell
+    match = _GROUPED.fullmatch(cell)
+    return match["whole"].replace(match["gap"], "") + match["rest"] if match else cell
 
 
 def column_name(cell: str) -> str:
@@ -192,9 +214,9 @@ def column_name(cell: str) -> str:
 
 
 def listing(words: Iterable[object], most: int = _NAMES_SHOWN_MAX) -> str:
-    """Join the first words with commas, and count the rest."""
-    found = list(map(str, words))
-    return ", ".join(found[:most]) + (f" and {len(found) - most} more" if len(found) > most else "")
+    """Join the first `most` words with commas, and count the rest."""
+    texts = list(map(str, words))
+    return ", ".join(texts[:most]) + (f" and {len(texts) - most} more" if len(texts) > most else "")
 
 
 @contextmanager
@@ -218,27 +240,28 @@ def collect(
 ) -> Reading[T]:
     """Return the items of (line, key, item) entries, each key once. `remarks` is called after the last entry.
 
-    Raises TextError if there is no item, or a key has two different items; without `may_repeat`, any two.
+    `noun` names an item in messages, and `show` formats one. Raises TextError if there is no item, or if a key occurs
+    again with a different item. Without `may_repeat`, any repeated key is an error.
     """
-    found: dict[Hashable, tuple[int, T]] = {}
+    by_key: dict[Hashable, tuple[int, T]] = {}
     repeated = []
     for line, key, item in entries:
-        if key not in found:
-            found[key] = line, item
+        if key not in by_key:
+            by_key[key] = line, item
             continue
-        first, earlier = found[key]
+        first_line, earlier = by_key[key]
         if earlier != item or not may_repeat:
-            where = f" of line {first}" if first else ""
+            where = f" of line {first_line}" if first_line else ""
             raise TextError(f"{show(item)} conflicts with {show(earlier)}{where}; accepted: each {noun} once", line)
-        repeated.append(f"line {line} (as line {first})" if line else show(item))
-    if not found:
+        repeated.append(f"line {line} (as line {first_line})" if line else show(item))
+    if not by_key:
         raise TextError(f"has no {noun}s; accepted: one a row")
-    items = [item for _, item in found.values()]
+    items = [item for _, item in by_key.values()]
     first_items = ", ".join(map(show, items[:_SHOWN_MAX])) + (", ..." if len(items) > _SHOWN_MAX else "")
     summary = [f"{len(items)} {noun}{'s' * (len(items) != 1)}: {first_items}", *remarks()]
     if repeated:
         summary.append(f"repeated, counted once: {listing(repeated, _SHOWN_MAX)}")
-    return Reading(items, [line for line, _ in found.values()], summary)
+    return Reading(items, [line for line, _ in by_key.values()], summary)
 
 
 def parse_table(
@@ -251,7 +274,7 @@ def parse_table(
     """
     table = _with_header(*_split(text), is_header, is_item, needs_label)
     if table.header and len(table.header.cells) > 1 and table.delimiter != " " and "#" in text:
-        # A spreadsheet does not quote `#`, so below such a header it is text.
+        # A spreadsheet does not quote `#`, so below such a header it may be part of a cell. Parse again with that rule.
         return _with_header(*_split(text, table), is_header, is_item, needs_label)
     return table
 
@@ -264,26 +287,40 @@ def _with_header(
     is_item: Callable[[str], bool],
     needs_label: bool,
 ) -> Table:
-    start = next((place for place, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
-    head = rows[: min(start, _HEAD_ROWS)]
-    named = [row for row in head if is_header([column_name(cell) for cell in row.cells])]
-    header = next((row for row in named if len(row.cells) > 1), None)
-    if header is None and start < len(rows):  # a header with unknown names, such as in another language
-        columns = [column for column, cell in enumerate(rows[start].cells) if is_item(cell)]
-        headings = (row for row in head if all(_HEADING.fullmatch(row.at(column)) for column in columns))
+    """Divide the rows into titles, header and data. `parse_table` describes the last three arguments."""
+    data_start = next((index for index, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
+    top_rows = rows[: min(data_start, _HEAD_ROWS)]
+    known_headers = [row for row in top_rows if is_header([column_name(cell) for cell in row.cells])]
+    header = next((row for row in known_headers if len(row.cells) > 1), None)
+    if header is None and data_start < len(rows):  # a header with unknown names, such as in another language
+        columns = [column for column, cell in enumerate(rows[data_start].cells) if is_item(cell)]
+        headings = (row for row in top_rows if all(_HEADING.fullmatch(row.at(column)) for column in columns))
         labelled = (row for row in headings if not needs_label or any(map(_is_label, row.cells)))
-        header = next((row for row in labelled if len(row.cells) >= len(rows[start].cells) > 1), None)
+        header = next((row for row in labelled if len(row.cells) >= len(rows[data_start].cells) > 1), None)
         notes += [f"line {header.line} is the header: {listing(map(quoted, header.cells))}"] if header else []
-    # Above a single column, a single word may be an item.
-    if header is None and named and all(_is_phrase(row) for row in head if row.line < named[0].line):
-        header = named[0]
-    titles = [row for row in head if row.line < header.line] if header else []
-    if header is None and start < len(rows) and len(rows[start].cells) == 1 and all(map(_is_phrase, head)):
-        are_names = delimiter != " " and any(all(re.fullmatch(r"[a-z][\w-]*", c) for c in row.cells) for row in head)
-        titles = [] if are_names else head
+    # Accept a header of one cell, unless a single word stands above it: that word may be an item.
+    if (
+        header is None
+        and known_headers
+        and all(_has_several_words(row) for row in top_rows if row.line < known_headers[0].line)
+    ):
+        header = known_headers[0]
+    titles = [row for row in top_rows if row.line < header.line] if header else []
+    # Above a plain list without a header, rows of several words are titles, unless one looks like a row of names.
+    if (
+        header is None
+        and data_start < len(rows)
+        and len(rows[data_start].cells) == 1
+        and all(map(_has_several_words, top_rows))
+    ):
+        are_names = delimiter != " " and any(
+            all(re.fullmatch(r"[a-z][\w-]*", c) for c in row.cells) for row in top_rows
+        )
+        titles = [] if are_names else top_rows
     notes += [f"line {row.line} is a title: {quoted(' '.join(row.cells))}" for row in titles]
     rows = rows[len(titles) + (header is not None) :]
-    if header is None and any(len(row.cells) == 1 and _is_phrase(row) for row in rows):
+    # Without a header, a row whose only cell has several words uses another delimiter than the rest. Split it up.
+    if header is None and any(len(row.cells) == 1 and _has_several_words(row) for row in rows):
         rows = [
             Row(row.line, tuple(re.split(r"[\s,;]+", row.cells[0]))) if len(row.cells) == 1 else row for row in rows
         ]
@@ -292,32 +329,39 @@ def _with_header(
 
 
 def _is_label(cell: str) -> bool:
+    """Return whether a cell consists only of words that are usual in column names."""
     words = column_name(cell).split()
     return bool(words) and all(map(_LABEL.fullmatch, words))
 
 
-def _is_phrase(row: Row) -> bool:
+def _has_several_words(row: Row) -> bool:
     return len(row.cells) > 1 or re.search(r"[\s,;]", row.cells[0]) is not None
 
 
-def _without_comments(text: str, known: Table | None) -> str:
-    """Remove comments; below the header of a `known` table, only those that cannot be cells. Raises TextError."""
-    body = len("\n".join(text.split("\n")[: known.header.line])) if known and known.header else len(text)
+def _without_comments(text: str, first_pass: Table | None) -> str:
+    """Remove comments, keeping the line numbers. Raises TextError for a line that may be a comment or a row.
+
+    `first_pass` is the result of an earlier parse, if any. Below its header, a # that may be part of a cell is kept.
+    """
+    body_start = (
+        len("\n".join(text.split("\n")[: first_pass.header.line])) if first_pass and first_pass.header else len(text)
+    )
 
     # No cell continues behind its closing quote.
-    quote_ends = {found.end() for found in _QUOTED_OR_COMMENT.finditer(text) if found[1]} if known else set()
+    quote_ends = {match.end() for match in _QUOTED_OR_COMMENT.finditer(text) if match[1]} if first_pass else set()
 
-    def kept(found: re.Match[str]) -> str:
-        if found[1] or known is None or found.start() < body or found.start() in quote_ends:
-            return found[1] or ""
-        if text[text.rfind("\n", 0, found.start()) : found.start()].strip(" \n") or found[0][1:2].isdigit():
-            return found[0]
-        if known.delimiter in found[0].rstrip(known.delimiter):
-            said = f"{quoted(found[0])} may be a row or a comment; delete the line or its #, or quote the cell"
-            raise TextError(said, text.count("\n", 0, found.start()) + 1)
+    def replacement(match: re.Match[str]) -> str:
+        if match[1] or first_pass is None or match.start() < body_start or match.start() in quote_ends:
+            return match[1] or ""
+        # A # in the middle of a line, or before a digit as in "#1", belongs to a cell.
+        if text[text.rfind("\n", 0, match.start()) : match.start()].strip(" \n") or match[0][1:2].isdigit():
+            return match[0]
+        if first_pass.delimiter in match[0].rstrip(first_pass.delimiter):
+            message = f"{quoted(match[0])} may be a row or a comment; delete the line or its #, or quote the cell"
+            raise TextError(message, text.count("\n", 0, match.start()) + 1)
         return ""
 
-    return _QUOTED_OR_COMMENT.sub(kept, text)
+    return _QUOTED_OR_COMMENT.sub(replacement, text)
 
 
 def take_declared_delimiter(text: str) -> tuple[str | None, str]:
@@ -327,19 +371,21 @@ def take_declared_delimiter(text: str) -> tuple[str | None, str]:
     return None, text
 
 
-def _split(text: str, known: Table | None = None) -> tuple[list[Row], str, list[str]]:
+def _split(text: str, first_pass: Table | None = None) -> tuple[list[Row], str, list[str]]:
     """Return the rows that are not empty, the delimiter, and notes on comments and on cells with line breaks."""
-    written = text.split("\n")
-    text = _without_comments(text, known)
+    original_lines = text.split("\n")
+    text = _without_comments(text, first_pass)
     lines = text.split("\n")
-    comments = [number for number, line in enumerate(lines, 1) if not line.strip() and "#" in written[number - 1]]
+    comments = [
+        number for number, line in enumerate(lines, 1) if not line.strip() and "#" in original_lines[number - 1]
+    ]
     notes = [f"comment lines: {listing(comments)}"] if comments else []
     declared, text = take_declared_delimiter(text)
     delimiter = declared or _delimiter_of(text)
     if delimiter == " ":
         text = re.sub(r"[^\S\n]", " ", text)
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
-    rows, spanning, line = [], [], 1
+    rows, multiline_rows, line = [], [], 1
     try:
         for record in reader:
             cells = [_plain(cell) for cell in record]
@@ -348,12 +394,12 @@ def _split(text: str, known: Table | None = None) -> tuple[list[Row], str, list[
             if cells:
                 rows.append(Row(line, tuple(cells)))
             if reader.line_num > line:
-                spanning.append(f"{line} to {reader.line_num}")
+                multiline_rows.append(f"{line} to {reader.line_num}")
             line = reader.line_num + 1
     except csv.Error as error:
         raise TextError(f'invalid CSV ({error}); accepted: quotes around a whole cell, as "a, b"', line) from None
-    if spanning:
-        notes.append(f"one row each, because a quoted cell has line breaks: lines {listing(spanning)}")
+    if multiline_rows:
+        notes.append(f"one row each, because a quoted cell has line breaks: lines {listing(multiline_rows)}")
     return rows, delimiter, notes
 
 
@@ -364,10 +410,10 @@ def _plain(cell: str) -> str:
 
 
 def _delimiter_of(text: str) -> str:
-    """Return the delimiter that most lines have outside quotes; a comma only if it is the most frequent."""
+    """Return the delimiter that most lines have outside quotes, or else a space. A comma loses every tie."""
     lines = re.sub(_QUOTED, "q", text).split("\n")
-    marks = [mark for mark in ";\t," if any(mark in line.rstrip(" \t,;") for line in lines)]
-    return max(marks, key=lambda mark: sum(mark in line for line in lines), default=" ")
+    candidates = [candidate for candidate in ";\t," if any(candidate in line.rstrip(" \t,;") for line in lines)]
+    return max(candidates, key=lambda candidate: sum(candidate in line for line in lines), default=" ")
 
 
 @dataclass(frozen=True)
@@ -392,7 +438,7 @@ class ItemColumn:
         header = table.header
         if header is None or table.delimiter != " " or len(header.cells) == 1:
             return table
-        # Words do not form columns if a name has several.
+        # Between spaces, a value of several words shifts the columns. The header is then useless, and becomes a title.
         is_ragged = any(len(row.cells) != len(header.cells) for row in table.rows)
         if is_ragged and any(map(self.is_item, table.rows[0].cells)):
             table.notes.append(f"line {header.line} is a title: {quoted(' '.join(header.cells))}")
@@ -412,38 +458,43 @@ class ItemColumn:
                 return [(rows[0], cell) for cell in cells]
             if table.delimiter == " " or not any(self.is_item(cell) for row in rows for cell in row.cells):
                 table.notes.append("words beside the addresses are not read")
+                # Rows of several words go first, so that an error names one of them: a single word may be a valid name.
                 return [(row, self._among_words(row)) for row in sorted(rows, key=lambda row: len(row.cells) == 1)]
         column = self._column(table)
         return [(row, table.cell(row, column)) for row in rows]
 
     def _among_words(self, row: Row) -> str:
-        """Return a row's only address. `cells` passes rows of several words first, since a single word may be right."""
-        found = [cell for cell in row.cells if self.is_item(cell)]
+        """Return the only address among a row's words. Raises TextError if there is not exactly one."""
+        addresses = [cell for cell in row.cells if self.is_item(cell)]
         if len(row.cells) == 1 and "." in row.cells[0]:  # a full host name
             return row.cells[0]
-        if len(found) != 1:
-            said = f"{len(found)} addresses" if found else f"{len(row.cells)} words and no address"
-            said = said if len(row.cells) > 1 else f"{quoted(row.cells[0])} is no address, unlike the other rows"
+        if len(addresses) != 1:
+            message = f"{len(addresses)} addresses" if addresses else f"{len(row.cells)} words and no address"
+            message = message if len(row.cells) > 1 else f"{quoted(row.cells[0])} is no address, unlike the other rows"
             raise TextError(
-                f"{said}; accepted: one {self.noun} a line, or a header such as {self.names[0]!r}", row.line
+                f"{message}; accepted: one {self.noun} a line, or a header such as {self.names[0]!r}", row.line
             )
-        return found[0]
+        return addresses[0]
 
     def _column(self, table: Table) -> int:
+        """Return the index of the column with the items. Raises TextError if no column fits, or several fit equally."""
         names = table.names
-        holding = sorted({place for row in table.rows for place, cell in enumerate(row.cells) if self.is_item(cell)})
-        named = [place for place, name in enumerate(names) if name in self.names]
+        with_addresses = sorted(
+            {index for row in table.rows for index, cell in enumerate(row.cells) if self.is_item(cell)}
+        )
+        named = [index for index, name in enumerate(names) if name in self.names]
         # A column `address` with spaces in it is a postal address.
-        spaced = {place for row in table.rows for place, cell in enumerate(row.cells) if " " in cell}
-        of_words = [place for place in named if place not in spaced]
-        vague = [place for place, name in enumerate(names) if name in self.vague_names]
-        best = min((self.names.index(names[place]) for place in of_words), default=0)
+        with_spaces = {index for row in table.rows for index, cell in enumerate(row.cells) if " " in cell}
+        named_unspaced = [index for index in named if index not in with_spaces]
+        vague = [index for index, name in enumerate(names) if name in self.vague_names]
+        best_rank = min((self.names.index(names[index]) for index in named_unspaced), default=0)
+        # Groups of candidates, from the strongest evidence to the weakest. The first group that is not empty decides.
         for columns in (
-            [place for place in named if place in holding],
-            [place for place in of_words if names[place] == self.names[best]],
-            holding,
+            [index for index in named if index in with_addresses],
+            [index for index in named_unspaced if names[index] == self.names[best_rank]],
+            with_addresses,
             named,
-            [place for place in vague if place not in spaced],
+            [index for index in vague if index not in with_spaces],
             vague,
         ):
             if (column := table.only(columns, self.noun)) is not None:

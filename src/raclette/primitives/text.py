@@ -15,7 +15,7 @@ from unicodedata import name as name_of_character
 from raclette.primitives.errors import ConfigError
 
 # Byte order marks. Those of UTF-32 come first, since one of them starts with a mark of UTF-16.
-_MARKED = (
+_BOM_ENCODINGS = (
     (BOM_UTF32_LE, "utf-32"),
     (BOM_UTF32_BE, "utf-32"),
     (BOM_UTF16_LE, "utf-16"),
@@ -23,10 +23,11 @@ _MARKED = (
     (BOM_UTF8, "utf-8-sig"),
 )
 BOM_BYTES_MAX = 4
-_MARK = "\ufeff"
+_BOM = "\ufeff"
 # Spaces that web pages and word processors put where a plain one was meant, and characters without any width.
 _ODD_SPACES = "\u00a0\u1680\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff"
-_PLAIN_SPACE = {"\u200b": "", "\u2060": "", _MARK: ""}
+# Replacements for the zero-width characters among them; all others become a plain space.
+_PLAIN_SPACE = {"\u200b": "", "\u2060": "", _BOM: ""}
 # Quoted text and comments, which stay unchanged. An unclosed quote matches to the end, so it is scanned once.
 _QUOTED = {
     "TOML": r'"""(?:[^\\]|\\.)*?(?:"""|\Z)|'
@@ -37,10 +38,12 @@ _QUOTED = {
     "JSON": r'"(?:[^"\\]++|\\.)*+"?',
     "shell": r'"(?:[^"\\]++|\\.)*+"?|' r"'[^']*+'?",
 }
-# This pattern and `_TYPOGRAPHY` are compiled on use: every command imports this module.
+# By syntax, a pattern for quoted text (group 1) or an odd space outside it (group 2). It and `_TYPOGRAPHY` are compiled
+# only on use, because every command imports this module at its start.
 _ODD = {syntax: f"(?s)({quoted})|([{_ODD_SPACES}])" for syntax, quoted in _QUOTED.items()}
 _CURLY = "“”„‟‘’‚‛«»"
-# Words in plain quotes stay as they are; then words in curly ones, of which one may be plain; then an option's dash.
+# What word processors do to a shell line. The alternatives, in order: an argument in ASCII quotes, which is kept; one
+# in curly double quotes; in mixed double quotes; in curly or mixed single quotes; a dash before an option or number.
 _TYPOGRAPHY = (
     r"""(?<!\S)(?:"(?:[^"\\]|\\.)*"|'[^']*')(?!\S)"""
     r"""|(?<!\S)[“”„‟«»](?P<double>[^“”„‟«»]*)[“”‟«»](?!\S)"""
@@ -72,6 +75,7 @@ STEERING = re.compile("[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udff
 # JSON that people write has a handful of levels. The parser recurses in C, and where a library has raised the recursion
 # limit (py_ecc does), deep nesting overflows the stack and kills the process instead of raising.
 JSON_DEPTH_MAX = 64
+# Captures the next bracket of JSON text that is outside strings, or the empty string at the end.
 _BRACKETS = re.compile(r'(?:[^"\[\]{}]++|"[^"\\]*+(?:\\.[^"\\]*+)*+\\?(?:"|\Z))*+([\[\]{}]|\Z)', re.DOTALL)
 
 
@@ -90,7 +94,7 @@ class TextError(ConfigError):
 
 def encoding_of(data: bytes) -> str:
     """Return the codec that the byte-order mark names, else UTF-8."""
-    return next((encoding for mark, encoding in _MARKED if data.startswith(mark)), "utf-8")
+    return next((encoding for mark, encoding in _BOM_ENCODINGS if data.startswith(mark)), "utf-8")
 
 
 def decode(data: bytes) -> str:
@@ -102,7 +106,7 @@ def decode(data: bytes) -> str:
     if "\0" in text:  # UTF-16 without its mark, or no text at all
         raise _not_utf8(data, data.find(0))
     text = text.replace("\r\n", "\n").replace("\r", "\n")
-    return text.replace("\n" + _MARK, "\n")  # files that were joined have a mark at each seam
+    return text.replace("\n" + _BOM, "\n")  # files that were joined have a mark at each seam
 
 
 def _not_utf8(data: bytes, position: int) -> TextError:
@@ -134,29 +138,29 @@ def parse_toml(text: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise _no_toml(text, str(error)) from None
+        raise _toml_error(text, str(error)) from None
     except ValueError:  # Python reads no number of more than 4,300 digits
         raise TextError("invalid TOML: a number is too long") from None
     except RecursionError:
         raise TextError("invalid TOML: nested too deeply") from None
 
 
-def _no_toml(text: str, said: str) -> TextError:
+def _toml_error(text: str, message: str) -> TextError:
     """Convert a `tomllib` error, naming the likely cause where its message would mislead."""
-    found = _POSITION.search(said)
-    said = said.replace(found[0], "") if found else said
-    if found is None or found[1] is None:
-        return TextError(f"invalid TOML: {said}", text.count("\n") + 1)
-    line, column = int(found[1]), int(found[2])
-    there = text.split("\n")[line - 1]
-    stopped = there[column - 1 : column]
-    if not stopped:  # a text that does not end on its line: a curly quote may have been meant to end it
-        stopped = next((character for character in there if character in _CURLY), "")
-    if "\\" in there and ("hex value" in said or "Unescaped" in said):
-        said = f"{said}; a path with backslashes goes in single quotes, or has / instead"
-    rest = there[column - 1 :]
-    cause = next((cause for words, form, cause in _TOML_CAUSES if words in said and re.match(form, rest)), said)
-    return TextError(_strange(stopped) or f"invalid TOML: {cause}", line)
+    position = _POSITION.search(message)
+    message = message.replace(position[0], "") if position else message
+    if position is None or position[1] is None:
+        return TextError(f"invalid TOML: {message}", text.count("\n") + 1)
+    line, column = int(position[1]), int(position[2])
+    line_text = text.split("\n")[line - 1]
+    culprit = line_text[column - 1 : column]
+    if not culprit:  # the error is at the line's end: a curly quote may have been meant to close a string
+        culprit = next((character for character in line_text if character in _CURLY), "")
+    if "\\" in line_text and ("hex value" in message or "Unescaped" in message):
+        message = f"{message}; a path with backslashes goes in single quotes, or has / instead"
+    rest = line_text[column - 1 :]
+    cause = next((cause for part, regex, cause in _TOML_CAUSES if part in message and re.match(regex, rest)), message)
+    return TextError(_describe_non_ascii(culprit) or f"invalid TOML: {cause}", line)
 
 
 def parse_json(
@@ -170,14 +174,14 @@ def parse_json(
 
     The hooks are those of `json.loads`: `pairs` for objects, `number` for numbers, `constant` for NaN and infinity.
     """
-    if not text.strip(" \t\r\n" + _MARK + "\u00a0"):
+    if not text.strip(" \t\r\n" + _BOM + "\u00a0"):
         raise TextError("is empty; expected is JSON")
     check_depth(text, depth_max)
     text = with_plain_spaces(text, "JSON")
     try:
         return json.loads(text, object_pairs_hook=pairs, parse_int=number, parse_float=number, parse_constant=constant)
     except json.JSONDecodeError as error:
-        raise _no_json(text, error) from None
+        raise _json_error(text, error) from None
     except ConfigError:  # `pairs` has found a mistake
         raise
     except ValueError:
@@ -186,20 +190,20 @@ def parse_json(
 
 def repeated_key(pairs: Sequence[tuple[str, Any]]) -> str:
     """Return the first duplicate key of a JSON object, which must have one."""
-    first: dict[str, int] = {}
-    return next(key for place, (key, _) in enumerate(pairs) if first.setdefault(key, place) != place)
+    first_index: dict[str, int] = {}
+    return next(key for index, (key, _) in enumerate(pairs) if first_index.setdefault(key, index) != index)
 
 
-def _no_json(text: str, error: json.JSONDecodeError) -> TextError:
+def _json_error(text: str, error: json.JSONDecodeError) -> TextError:
     """Convert a `json` error, naming the likely cause where its message would mislead."""
     position = error.pos
     if error.msg.startswith("Illegal trailing comma"):  # since 3.13, Python stops at the comma and not at the bracket
         position = len(text) - len(text[position + 1 :].lstrip())
-    before, stopped = text[:position].rstrip(), text[position : position + 1]
-    said = _strange(stopped) or f"not JSON: {_JSON_CAUSES.get(stopped, error.msg)}"
-    if stopped in ("]", "}") and before.endswith(","):
-        said = f"not JSON: trailing comma before {stopped}"
-    return TextError(said, text.count("\n", 0, position) + 1)
+    before, culprit = text[:position].rstrip(), text[position : position + 1]
+    message = _describe_non_ascii(culprit) or f"not JSON: {_JSON_CAUSES.get(culprit, error.msg)}"
+    if culprit in ("]", "}") and before.endswith(","):
+        message = f"not JSON: trailing comma before {culprit}"
+    return TextError(message, text.count("\n", 0, position) + 1)
 
 
 def check_depth(text: str, depth_max: int) -> None:
@@ -215,26 +219,27 @@ def with_plain_spaces(text: str, syntax: str) -> str:
     """Replace Unicode spaces outside quotes with plain ones. `syntax` is TOML, JSON or shell."""
     if text.isascii():
         return text
-    return re.sub(_ODD[syntax], lambda found: found[1] or _PLAIN_SPACE.get(found[2], " "), text)
+    return re.sub(_ODD[syntax], lambda match: match[1] or _PLAIN_SPACE.get(match[2], " "), text)
 
 
 def with_plain_signs(line: str) -> str:
     """Replace the typographic quotes and dashes in a pasted shell line with ASCII ones."""
     if line.isascii():
         return line
-    return re.sub(_TYPOGRAPHY, _as_typed, with_plain_spaces(line, "shell"))
+    return re.sub(_TYPOGRAPHY, _ascii_replacement, with_plain_spaces(line, "shell"))
 
 
-def _as_typed(found: re.Match[str]) -> str:
-    if found["dash"]:  # editors turn two hyphens into a dash
-        return "--" if len(found["option"]) > 1 else "-"
-    words = next((found[name] for name in ("double", "mixed", "single") if found[name] is not None), None)
-    if words is None:
-        return found[0]
-    return '"' + words.replace("\\", "\\\\").replace('"', '\\"') + '"'
+def _ascii_replacement(match: re.Match[str]) -> str:
+    """Return the ASCII shell text for a match of `_TYPOGRAPHY`."""
+    if match["dash"]:  # editors turn two hyphens into a dash
+        return "--" if len(match["option"]) > 1 else "-"
+    content = next((match[name] for name in ("double", "mixed", "single") if match[name] is not None), None)
+    if content is None:
+        return match[0]
+    return '"' + content.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-def _strange(character: str) -> str:
+def _describe_non_ascii(character: str) -> str:
     """Describe a non-ASCII character at which a parser stopped; empty for an ASCII one."""
     if not character or character.isascii():
         return ""

@@ -1,4 +1,4 @@
-"""Units of time, size and money. The pure packages measure time in integer nanoseconds."""
+"""Units of time, size and money. Their base units are integer nanoseconds, bytes and wei."""
 
 from typing import Annotated, TypeAlias
 

@@ -9,6 +9,8 @@ would be the same). Try-and-increment is not constant time, but depends on the i
 
 Signatures and proofs derive their nonces from the same secret, over different inputs. They would share a nonce only if
 a node signed a point from `_encode_to_curve`; nodes sign SHA-256 digests and TLS transcripts, so that needs a preimage.
+
+Names follow the RFC: `alpha` is the input, and `gamma` is the input's curve point times the secret scalar.
 """
 
 from hashlib import sha512
@@ -34,9 +36,10 @@ SCALAR_BYTES = 32
 PROOF_BYTES = POINT_BYTES + CHALLENGE_BYTES + SCALAR_BYTES
 OUTPUT_BYTES = 64
 
+# Every hash that has a domain starts with the suite and the separator of its purpose, and ends with `_DOMAIN_BACK`.
 _SUITE = b"\x03"
 _ENCODE, _CHALLENGE, _OUTPUT = b"\x01", b"\x02", b"\x03"
-_BACK = b"\x00"
+_DOMAIN_BACK = b"\x00"
 # The field's prime and the order of the prime-order group (RFC 7748, section 4.1).
 _PRIME = 2**255 - 19
 _ORDER = 2**252 + 27742317777372353535851937790883648493
@@ -60,6 +63,7 @@ def vrf_key(seed: bytes) -> VrfKey:
         raise Misuse(f"a node's secret is {SEED_BYTES} bytes, not {len(seed)}")
     public_key, _ = crypto_sign_seed_keypair(seed)
     hashed = sha512(seed).digest()
+    # Clamp the scalar: clear the lowest three bits and bit 255, and set bit 254.
     scalar = int.from_bytes(hashed[:32], "little") & ~7 & (1 << 254) - 1 | 1 << 254
     return VrfKey(public_key, scalar, hashed[32:])
 
@@ -81,7 +85,7 @@ def proof_to_hash(proof: bytes) -> bytes | None:
     parts = _split(proof)
     if parts is None:
         return None
-    return sha512(_SUITE + _OUTPUT + _times_eight(parts[0]) + _BACK).digest()
+    return sha512(_SUITE + _OUTPUT + _times_eight(parts[0]) + _DOMAIN_BACK).digest()
 
 
 def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
@@ -132,6 +136,7 @@ def _is_point(data: bytes) -> bool:
 
 
 def _is_canonical(data: bytes) -> bool:
+    """Return whether an encoded point (255 bits of y, then the sign of x) has a reduced y and no negative zero x."""
     y = int.from_bytes(data, "little")
     return y & _Y_MASK < _PRIME and not (y >> 255 and y & _Y_MASK in _X_IS_ZERO)
 
@@ -139,7 +144,7 @@ def _is_canonical(data: bytes) -> bool:
 def _encode_to_curve(salt: bytes, alpha: bytes) -> bytes:
     """Try and increment: hash until the hash is a point, then clear the cofactor. RFC 9381, section 5.4.1.1."""
     for counter in range(_TRIES_MAX):
-        candidate = sha512(_SUITE + _ENCODE + salt + alpha + bytes((counter,)) + _BACK).digest()[:POINT_BYTES]
+        candidate = sha512(_SUITE + _ENCODE + salt + alpha + bytes((counter,)) + _DOMAIN_BACK).digest()[:POINT_BYTES]
         if not _is_canonical(candidate):
             continue
         try:
@@ -165,4 +170,4 @@ def _multiply(scalar: int, point: bytes) -> bytes:
 
 def _challenge(*points: bytes) -> bytes:
     """Compute the challenge (RFC 9381, section 5.4.3)."""
-    return sha512(_SUITE + _CHALLENGE + b"".join(points) + _BACK).digest()[:CHALLENGE_BYTES]
+    return sha512(_SUITE + _CHALLENGE + b"".join(points) + _DOMAIN_BACK).digest()[:CHALLENGE_BYTES]

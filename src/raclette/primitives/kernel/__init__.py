@@ -13,6 +13,9 @@ No operation has undefined behaviour: integers are unsigned and wrap around; a s
 (`shift_signed`: all sign bits), a division by zero and a table index out of range give 0. Only addresses are unchecked:
 the kernel must validate them. Widths never convert implicitly: `u256(x)` extends or truncates. Division is limited to
 64 bits.
+
+This module declares the language's types, decorators and intrinsics. The intrinsics, such as `load64`, are stubs for
+the type checker: the compiler replaces their calls, and a call from Python raises NotImplementedError.
 """
 
 from collections.abc import Callable, Iterator
@@ -52,10 +55,11 @@ class Record:
         raise NotImplementedError("a record exists in compiled code only")
 
     def __init_subclass__(cls) -> None:
+        """Lay out the annotated fields after the inherited ones. A type that is not in WIDTHS is a 64-bit pointer."""
         cls.fields, offset = dict(cls.fields), cls.size
-        for name, kind in cls.__annotations__.items():
-            bits = WIDTHS.get(kind, 64)
-            cls.fields[name] = Field(offset, bits, None if kind in WIDTHS else kind)
+        for name, type_name in cls.__annotations__.items():
+            bits = WIDTHS.get(type_name, 64)
+            cls.fields[name] = Field(offset, bits, None if type_name in WIDTHS else type_name)
             offset += max(bits // 8, 8)
         cls.size = offset
 

@@ -1,4 +1,9 @@
-"""Keccak-256 as a kernel: FIPS 202's permutation with the padding that Ethereum kept."""
+"""Keccak-256 as in Ethereum: the permutation of FIPS 202 with Keccak's original padding, not that of SHA-3.
+
+This is a *kernel*: `permute` and the functions below it are compiled to machine code and never run as Python (see this
+package's `__init__.py`). Their arguments `state`, `block`, `source` and `to` are memory addresses. The state has 25
+*lanes* of 64 bits, 200 bytes in all. `scratch` allocates on the stack, and `unrolled` is an unrolled `range`.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +30,8 @@ def _round_constants() -> tuple[int, ...]:
     constants, register = [], 1
     for _ in range(24):
         constant = 0
-        for place in range(7):
-            constant |= (register & 1) << ((1 << place) - 1)
+        for bit in range(7):
+            constant |= (register & 1) << ((1 << bit) - 1)
             register = (register << 1) ^ ((register >> 7) * 0x171)
         constants.append(constant)
     return tuple(constants)
@@ -34,11 +39,11 @@ def _round_constants() -> tuple[int, ...]:
 
 def _rotations() -> tuple[int, ...]:
     """Compute the rotation of each lane x + 5y (FIPS 202, 3.2.2)."""
-    turns, x, y = [0] * 25, 1, 0
+    offsets, x, y = [0] * 25, 1, 0
     for step in range(24):
-        turns[x + 5 * y] = (step + 1) * (step + 2) // 2 % 64
+        offsets[x + 5 * y] = (step + 1) * (step + 2) // 2 % 64
         x, y = y, (2 * x + 3 * y) % 5
-    return tuple(turns)
+    return tuple(offsets)
 
 
 _ROUNDS = _round_constants()
@@ -53,22 +58,27 @@ def permute(state: u64) -> None:
     for lane in unrolled(25):
         lanes[lane] = load64(state + 8 * lane)
     for number in range(24):
+        # Theta
         for x in unrolled(5):
             columns[x] = lanes[x] ^ lanes[x + 5] ^ lanes[x + 10] ^ lanes[x + 15] ^ lanes[x + 20]
         for lane in unrolled(25):
             lanes[lane] ^= columns[(lane + 4) % 5] ^ rotate_left(columns[(lane + 1) % 5], 1)
+        # Rho and pi
         for x in unrolled(5):
             for y in unrolled(5):
                 moved[y + 5 * ((2 * x + 3 * y) % 5)] = rotate_left(lanes[x + 5 * y], _TURNS[x + 5 * y])
+        # Chi
         for y in unrolled(5):
             for x in unrolled(5):
                 lanes[x + 5 * y] = moved[x + 5 * y] ^ (~moved[(x + 1) % 5 + 5 * y] & moved[(x + 2) % 5 + 5 * y])
+        # Iota
         lanes[0] ^= _ROUNDS[number]
     for lane in unrolled(25):
         store64(state + 8 * lane, lanes[lane])
 
 
 def _absorb(state: u64, block: u64) -> None:
+    # A block of RATE bytes covers 17 lanes.
     for lane in unrolled(17):
         store64(state + 8 * lane, load64(state + 8 * lane) ^ load64(block + 8 * lane))
     permute(state)
@@ -83,6 +93,7 @@ def keccak(source: u64, count: u64, to: u64) -> None:
         _absorb(state, source)
         source += RATE
         count -= RATE
+    # Pad the last block: 0x01 after the data, then zeros, and the top bit of its last byte.
     fill(last, 0, RATE)
     copy(last, source, count)
     store8(last + count, 1)
@@ -93,6 +104,6 @@ def keccak(source: u64, count: u64, to: u64) -> None:
 
 @exported
 def keccak256(source: u64, count: u64, to: u64) -> u64:
-    """Hash with the calling convention of `compiler.bytes_code`."""
+    """Hash as `keccak` does, and return the result's size in bytes, as `compiler.bytes_code` requires."""
     keccak(source, count, to)
     return 32
