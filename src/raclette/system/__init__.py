@@ -5,5 +5,6 @@ Only this package imports the modules that some system lacks. It imports nothing
 
 import sys
 
-# For other packages, which rarely need it. Within this one, mypy understands only a test of `sys.platform` itself.
+# For use in other packages. Code that calls platform-specific APIs tests `sys.platform` directly, because mypy
+# recognises only that as a platform check.
 IS_WINDOWS = sys.platform == "win32"

@@ -19,7 +19,7 @@ if TYPE_CHECKING or sys.platform != "win32":
 
 T = TypeVar("T")
 
-# How long Windows waits for another program, such as a virus scanner, to close a file that is to be renamed or deleted.
+# How long to retry a rename or deletion on Windows while another program, such as a virus scanner, has the file open.
 HELD_SECONDS_MAX = 5.0
 _HELD_PAUSE_SECONDS = 0.02
 # How a file system says that it lacks a kind of sync. Any other error means that data may be lost.
@@ -27,7 +27,7 @@ _UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
 # Names that Windows refuses, changes, or takes for a drive, a stream or a device.
 # Source: Microsoft, "Naming Files, Paths, and Namespaces".
 _SPECIAL_ON_WINDOWS = re.compile(r'[<>:"|?*]|[. ]$|^(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[\d¹²³]) *(\.|$)', re.I)
-# Windows has no `pread` and `pwrite`.
+# Windows has no `pread` and `pwrite`; this lock makes a seek and the following read or write atomic among threads.
 _seeking = threading.Lock()
 
 
@@ -39,7 +39,7 @@ def open_descriptor(path: Path | str, flags: int, mode: int = 0o644) -> int:
 
 
 def open_log(path: Path) -> BinaryIO:
-    """Open a file at whose end a child process writes, even after the file was truncated. Raises OSError."""
+    """Open a log for a child process, whose writes then always append, even after a truncation. Raises OSError."""
     if sys.platform == "win32":  # its C library only emulates the mode "a", which a child does not inherit
         return open(windows.create_file(path, windows.APPEND_ONLY, windows.SHARE_ALL, windows.OPEN_ALWAYS), "wb")
     return path.open("ab")
@@ -82,7 +82,11 @@ def delete_folder(folder: Path) -> None:
 
 
 def when_free(change: Callable[[], T]) -> T:
-    """Call `change`; on Windows again for HELD_SECONDS_MAX, while any program has one of its files open."""
+    """Call the file operation `change`, and return its result.
+
+    On Windows, a file that another program has open causes PermissionError, so the call is retried for up to
+    HELD_SECONDS_MAX.
+    """
     if sys.platform == "win32":
         deadline = time.monotonic() + HELD_SECONDS_MAX
         while time.monotonic() < deadline:
@@ -94,7 +98,7 @@ def when_free(change: Callable[[], T]) -> T:
 
 
 def is_special_name(name: str) -> bool:
-    """Return whether this system would not take a name without slashes for a plain file in its folder."""
+    """Return whether a file name without slashes is reserved or invalid here, such as NUL or "a:b" on Windows."""
     return sys.platform == "win32" and _SPECIAL_ON_WINDOWS.search(name) is not None
 
 
@@ -163,17 +167,17 @@ def user_id() -> int:
 def is_own_folder(path: Path) -> bool:
     """Return whether `path` is a folder, not a link, that only this user can write. Raises OSError.
 
-    On Windows, callers name folders in the user's profile, which has such permissions.
+    On Windows, permissions are not checked: callers pass folders in the user's profile, which is private.
     """
-    found = path.lstat()
-    is_shared = sys.platform != "win32" and found.st_mode & 0o022
-    return stat.S_ISDIR(found.st_mode) and found.st_uid == user_id() and not is_shared
+    status = path.lstat()
+    others_can_write = sys.platform != "win32" and status.st_mode & 0o022
+    return stat.S_ISDIR(status.st_mode) and status.st_uid == user_id() and not others_can_write
 
 
 def exposure(path: Path, found: os.stat_result) -> str:
-    """Return why the mode of a secret file is unsafe, or "" if it is safe.
+    """Return why the mode of a secret file is unsafe, or "" if it is safe. `found` is the file's `stat` result.
 
-    Its group may read a file that root owns: containers mount secrets that way, and PostgreSQL has the same rule.
+    A file that root owns may be group-readable: containers mount secrets that way, and PostgreSQL has the same rule.
     Windows has no modes, and its access lists are not read.
     """
     if sys.platform == "win32":

@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING or sys.platform != "win32":
     import resource
 
-# macOS says that its hard limit is none, and allows this many by default.
-_MOST = 10_240
+# macOS reports an unlimited hard limit, but by default allows a process only this many open files.
+_MACOS_LIMIT = 10_240
 # Windows has only the fixed limit of its C library, which sockets do not count against.
-_ON_WINDOWS = 8_192
+_WINDOWS_LIMIT = 8_192
 
 
 def raise_limit() -> int:
-    """Let this process open as many files as its hard limit allows. Return how many that are."""
+    """Raise the soft limit of open files to the hard limit, or else to that of macOS. Return the resulting limit."""
     if sys.platform == "win32":
         return open_files_allowed()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    for wanted in (hard, max(soft, _MOST)):
+    for wanted in (hard, max(soft, _MACOS_LIMIT)):
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
             break
@@ -28,6 +28,6 @@ def raise_limit() -> int:
 def open_files_allowed() -> int:
     """Return how many files this process may have open now."""
     if sys.platform == "win32":
-        return _ON_WINDOWS
+        return _WINDOWS_LIMIT
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return _MOST if soft == resource.RLIM_INFINITY else soft  # macOS accepts that limit, and caps it silently
+    return _MACOS_LIMIT if soft == resource.RLIM_INFINITY else soft  # macOS silently caps an "unlimited" setting

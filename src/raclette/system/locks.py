@@ -1,8 +1,8 @@
-"""Locks between processes, which the system releases when their holder exits.
+"""Locks between processes, which the operating system releases when their holder exits.
 
-Each kind is part of the data formats: a process of an earlier release must be excluded, too. Files and folders use
-`flock`, and a database uses the record lock that RocksDB takes. On Windows, files use `LockFileEx`, a folder
-is locked by its file `.lock`, and RocksDB opens its file `LOCK` without sharing it.
+Files and folders use `flock`, and a database uses the POSIX record lock that RocksDB takes. On Windows, files use
+`LockFileEx`, a folder is locked by its file `.lock`, and RocksDB opens its file `LOCK` without sharing it. Do not
+change these mechanisms: a lock must also exclude processes of earlier Raclette releases.
 """
 
 import errno
@@ -21,9 +21,10 @@ if sys.platform == "win32":
 if TYPE_CHECKING or sys.platform != "win32":
     import fcntl
 
-# The holder of a lock on Windows, which does not tell its id.
+# Stands for the process id of a lock's holder on Windows, which does not report it.
 UNKNOWN_PROCESS = -1
-# `struct flock` as the system lays it out: type, whence, start, length and process id; on macOS the numbers come first.
+# The format of `struct flock`, and the indexes of its fields for lock type and process id. The fields are (type,
+# whence, start, length, pid), but on macOS (start, length, pid, type, whence).
 _FORMAT, _TYPE, _PID = ("qqihh", 3, 2) if sys.platform == "darwin" else ("hhqqi4x", 0, 4)
 
 
@@ -45,7 +46,7 @@ def unlock(fd: int) -> None:
 
 @contextmanager
 def lockable_folder(folder: Path) -> Iterator[int]:
-    """Yield the descriptor whose `lock` is that of an existing folder. Raises OSError."""
+    """Yield the descriptor to pass to `lock` in order to lock an existing folder. Raises OSError."""
     if sys.platform == "win32":
         fd = open_descriptor(folder / ".lock", os.O_RDWR | os.O_CREAT)
     else:
@@ -58,43 +59,49 @@ def lockable_folder(folder: Path) -> Iterator[int]:
 
 @contextmanager
 def lock_file(path: Path) -> Iterator[None]:
-    """Lock a private, empty file that exists only meanwhile. Raises BlockingIOError if it is locked; OSError."""
-    with ExitStack() as held:
-        if sys.platform == "win32":  # it deletes only a file that no process has open, so this comes after the closing
-            held.callback(_delete_lock, path)
+    """Create and lock an empty file for the duration of the block, then delete it.
+
+    Raises BlockingIOError if the file is already locked, and OSError for other failures.
+    """
+    with ExitStack() as cleanup:
+        if sys.platform == "win32":  # Windows cannot delete an open file; the first callback runs after the closing
+            cleanup.callback(_delete_lock, path)
         while True:
             # Windows refuses to open it while its last holder is deleting it.
             fd = when_free(lambda: open_descriptor(path, os.O_WRONLY | os.O_CREAT, 0o600))
-            held.callback(os.close, fd)
+            cleanup.callback(os.close, fd)
             lock(fd)
-            if os.fstat(fd).st_nlink:  # else its last holder has deleted it meanwhile
+            if os.fstat(fd).st_nlink:  # 0 means that the previous holder deleted the file after we opened it
                 break
         if sys.platform != "win32":
-            held.callback(_delete_lock, path)
+            cleanup.callback(_delete_lock, path)
         yield
 
 
 def _delete_lock(path: Path) -> None:
-    with suppress(OSError):  # an unlocked file has no meaning
+    with suppress(OSError):  # a leftover file is harmless, since only the lock on it counts
         path.unlink()
 
 
 @contextmanager
 def published(path: Path, data: bytes) -> Iterator[None]:
-    """Create a file that is locked and exists only meanwhile; readers may delete an unlocked one. Raises OSError."""
-    with ExitStack() as held:
+    """Offer `data` to other processes in a file that exists and is locked during the block. Raises OSError.
+
+    The lock shows that the writer is alive. An unlocked file is a leftover, which readers may delete.
+    """
+    with ExitStack() as cleanup:
         if sys.platform == "win32":  # an open file can be neither renamed nor deleted
             draft = path
-            held.callback(_delete_lock, path)
+            cleanup.callback(_delete_lock, path)
         else:
-            draft = path.with_suffix(".part")  # it gets its name once it is locked
-        file = held.enter_context(draft.open("xb"))
+            draft = path.with_suffix(".part")  # renamed once it is locked, so that readers never see it unlocked
+        file = cleanup.enter_context(draft.open("xb"))
         lock(file.fileno(), waits=True)
         file.write(data)
         file.flush()
         if draft != path:
             draft.rename(path)
-            held.callback(delete, path)
+            cleanup.callback(delete, path)
         yield
 
 
@@ -127,19 +134,19 @@ def lock_holder(database: Path) -> int | None:
         except OSError as error:
             return UNKNOWN_PROCESS if isinstance(error, BlockingIOError) else None
         return None
-    question: list[int] = [0] * 5
-    question[_TYPE] = fcntl.F_WRLCK
+    query: list[int] = [0] * 5
+    query[_TYPE] = fcntl.F_WRLCK
     try:
         with (database / "LOCK").open("rb") as file:
-            answer = fcntl.fcntl(file, fcntl.F_GETLK, struct.pack(_FORMAT, *question))
+            answer = fcntl.fcntl(file, fcntl.F_GETLK, struct.pack(_FORMAT, *query))
     except OSError:
         return None
-    found = struct.unpack(_FORMAT, answer)
-    return None if found[_TYPE] == fcntl.F_UNLCK else int(found[_PID])
+    fields = struct.unpack(_FORMAT, answer)
+    return None if fields[_TYPE] == fcntl.F_UNLCK else int(fields[_PID])
 
 
 def process_called(holder: int) -> str:
-    """Return the result of `lock_holder` for a message."""
+    """Describe a process id from `lock_holder` for an error message."""
     return "another process" if holder == UNKNOWN_PROCESS else f"process {holder}"
 
 

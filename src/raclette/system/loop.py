@@ -1,4 +1,4 @@
-"""The event loop of every process that listens on a port.
+"""The event loop of every process that listens on a port: uvloop, or its port winloop on Windows.
 
 The default loop of asyncio on Windows closes a listening socket for good when a client resets its connection before it
 is accepted (CPython issue 93821).

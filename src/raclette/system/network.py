@@ -13,22 +13,23 @@ if TYPE_CHECKING or sys.platform != "win32":
 
 # How long a probe waits for a connection within this machine. Windows takes two seconds to report a refusal.
 LOCAL_CONNECT_SECONDS = 0.1 if sys.platform == "win32" else 1.0
-# The request SIOCGIFADDR; the IPv4 address stands at this place of its `struct ifreq`.
+# The ioctl SIOCGIFADDR, and the position of the IPv4 address in the `struct ifreq` that it returns.
 _GET_ADDRESS = 0xC0206921 if sys.platform == "darwin" else 0x8915
 _ADDRESS = slice(20, 24)
 # Some builds of Python, such as conda-forge's, lack this option's name. The numbers are those of `netinet/tcp.h`.
 _TCP_NOTSENT_LOWAT = 0x201 if sys.platform == "darwin" else 25
+# From `linux/if_tun.h`: the ioctl that creates a device, and the flags for IP packets without an extra header.
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 
 
 def prepare_listener(listener: socket.socket) -> None:
     """Let a socket bind to a port at which closed connections linger, but not to one that another listens on."""
-    if sys.platform != "win32":  # there this is the default, and the option would let it take a port in use
+    if sys.platform != "win32":  # Windows does so by default, and its SO_REUSEADDR would allow a port in use
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
 
 
 def limit_unsent(connection: socket.socket, size: int) -> None:
-    """Let the kernel take no more while `size` bytes wait to be sent.
+    """Make the kernel accept no further writes on a connection while `size` bytes wait to be sent.
 
     Only Linux enforces the limit. macOS merely reports the socket as writable later, and Windows has no such option.
     """
@@ -43,7 +44,7 @@ def interface_addresses() -> Iterator[str]:
         import psutil
 
         for addresses in psutil.net_if_addrs().values():
-            yield from (one.address for one in addresses if one.family == socket.AF_INET)
+            yield from (entry.address for entry in addresses if entry.family == socket.AF_INET)
         return
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
@@ -52,7 +53,7 @@ def interface_addresses() -> Iterator[str]:
 
 
 def open_tun(name: str) -> int:
-    """Create a TUN device in this namespace; return its non-blocking descriptor. Raises OSError."""
+    """Create a TUN device in this network namespace; return its non-blocking descriptor. Raises OSError."""
     if sys.platform == "win32":
         raise OSError("Windows has no TUN devices")
     descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)

@@ -1,4 +1,9 @@
-"""Child processes: their start, their pipes, and their end with the parent. `interpreters.py` has their commands."""
+"""Portable starting, suspending and stopping of child processes. `interpreters.py` builds their command lines.
+
+A child must not outlive its parent. Its standard input is therefore a pipe that the parent holds open, and that closes
+when the parent exits or crashes. The child watches for that *end of input*, with `wait_for_end_of_input` or
+`call_at_end_of_input`, and then shuts down.
+"""
 
 import os
 import signal
@@ -12,7 +17,7 @@ from typing import Any, Protocol, cast
 if sys.platform == "win32":
     from raclette.system import windows
 
-    # Windows has no exit code for a killed process, and gives none that is negative.
+    # A value that never matches: Windows has no special exit code for a killed process, and no negative ones.
     KILLED = -9
     DETACHED: Mapping[str, Any] = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP}
 else:
@@ -22,7 +27,7 @@ else:
     DETACHED: Mapping[str, Any] = {"start_new_session": True}
 # Whether a child can use a socket as its standard input.
 CAN_PASS_SOCKETS = sys.platform != "win32"
-_LOOK_INTERVAL_SECONDS = 0.1
+_POLL_INTERVAL_SECONDS = 0.1
 _CHUNK_BYTES = 4_096
 
 
@@ -38,8 +43,8 @@ class Child(Protocol):
 
 
 def ask_to_end(child: Child) -> None:
-    """Ask a child that ends with its input to shut down cleanly."""
-    if sys.platform == "win32":  # its SIGTERM is a kill
+    """Ask a child to shut down cleanly. On Windows, the child must be watching for the end of its input."""
+    if sys.platform == "win32":  # SIGTERM would kill the child at once
         cast(Any, child).stdin.close()
     else:
         with suppress(ProcessLookupError):
@@ -49,7 +54,7 @@ def ask_to_end(child: Child) -> None:
 def kill(child: Child) -> None:
     """End a child at once, as a crash would."""
     if sys.platform == "win32":
-        _for_interpreter(child, lambda process: (process.kill(), process.wait()))
+        _apply_with_children(child, lambda process: (process.kill(), process.wait()))
     else:
         with suppress(ProcessLookupError):
             child.send_signal(signal.SIGKILL)
@@ -58,13 +63,16 @@ def kill(child: Child) -> None:
 def set_suspended(child: Child, is_suspended: bool) -> None:
     """Suspend or resume a child; its connections stay open."""
     if sys.platform == "win32":
-        _for_interpreter(child, lambda process: process.suspend() if is_suspended else process.resume())
+        _apply_with_children(child, lambda process: process.suspend() if is_suspended else process.resume())
     else:
         child.send_signal(signal.SIGSTOP if is_suspended else signal.SIGCONT)
 
 
-def _for_interpreter(child: Child, act: Callable[[Any], object]) -> None:
-    """Act on a child's children, then on it: on Windows, the `python.exe` of an environment only starts another."""
+def _apply_with_children(child: Child, act: Callable[[Any], object]) -> None:
+    """Call `act` with the `psutil.Process` of each of a child's children, then with the child's own.
+
+    On Windows, the `python.exe` of a virtual environment is only a launcher, whose child is the real interpreter.
+    """
     import psutil
 
     with suppress(psutil.NoSuchProcess):
@@ -85,7 +93,7 @@ def lower_priority() -> None:
 
 
 def start_with_pipe(command: list[str], pipe: int) -> "subprocess.Popen[bytes]":
-    """Start a child that inherits a pipe's end. Its input is never written to, and ends with this process."""
+    """Start a child that inherits the descriptor or handle `pipe`. Its standard input closes with this process."""
     if sys.platform == "win32":
         os.set_handle_inheritable(pipe, True)
         start = subprocess.STARTUPINFO(lpAttributeList={"handle_list": [pipe]})
@@ -104,9 +112,9 @@ def inherited_pipe(pipe: int) -> Any:
 
 def wait_for_end_of_input() -> None:
     """Block until the pipe that is standard input closes."""
-    if sys.platform == "win32":  # a blocking read would stop each other use of the handle, as by a DLL that is loading
+    if sys.platform == "win32":  # a blocking read would stall other users of the handle, such as a loading DLL
         while windows.is_pipe_open(sys.stdin.fileno()):
-            time.sleep(_LOOK_INTERVAL_SECONDS)
+            time.sleep(_POLL_INTERVAL_SECONDS)
     else:
         while os.read(sys.stdin.fileno(), _CHUNK_BYTES):
             pass
@@ -114,21 +122,21 @@ def wait_for_end_of_input() -> None:
 
 def call_at_end_of_input(end: Callable[[], None]) -> None:
     """Call `end` on the running event loop when the pipe that is standard input closes."""
-    import asyncio  # slow to import, and simulations do without
+    import asyncio  # slow to import, and simulations do not need it
 
-    loop, source = asyncio.get_running_loop(), sys.stdin.fileno()
+    loop, stdin_fd = asyncio.get_running_loop(), sys.stdin.fileno()
 
-    def look() -> None:
-        if sys.platform == "win32":  # its loops cannot wait for a pipe
-            if windows.is_pipe_open(source):
-                loop.call_later(_LOOK_INTERVAL_SECONDS, look)
+    def check_input() -> None:
+        if sys.platform == "win32":  # event loops on Windows cannot wait for this pipe, so poll it
+            if windows.is_pipe_open(stdin_fd):
+                loop.call_later(_POLL_INTERVAL_SECONDS, check_input)
             else:
                 end()
-        elif not os.read(source, _CHUNK_BYTES):
-            loop.remove_reader(source)
+        elif not os.read(stdin_fd, _CHUNK_BYTES):
+            loop.remove_reader(stdin_fd)
             end()
 
     if sys.platform == "win32":
-        loop.call_soon(look)
+        loop.call_soon(check_input)
     else:
-        loop.add_reader(source, look)
+        loop.add_reader(stdin_fd, check_input)

@@ -1,4 +1,7 @@
-"""The kernel's queue of a TCP connection. It may hold megabytes, so a successful write says little about the peer."""
+"""The size of the kernel's send queue of a TCP connection.
+
+The queue may hold megabytes, so a successful write does not show that the peer is receiving data.
+"""
 
 import socket
 import struct
@@ -10,7 +13,7 @@ if TYPE_CHECKING or sys.platform != "win32":
     import fcntl
     import termios
 
-# An option of macOS, for which Python has no name.
+# The socket option of macOS that returns the bytes in the send buffer. Python has no constant for it.
 _SO_NWRITE = 0x1024
 
 

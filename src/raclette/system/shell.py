@@ -6,14 +6,15 @@ from collections.abc import Iterable
 
 from raclette.system import IS_WINDOWS
 
-# PowerShell would split a word with one dash at a dot or colon, so only plain options count.
+# Arguments that need no quotes in PowerShell. It splits an argument that starts with a single dash at a dot or colon,
+# so such an argument is safe only if the rest is word characters.
 _PLAIN = re.compile(r"(?:--)?[\w+=:./\\][\w+=:./\\-]*|--?\w*", re.ASCII)
 # PowerShell takes typographic quotes for plain ones.
 _SINGLE_QUOTE = re.compile("['‘’‚‛]")
 
 
 def quote(word: str) -> str:
-    """Return `word` as one argument."""
+    """Quote `word`, if necessary, so that the shell reads it as one argument."""
     if not IS_WINDOWS:
         return shlex.quote(word)  # noqa: TID251
     return word if _PLAIN.fullmatch(word) else _powershell_text(word)
@@ -25,7 +26,7 @@ def command_line(words: Iterable[str]) -> str:
 
 
 def program(path: str) -> str:
-    """Return the word that runs the program at `path`. PowerShell would print a quoted one instead."""
+    """Quote `path` as the start of a command. Without the operator `&`, PowerShell would only print a quoted path."""
     return f"& {quote(path)}" if IS_WINDOWS and quote(path) != path else quote(path)
 
 
@@ -40,4 +41,5 @@ def in_sequence(*commands: str) -> str:
 
 
 def _powershell_text(text: str) -> str:
+    """Return a PowerShell string literal, in which single quotes are escaped by doubling."""
     return "'" + _SINGLE_QUOTE.sub(r"\g<0>\g<0>", text) + "'"

@@ -37,15 +37,19 @@ def cancel_on_end(task: "asyncio.Task[object] | None") -> None:
 
 @contextmanager
 def ctrl_c_deferred() -> Iterator[None]:
-    """Defer Ctrl-C in this thread, and in a process that it starts until that calls `ignore_ctrl_c`."""
-    if sys.platform == "win32":  # `start_with_pipe` starts a process that Ctrl-C does not reach
+    """Block SIGINT in this thread for the duration of the block.
+
+    A child process that is started meanwhile inherits the mask, so Ctrl-C cannot interrupt it before it has called
+    `ignore_ctrl_c`.
+    """
+    if sys.platform == "win32":  # `processes.start_with_pipe` starts a process that Ctrl-C does not reach
         yield
         return
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
         yield
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
 def ignore_ctrl_c() -> None:
@@ -72,31 +76,32 @@ def alarm(seconds: float, error: Callable[[], BaseException], *, counts_cpu: boo
             yield
         return
     number, timer = (signal.SIGPROF, signal.ITIMER_PROF) if counts_cpu else (signal.SIGALRM, signal.ITIMER_REAL)
-    handler = signal.signal(number, interrupt)
-    before = signal.setitimer(timer, seconds)
+    previous_handler = signal.signal(number, interrupt)
+    previous_timer = signal.setitimer(timer, seconds)
     try:
         yield
     finally:
-        signal.setitimer(timer, *before)
-        signal.signal(number, handler)
+        signal.setitimer(timer, *previous_timer)
+        signal.signal(number, previous_handler)
 
 
 @contextmanager
 def _thread_alarm(seconds: float, clock: Callable[[], float], interrupt: Callable[[], None]) -> Iterator[None]:
-    """Let a thread watch the clock, where the system has no timers. It cannot cut a blocking call short."""
+    """Emulate `alarm` with a thread, since Windows has no interval timers. It cannot interrupt a blocking call."""
     deadline, ended = clock() + seconds, threading.Event()
 
     def watch() -> None:
         while not ended.wait(min(max(0.0, deadline - clock()), threading.TIMEOUT_MAX)):
             if clock() >= deadline:
-                _thread.interrupt_main(signal.SIGABRT)  # it only calls the handler; Windows has no spare signal
+                # Windows has no spare signal, so SIGABRT is borrowed. This only runs `handle`, and aborts nothing.
+                _thread.interrupt_main(signal.SIGABRT)
                 return
 
     def handle(*_: object) -> None:
         if not ended.is_set():
             interrupt()
 
-    handler = signal.signal(signal.SIGABRT, handle)
+    previous_handler = signal.signal(signal.SIGABRT, handle)
     watcher = threading.Thread(target=watch, daemon=True)
     try:
         if seconds:  # as for a timer, 0 means never
@@ -106,4 +111,4 @@ def _thread_alarm(seconds: float, clock: Callable[[], float], interrupt: Callabl
         ended.set()
         if watcher.is_alive():
             watcher.join()
-        signal.signal(signal.SIGABRT, handler)
+        signal.signal(signal.SIGABRT, previous_handler)

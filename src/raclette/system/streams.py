@@ -1,4 +1,4 @@
-"""The standard streams of a command."""
+"""Setup and redirection of the standard input, output and error of Raclette's command line."""
 
 import atexit
 import io
@@ -23,14 +23,16 @@ def normalise_streams() -> None:
             if not sys.stdin.isatty():
                 sys.stdin.reconfigure(encoding=encoding)
             elif not windows.is_console(sys.stdin.fileno()):
+                # The input is a device such as NUL, for which `isatty` is true. Replace it with an empty stream.
                 sys.stdin = io.TextIOWrapper(io.BytesIO(), encoding)
 
 
 @contextmanager
 def reserved_output() -> Iterator[TextIO]:
-    """Yield the only stream that reaches standard output; the caller flushes it.
+    """Reserve standard output for a command's result: yield the only stream that reaches it. The caller flushes it.
 
-    All other output goes to standard error, also that of child processes, of C code and of exit handlers.
+    All other output goes to standard error, also that of child processes, of C code and of exit handlers. For that, the
+    yielded stream writes to a duplicate of descriptor 1, and descriptor 1 itself is redirected to descriptor 2.
     """
     stream = sys.stdout
     if stream is not sys.__stdout__ or not isinstance(stream, io.TextIOWrapper) or not sys.stderr:
@@ -41,17 +43,20 @@ def reserved_output() -> Iterator[TextIO]:
     stream.reconfigure(line_buffering=True)  # a forked worker ends without a flush
     _point_output_at(2)
     try:
-        # The stream of a Windows console cannot write to a file. Elsewhere, `input` edits lines only with this stream.
+        # On Windows, `sys.stdout` must be replaced too: a console's stream fails if its descriptor now leads to a file.
+        # Elsewhere it stays, because `input` offers line editing only with the original stream.
         with redirect_stdout(sys.stderr if sys.platform == "win32" else stream):
             yield reserved
     finally:
         _point_output_at(reserved.fileno())
-        atexit.register(_point_output_at, 2)  # the handler that is registered last runs first
+        # Redirect again at exit. This runs before all exit handlers that were registered earlier.
+        atexit.register(_point_output_at, 2)
         with suppress(OSError):  # the caller's flush has raised this error
             reserved.close()
 
 
 def _point_output_at(descriptor: int) -> None:
+    """Flush standard output, then redirect descriptor 1 to the file of `descriptor`."""
     with suppress(OSError):
         sys.stdout.flush()
     os.dup2(descriptor, 1)

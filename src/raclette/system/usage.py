@@ -22,11 +22,11 @@ def usable_cores() -> int:
 
 def _quotas() -> Iterator[int]:
     """Yield the CPU quotas of this process's control group (version 2) and its ancestors, rounded up to cores."""
-    own = Path()
+    own_group = Path()
     with suppress(OSError, IndexError):
-        own = Path(re.findall("^0::/(.*)", _OWN_GROUP.read_text("utf-8", "replace"), re.MULTILINE)[0])
-    for group in (own, *own.parents):
-        with suppress(OSError, ValueError):  # "max" is no quota
+        own_group = Path(re.findall("^0::/(.*)", _OWN_GROUP.read_text("utf-8", "replace"), re.MULTILINE)[0])
+    for group in (own_group, *own_group.parents):
+        with suppress(OSError, ValueError):  # a group without a quota has "max" instead of a number
             quota, period = map(int, (_GROUPS / group / "cpu.max").read_bytes().split())
             yield -(-quota // period)
 
@@ -37,6 +37,7 @@ def peak_memory() -> int:
         import psutil
 
         return int(psutil.Process().memory_info().peak_wset)
+    # macOS reports bytes, and Linux kibibytes.
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 
@@ -67,6 +68,8 @@ def cpu_seconds_of(pid: int) -> float | None:
             return float(sum(sum(each.cpu_times()[:2]) for each in (process, *process.children())))
         return None
     with suppress(OSError):
+        # Skip the command's name, which is in parentheses and may have spaces. Indexes 11 and 12 are then utime and
+        # stime of proc(5), in clock ticks.
         fields = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
     with suppress(ImportError, OSError):

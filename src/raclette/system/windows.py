@@ -20,7 +20,7 @@ SHARE_NOTHING, SHARE_ALL = 0, 7
 # It lets CreateFile open a folder.
 FILE_FLAG_BACKUP_SEMANTICS = 0x0200_0000
 _LOCKFILE_FAIL_IMMEDIATELY, _LOCKFILE_EXCLUSIVE_LOCK = 1, 2
-# A lock also stops readers of its bytes, so it covers one byte far beyond the end of any file.
+# Locks on Windows also block reads of the locked range, so only this one byte, far beyond any file's end, is locked.
 _LOCKED_BYTE = 1 << 62
 
 
@@ -32,6 +32,7 @@ _kernel = ctypes.WinDLL("kernel32", use_last_error=True)
 
 
 def _function(name: str, result: Any, *arguments: Any) -> Any:
+    """Return a function of kernel32, declared with the C types of its result and arguments."""
     function = getattr(_kernel, name)
     function.restype, function.argtypes = result, arguments
     return function
@@ -80,8 +81,8 @@ def unlock(fd: int) -> None:
 
 def is_pipe_open(fd: int) -> bool:
     """Return False if a descriptor is a pipe without a writer. It does not block."""
-    is_read = _peek_named_pipe(msvcrt.get_osfhandle(fd), None, 0, None, None, None)
-    return bool(is_read) or ctypes.get_last_error() != ERROR_BROKEN_PIPE
+    peek_succeeded = _peek_named_pipe(msvcrt.get_osfhandle(fd), None, 0, None, None, None)
+    return bool(peek_succeeded) or ctypes.get_last_error() != ERROR_BROKEN_PIPE
 
 
 def is_console(fd: int) -> bool:
