@@ -5,8 +5,11 @@
 A row is only a hint: readers confirm it with the ledger. Rows of reverted blocks therefore need no deletion. Writes are
 idempotent, so a crash or reorganisation only re-indexes some blocks.
 
-Rows without a position record that an account has held a token. The current balance comes from the contract, which may
+Rows without a place record that an account has held a token. The current balance comes from the contract, which may
 compute it in any way.
+
+A *mention* is one occurrence of an address, its *subject*, in a transaction or a block's earnings. A *place* is the
+last three columns of the key above. Rows have empty values. `indexing` writes them; this module defines and scans them.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -19,23 +22,27 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.state import end_of
 from raclette.store.contract import Reader, Table
 
-# Kinds: a block may pay the address a reward or fees; it sent the transaction, is otherwise involved, or was created.
+# Kinds of mention. EARNED: the block may pay the subject a reward or fees. SENT: the subject sent the transaction. MET:
+# it is otherwise involved, for example as the recipient. CREATED: the transaction created it.
 EARNED, SENT, MET, CREATED = 0, 1, 2, 3
-# A log records a transfer of this token, or from or to this account.
+# A log records a token transfer. TOKEN: the subject is the token's contract. HOLDER: it is the sender or recipient.
 TOKEN, HOLDER = 4, 5
-# Without a place: account | token | id, if it has one, and token | account | id.
+# Kinds whose rows have no place. The subject of HAS_HAD is account | token | token id (if the token has ids); that of
+# WAS_HAD_BY is token | account | token id.
 HAS_HAD, WAS_HAD_BY = 6, 7
-# Row prefix. Older versions read this table by transaction hash only.
+# The prefix of all rows. They share their table with the index by transaction hash, which is all that older releases
+# read there.
 MARK = b"mention/"
+# The key prefix of each kind.
 ROW = [MARK + bytes((kind,)) for kind in range(WAS_HAD_BY + 1)]
 
 NUMBER_BYTES = 5
-# Bits of a position, and of a log's number.
-_PART = 24
-_PART_MAX = (1 << _PART) - 1
+# Bits of a transaction's position in its block, and of a log's index.
+_INDEX_BITS = 24
+_INDEX_MAX = (1 << _INDEX_BITS) - 1
 # The position of a block's earnings: after all its transactions.
-BLOCK_END = _PART_MAX
-PLACE_BYTES = NUMBER_BYTES + 2 * _PART // 8
+BLOCK_END = _INDEX_MAX
+PLACE_BYTES = NUMBER_BYTES + 2 * _INDEX_BITS // 8
 
 
 class Mention(NamedTuple):
@@ -53,7 +60,7 @@ def row_of(mention: Mention, number: int, index: int) -> bytes:
 
 
 class Place(NamedTuple):
-    """The position of a transaction, and of a log within it."""
+    """A block's `number`, a transaction's `position` in the block, and the index of a `log` in the transaction."""
 
     number: int
     position: int
@@ -61,13 +68,13 @@ class Place(NamedTuple):
 
     def encode(self) -> bytes:
         """Return bytes that sort chronologically."""
-        return ((self.number << _PART | self.position) << _PART | self.log).to_bytes(PLACE_BYTES)
+        return ((self.number << _INDEX_BITS | self.position) << _INDEX_BITS | self.log).to_bytes(PLACE_BYTES)
 
     @classmethod
     def decode(cls, data: bytes) -> "Place":
         """Decode the output of `encode`."""
-        both = int.from_bytes(data)
-        return cls(both >> 2 * _PART, both >> _PART & _PART_MAX, both & _PART_MAX)
+        packed = int.from_bytes(data)
+        return cls(packed >> 2 * _INDEX_BITS, packed >> _INDEX_BITS & _INDEX_MAX, packed & _INDEX_MAX)
 
 
 START, END = Place(0, 0), Place((1 << 8 * NUMBER_BYTES) - 1, 0)
@@ -78,13 +85,13 @@ MentionFinder: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
 
 def mention_finder(ledger: Ledger) -> MentionFinder:
     """Return a function that lists a transaction's mentions. The sender is SENT, not also MET."""
-    more = optional_members(ledger).mentions
+    ledger_mentions = optional_members(ledger).mentions
 
     def find(transaction: Transaction, receipt: Receipt) -> set[Mention]:
-        found = set(more(transaction, receipt))
-        found.discard(Mention(MET, transaction.sender))
-        found.add(Mention(SENT, transaction.sender))
-        return found
+        mentions = set(ledger_mentions(transaction, receipt))
+        mentions.discard(Mention(MET, transaction.sender))
+        mentions.add(Mention(SENT, transaction.sender))
+        return mentions
 
     return find
 
@@ -95,15 +102,18 @@ def places(
     """Return the candidate positions that mention `subject` in [first, end), in descending order if `newest`."""
     scans = []
     for kind in kinds:
-        about = ROW[kind] + subject
-        rows = reader.scan(Table.INDEX, about + first.encode(), about + end.encode(), reverse=newest)
-        scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(about) + PLACE_BYTES)
+        prefix = ROW[kind] + subject
+        rows = reader.scan(Table.INDEX, prefix + first.encode(), prefix + end.encode(), reverse=newest)
+        scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(prefix) + PLACE_BYTES)
     # A stale row may have the same position as a valid one.
     return (place for place, _ in groupby(merge(*scans, reverse=newest)))
 
 
 def row_suffixes(reader: Reader, kind: int, subject: bytes, after: bytes = b"") -> Iterator[bytes]:
-    """Return the suffixes after `subject` of the rows without a position, in order."""
-    about = ROW[kind] + subject
-    start = about + after + b"\0" if after else about
-    return (row[len(about) :] for row, _ in reader.scan(Table.INDEX, start, end_of(about)))
+    """Return, in order, the rest of each key that begins with `subject`, for a kind whose rows have no place.
+
+    A non-empty `after` continues a listing after that suffix.
+    """
+    prefix = ROW[kind] + subject
+    start = prefix + after + b"\0" if after else prefix
+    return (row[len(prefix) :] for row, _ in reader.scan(Table.INDEX, start, end_of(prefix)))

@@ -1,4 +1,9 @@
-"""Typed access to the chain's records in the store. A record that fails to decode or hash raises StoreDamaged."""
+"""Typed access to the chain's records in the store. A record that fails to decode or hash raises StoreDamaged.
+
+The *base* is the block whose state is on disk. The *tree* holds the canonical blocks above it and all side branches. An
+*undo record* holds the state values that a block overwrote. A *certificate* is the consensus protocol's proof for a
+block, such as a quorum's signatures. A receipt's *moves* are the internal transfers and creations of its transaction.
+"""
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
@@ -16,19 +21,22 @@ from raclette.primitives.rlp import as_bytes, as_list, bytes_to_int, int_to_byte
 from raclette.store import contract
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# The initial format, and the format from the first receipt with moves on, which older versions would misread.
+# Versions of the records' format. A store switches to the second with its first receipt that has moves, which older
+# releases would misread.
 FORMAT, FORMAT_WITH_MOVES = 1, 2
+# Keys of the table META.
 FORMAT_KEY = b"chain/format"
 CHAIN_ID_KEY = b"chain/id"
 GENESIS_KEY = b"chain/genesis"
-# For a chain forked from another: the hash that its first block's header would have here.
+# A development chain that forks another chain keeps that chain's hash for its first block. This row holds the hash of
+# the header as encoded here, so that the mismatch is not taken for damage.
 BORROWED_KEY = b"chain/borrowed"
 HEAD_KEY = b"chain/head"
 FINALIZED_KEY = b"chain/finalized"
 BASE_KEY = b"chain/base"
 # Number of the lowest block whose undo record is kept; absent while none was dropped.
 UNDO_FROM_KEY = b"chain/undo-from"
-# Number of the lowest block that the history by key knows, and hash of the base that it reaches.
+# The extent of the per-key state history (`history`): its lowest block's number, then the hash of its highest block.
 HISTORY_KEY = b"chain/history"
 # The two numbers of `Kept`; absent while nothing is pruned.
 FIRST_BLOCK_KEY = b"chain/first"
@@ -57,14 +65,14 @@ def damaged(table: Table, key: bytes, what: str) -> StoreDamaged:
 
 
 class Kept(NamedTuple):
-    """The numbers from which a store has every whole `block`, and every `header`; zeros if it has all (`pruning`)."""
+    """The lowest numbers from which a store has every whole `block` and every `header`; zeros if none is pruned."""
 
     block: int = 0
     header: int = 0
 
 
 def read_kept(store: Reader) -> Kept:
-    """Return what the store keeps. Raises StoreDamaged."""
+    """Return the numbers of the first unpruned block and header. Raises StoreDamaged."""
     row = store.get(Table.META, FIRST_BLOCK_KEY)
     if row is None:
         return Kept()
@@ -75,9 +83,10 @@ def read_kept(store: Reader) -> Kept:
 
 
 def put_kept(batch: Batch, store: Reader, kept: Kept) -> None:
-    """Record what the store keeps, and raise its format, if it has one, so that older versions refuse it."""
+    """Record the first unpruned block and header, and raise the store's format so that older releases refuse it."""
     batch.put(Table.META, FIRST_BLOCK_KEY, number_key(kept.block) + number_key(kept.header))
     needed = contract.FORMAT_PRUNED.to_bytes(4, "big")
+    # A store without a format row gets none.
     if (store.get(Table.META, contract.FORMAT_KEY) or needed) < needed:
         batch.put(Table.META, contract.FORMAT_KEY, needed)
 
@@ -153,7 +162,7 @@ class Archive:
         """Return the canonical block hashes at these numbers. Raises StoreDamaged."""
         keys = list(map(number_key, numbers))
         hashes = self.store.get_many(Table.CANONICAL, keys)
-        return [found or self.need_hash(Table.CANONICAL, key) for key, found in zip(keys, hashes, strict=True)]
+        return [stored or self.need_hash(Table.CANONICAL, key) for key, stored in zip(keys, hashes, strict=True)]
 
     def hash_at(self, table: Table, key: bytes) -> bytes | None:
         """Return a value that must be a block hash, or None if it is missing."""
@@ -188,14 +197,15 @@ class Archive:
 
     def tree(self) -> list[tuple[Header, Reward]]:
         """Return (header, reward) of every block of the tree, by number."""
-        found = []
+        blocks = []
+        # 0x30 is the byte after "/", so the scan covers exactly the prefix.
         for key, value in self.store.scan(Table.META, TREE_PREFIX, TREE_PREFIX[:-1] + b"\x30"):
             block_hash = key[len(TREE_PREFIX) + 8 :]
             try:
-                found.append((self.need_header(block_hash), decode_reward(value)))
+                blocks.append((self.need_header(block_hash), decode_reward(value)))
             except DecodeError as error:
                 raise damaged(Table.META, key, f"not a reward: {error}") from error
-        return found
+        return blocks
 
     def forget(self, batch: Batch, header: Header) -> None:
         """Delete all records of a side block."""
@@ -220,7 +230,7 @@ class Archive:
 
 
 def put_block(batch: Batch, block: Block, reward: Reward) -> None:
-    """Keep a checked block: header, body, and that it is in the tree."""
+    """Add a validated block's header, body and tree row to `batch`."""
     header = block.header
     batch.put(Table.HEADERS, header.hash, header.encoded)
     batch.put(Table.BODIES, header.hash, block.encoded_body)
@@ -228,7 +238,7 @@ def put_block(batch: Batch, block: Block, reward: Reward) -> None:
 
 
 def put_tree(batch: Batch, header: Header, reward: Reward) -> None:
-    """Note that a block is in the tree."""
+    """Add the row that lists a block in the tree, with the reward that it paid."""
     batch.put(Table.META, tree_key(header), encode_reward(reward))
 
 

@@ -1,6 +1,11 @@
 """The base: the block whose state and trie are persisted, and the operations that move it forward or back.
 
 Each move is one atomic batch of flat state, trie nodes, undo records and the base's hash.
+
+The *flat* state is a plain key-value table; the trie is its Merkle tree. Newer blocks are in the block *tree*, with
+their states as in-memory *layers* of changes over the base. Older states are rebuilt from *undo records*, the values
+that each block overwrote, or read from the per-key `history`. *Idle* blocks are the empty blocks without reward that a
+development chain appends in bulk.
 """
 
 from collections.abc import Sequence
@@ -62,6 +67,7 @@ class Base:
     def oldest_state(self) -> int:
         """The number of the lowest block whose state is available."""
         limits, first = self._limits, self.history.first
+        # The undo record or history rows of block N give the state after block N - 1.
         lowest = max(self.undo_from - 1, self.number - min(limits.undo_depth, limits.history_depth), 0)
         return lowest if first is None else min(lowest, max(first - 1, self.number - limits.history_depth))
 
@@ -82,9 +88,10 @@ class Base:
         self.history.begin(self.header, self.undo_from, lambda header: self.need_undo(header)[1])
 
     def advance(self, path: Sequence[TreeNode], trie: StateTrie, forget: Sequence[bytes], undo_from: int) -> Changes:
-        """Move up along the executed blocks `path`, whose last has `trie`. Return the overwritten values.
+        """Move the base up along the executed blocks `path`, oldest first. Return the overwritten values.
 
-        Deletes the undo records of the blocks `forget`, leaving those from block `undo_from` on.
+        `trie` is the state trie after the last block. `forget` holds the hashes of the blocks whose undo records are
+        deleted, which leaves the records from block `undo_from` on.
         """
         batch, merged = Batch(), Changes()
         before = self.flat.get_many(dict.fromkeys(key for node in path for key in node.changes or {}))
@@ -106,7 +113,7 @@ class Base:
         return before
 
     def retreat(self, blocks: Sequence[Header]) -> tuple[Changes, list[TreeNode]]:
-        """Revert `blocks`, starting with the base. Return the overwritten values and the blocks' tree nodes."""
+        """Revert `blocks`, given from the base downwards. Return the overwritten values and the blocks' tree nodes."""
         batch, merged, nodes = Batch(), Changes(), list[TreeNode]()
         for header in blocks:
             reward, undo = self.need_undo(header)
@@ -125,25 +132,30 @@ class Base:
         return before, nodes
 
     def advance_idle(self, batch: Batch, hashes: Sequence[bytes], changes: Sequence[Changes], last: Header) -> Changes:
-        """Move up to `last` along blocks without reward, and write `batch` too. Return the overwritten values.
+        """Move the base up to `last` along the idle blocks `hashes`, oldest first. Return the overwritten values.
 
-        `changes` are those of each block, or empty if no block has any.
+        `batch` is written atomically with the move. `changes` has each block's changes, or is empty if no block has
+        any.
         """
-        before = self.flat.get_many(dict.fromkeys(key for own in changes for key in own))
+        before = self.flat.get_many(dict.fromkeys(key for written in changes for key in written))
         latest = before.copy()
         if not changes:
             batch.put_all(Table.UNDO, zip(hashes, repeat(encode_undo(0, {}))))
-        for place, own in enumerate(changes):
-            undo = {key: latest[key] for key in own}
-            batch.put(Table.UNDO, hashes[place], encode_undo(0, undo))
-            self.history.add(batch, self.number + 1 + place, undo)
-            latest.update(own)
+        for index, written in enumerate(changes):
+            undo = {key: latest[key] for key in written}
+            batch.put(Table.UNDO, hashes[index], encode_undo(0, undo))
+            self.history.add(batch, self.number + 1 + index, undo)
+            latest.update(written)
         self._move(batch, last, latest, self._executor.update(self.trie, latest))
         return before
 
     def retreat_idle(self, batch: Batch, hashes: Sequence[bytes], parent: Header) -> Changes:
-        """Move down through `hashes`, which `batch` deletes, to their `parent`. Return the overwritten values."""
+        """Revert the idle blocks `hashes`, oldest first, so that `parent` is the base. Return the overwritten values.
+
+        `batch` must delete the blocks' records; it is written atomically with the move.
+        """
         merged = Changes()
+        # Lower the start of the history even if the blocks have no rows in it.
         self.history.take_back(batch, parent.number + 1, {})
         if parent.state_root != self.header.state_root:
             for number, block_hash in enumerate(hashes, parent.number + 1):
@@ -156,6 +168,7 @@ class Base:
         return before
 
     def _move(self, batch: Batch, header: Header, changes: Changes, trie: StateTrie) -> None:
+        """Add the new state to `batch`, write it, and make `header` the base."""
         if trie.root_hash != header.state_root:
             raise InvariantBroken(f"the base would move to block {header.number} with another state root")
         for key, value in changes.items():

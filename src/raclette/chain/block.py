@@ -70,15 +70,15 @@ class Block:
 
         Stops at the first nested item or beyond BLOCK_TRANSACTIONS_MAX, which bounds the cost of hostile input.
         """
-        is_list, place, end = rlp.header_at(data, 0, len(data))
+        is_list, offset, end = rlp.header_at(data, 0, len(data))
         if not is_list or end != len(data):
             raise DecodeError("body-shape", "not one list and nothing else")
         raws: list[bytes] = []
-        while place < end:
-            nested, start, place = rlp.header_at(data, place, end)
+        while offset < end:
+            nested, start, offset = rlp.header_at(data, offset, end)
             if nested:
                 raise DecodeError("rlp-type", "expected a string, got a list")
             if len(raws) == BLOCK_TRANSACTIONS_MAX:
                 raise DecodeError("transaction-count", f"at most {BLOCK_TRANSACTIONS_MAX}")
-            raws.append(data[start:place])
+            raws.append(data[start:offset])
         return tuple(raws)

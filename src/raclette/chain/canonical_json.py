@@ -1,6 +1,9 @@
 """Check that genesis values have exactly one JSON text, so that the text can be hashed.
 
 Floats have several texts or none (NaN), and values such as numpy's numbers are not JSON.
+
+A *plain* value consists only of objects, lists, strings, integers, Booleans and null. A *path* names a value in the
+genesis file for error messages, such as `config.ledger.fork`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -10,41 +13,43 @@ from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.quick_json import count_texts
 
-# Levels of parameters and accounts.
+# Deepest nesting of the protocol's and ledger's parameters, and of the initial accounts (`alloc`).
 DEPTH_MAX = 8
 
 
 def check_plain(value: Any, path: str, depth: int = DEPTH_MAX) -> None:
     """Raise ConfigError with the path of every float, non-JSON value or too deeply nested value."""
     mistakes = ErrorCollector()
-    for mistake in _odd_parts(value, path, depth):
+    for mistake in _errors_in(value, path, depth):
         mistakes.add(mistake)
-    mistakes.tell()
+    mistakes.tell()  # raises if any was added
 
 
 def plain_accounts(accounts: Mapping[str, Any], mistakes: ErrorCollector) -> Mapping[str, Any]:
     """Return the accounts that pass `check_plain`, and add the errors of the others to `mistakes`."""
+    # Fast path: the count is None unless all values are plain.
     if count_texts(accounts, DEPTH_MAX) is not None:
         return accounts
     plain = {}
-    for text, entry in accounts.items():
+    for address, entry in accounts.items():
         try:
-            check_plain(entry, f"alloc.{text}", DEPTH_MAX - 1)
-            plain[text] = entry
+            check_plain(entry, f"alloc.{address}", DEPTH_MAX - 1)
+            plain[address] = entry
         except ConfigError as error:
             mistakes.add(str(error))
     return plain
 
 
-def _odd_parts(value: Any, path: str, depth: int) -> Iterator[str]:
+def _errors_in(value: Any, path: str, depth: int) -> Iterator[str]:
+    """Yield an error message for each part of `value` that is not plain; `depth` more levels are allowed."""
     if depth == 0:
         yield f"{path} is nested too deeply"
     elif isinstance(value, Mapping):
         for key, part in value.items():
-            yield from _odd_parts(part, f"{path}.{key}", depth - 1)
+            yield from _errors_in(part, f"{path}.{key}", depth - 1)
     elif isinstance(value, (list, tuple)):
         for index, part in enumerate(value):
-            yield from _odd_parts(part, f"{path}[{index}]", depth - 1)
+            yield from _errors_in(part, f"{path}[{index}]", depth - 1)
     elif isinstance(value, float):
         yield f"{path} is {value!r}; accepted: integers (write fractions as strings or ratios)"
     elif value is not None and not isinstance(value, (str, int)):

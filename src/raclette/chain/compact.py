@@ -19,7 +19,9 @@ from raclette.chain.roots import ordered_root
 from raclette.primitives.errors import DecodeError, InvalidBlock
 from raclette.primitives.hashing import keccak256
 
+# Finds a mempool transaction by its short id.
 Lookup: TypeAlias = Callable[[bytes], Transaction | None]
+# Computes the transactions root of raw transactions.
 Root: TypeAlias = Callable[[Sequence[bytes]], bytes]
 
 
@@ -44,16 +46,17 @@ class Reassembly:
         self._root = root
         self._ids = [ids[i : i + SHORT_ID_BYTES] for i in range(0, len(ids), SHORT_ID_BYTES)]
         self._bytes = 0
-        # All transactions now come from the peer, so any mismatch is its fault.
+        # True once the mempool's matches were discarded: the peer supplies the whole body, and a mismatch is its fault.
         self._whole = False
+        # The raw transactions in block order; None for a missing one. `_bytes` is their total size.
         self._raws: list[bytes | None] = []
         # Full hashes of the transactions found; short ids for the others.
         self._hashes = self._ids.copy()
-        for index, known in enumerate(map(lookup, self._ids)):
-            self._raws.append(None if known is None else known.raw)
-            if known is not None:
-                self._hashes[index] = known.hash
-                self._bytes += len(known.raw)
+        for index, pooled in enumerate(map(lookup, self._ids)):
+            self._raws.append(None if pooled is None else pooled.raw)
+            if pooled is not None:
+                self._hashes[index] = pooled.hash
+                self._bytes += len(pooled.raw)
 
     def __len__(self) -> int:
         return len(self._ids)
@@ -72,21 +75,21 @@ class Reassembly:
         return {self._ids[index]: index for index in self.missing()}
 
     def fill(self, items: Mapping[int, bytes]) -> None:
-        """Take raw transactions by index. Those we have already are ignored.
+        """Add raw transactions from a peer, by their index in the block. Those already present are ignored.
 
-        Raises InvalidBlock (bad-index, wrong-transaction, block-too-large); what fitted before it stays.
+        Raises InvalidBlock (bad-index, wrong-transaction, block-too-large); the items before the bad one stay.
         """
         for index, raw in items.items():
             if not 0 <= index < len(self._ids):
                 raise InvalidBlock("bad-index", f"{index} of {len(self._ids)} transactions")
             if self._raws[index] is not None:
                 continue
-            found = keccak256(raw)
-            if found[:SHORT_ID_BYTES] != self._ids[index]:
+            full_hash = keccak256(raw)
+            if full_hash[:SHORT_ID_BYTES] != self._ids[index]:
                 raise InvalidBlock("wrong-transaction", f"the one at {index} does not have the id announced")
             if self._bytes + len(raw) > BLOCK_BYTES_MAX:
                 raise InvalidBlock("block-too-large", f"more than {BLOCK_BYTES_MAX} bytes")
-            self._raws[index], self._hashes[index] = raw, found
+            self._raws[index], self._hashes[index] = raw, full_hash
             self._bytes += len(raw)
 
     def block(self) -> Block | None:
@@ -99,9 +102,10 @@ class Reassembly:
             return None
         if self._root(raws) == self.header.transactions_root:
             return Block.with_hashes(self.header, tuple(raws), tuple(self._hashes))
-        guilty = self._whole or not raws
+        # Otherwise a mempool transaction with a colliding short id may have caused the mismatch.
+        is_peers_fault = self._whole or not raws
         self._forget_all()
-        if guilty:
+        if is_peers_fault:
             raise InvalidBlock("body-root", f"of block {self.header.number}")
         return None
 

@@ -1,6 +1,8 @@
 """Installation of compiled Keccak, trie and transfer-decoding functions, for processes with a high load.
 
-Hashing a short input takes a third of the library's time, since the library creates an object per hash.
+A *kernel* is a module in a subset of Python that `raclette.compiler` translates to machine code. Its functions replace
+Python ones with equal results. Compiled Keccak hashes a short input in a third of the hashing library's time, since the
+library creates an object per hash.
 """
 
 from raclette.chain import transaction, transfer_kernel
@@ -11,9 +13,11 @@ from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
 
+# The kernel functions to compile: name, number of arguments, and the result's largest size in bytes if that is fixed.
 _WANTED = (
     Wanted("keccak256", 1, most=32),
     Wanted("read_transfer", 1, most=transfer_kernel.ANSWER_BYTES),
+    # Operations on encoded subtrees of the state trie, in the order of the fields of `SubtreeOperations`.
     Wanted("first_of", 1),
     Wanted("kind_of", 1, most=1),
     Wanted("ref_of", 1, most=33),
@@ -39,6 +43,7 @@ def enable_compiled_functions() -> bool:
         keccak256, read_transfer, *others = load_compiled_functions()
     except CodeUnavailable:
         return False
+    # Each call replaces the implementation that its module uses.
     hashing.keccak256_by(keccak256)
     transaction.read_transfers_by(read_transfer)
     subtrees.work_by(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *others))

@@ -1,4 +1,4 @@
-"""In-memory state for audits and exams, which need neither speed nor persistence."""
+"""In-memory ledger state for audits and conformance tests, which need neither speed nor persistence."""
 
 from collections.abc import Mapping
 
@@ -8,6 +8,7 @@ class DictState:
 
     def __init__(self, entries: Mapping[bytes, bytes]) -> None:
         self.entries: dict[bytes, bytes] = dict(entries)
+        # (key, previous value or None) of each write, oldest first. A checkpoint is a length of this list.
         self._journal: list[tuple[bytes, bytes | None]] = []
 
     def get(self, key: bytes) -> bytes | None:

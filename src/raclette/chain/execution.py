@@ -1,4 +1,9 @@
-"""Block execution: building a block from candidates, and validating a received one."""
+"""Block execution: building a block from candidates, and validating a received one.
+
+`Chain` calls this module; the *ledger* runs the transactions, and the consensus *engine* chooses the fields of a
+*draft*. The parent's state comes in two forms: a *layer* for reading values, and a *trie* for computing the next state
+root. Both build on the *base*, the block whose state is on disk. The *roll* is the on-chain validator registry.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -49,7 +54,7 @@ class DraftLike(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """A block that was executed, and the state it leaves. `trie` is None where the base has moved since."""
+    """An executed block with its state changes. `trie` is None if the base has moved since the execution."""
 
     block: Block
     executed: Executed
@@ -83,7 +88,7 @@ class Executor:
     ) -> tuple[Outcome, list[tuple[Transaction, str]]]:
         """Build a block on `parent` from the valid candidates; also return the rejected ones with reasons.
 
-        With `keeps_stake`, a candidate is rejected if it takes the last stake on the roll.
+        With `keeps_stake`, a candidate is rejected if it leaves no validator with a stake, which would end the chain.
         """
         context = BlockContext(
             parent.number + 1,
@@ -103,19 +108,19 @@ class Executor:
         while keeps_stake and not has_stake(self._ledger, journal):
             if (ending := ending_transaction(self._ledger, context, layer, result.included)) is None:
                 break
-            journal, others = StateJournal(layer), [one for one in result.included if one is not ending]
+            journal, others = StateJournal(layer), [tx for tx in result.included if tx is not ending]
             result = self._ledger.execute(context, others, journal, strict=False)
             refused = [*refused, (ending, LAST_STAKE), *result.refused]
         pay_others(self._ledger, context, reward, journal)
         changes = journal.changes()
-        new = self.update(trie, changes)
+        new_trie = self.update(trie, changes)
         raws = tuple(transaction.raw for transaction in result.included)
         header = Header(
             parent_hash=parent.hash,
             number=context.number,
             timestamp=draft.timestamp,
             beneficiary=draft.beneficiary,
-            state_root=new.root_hash,
+            state_root=new_trie.root_hash,
             transactions_root=ordered_root(raws),
             receipts_root=ordered_root([receipt.encode() for receipt in result.receipts], repeat=True),
             logs_bloom=bloom_of_receipts(result.receipts),
@@ -131,15 +136,15 @@ class Executor:
         )
         executed = Executed(header, tuple(result.receipts), tuple(result.included))
         block = Block.with_hashes(header, raws, tuple(transaction.hash for transaction in result.included))
-        return Outcome(block, executed, changes, new, reward), refused
+        return Outcome(block, executed, changes, new_trie, reward), refused
 
     def within_limits(self, candidates: Iterable[Transaction], wanted: int) -> Iterator[Transaction]:
         """Yield candidates up to the block limits and at most `wanted` (0: no extra limit)."""
-        most = min(wanted or self._limits.transactions_max, self._limits.transactions_max)
+        count_max = min(wanted or self._limits.transactions_max, self._limits.transactions_max)
         size = 0
         for count, transaction in enumerate(candidates):
             size += len(transaction.raw)
-            if count == most or size > self._limits.bytes_max:
+            if count == count_max or size > self._limits.bytes_max:
                 return
             yield transaction
 
@@ -147,6 +152,8 @@ class Executor:
         """Run the checks that need no execution, cheapest first. Raises InvalidBlock.
 
         The engine checks `mix_hash`, nonce, timestamp, difficulty and author.
+
+        A bad body raises the subclass FalseBody, since the header may still be valid with another body.
         """
         header = block.header
         count, size = len(block.transactions), sum(map(len, block.transactions))
@@ -176,7 +183,7 @@ class Executor:
             raise FalseBody("transactions-root", "the body is not the one the header names")
 
     def execute(self, block: Block, reward: Reward, layer: StateLayer, trie: StateTrie) -> Outcome:
-        """Run a block on its parent's state and compare what the header says of it. Raises InvalidBlock."""
+        """Execute a block on its parent's state and compare the results with its header. Raises InvalidBlock."""
         header = block.header
         transactions = self.decode_all(block)
         context = BlockContext.of(header, partial(self.hash_before, header.parent_hash), own_part(reward))
@@ -192,10 +199,10 @@ class Executor:
         if bloom_of_receipts(result.receipts) != header.logs_bloom:
             raise InvalidBlock("logs-bloom", "not the filter of these receipts")
         changes = journal.changes()
-        new = self.update(trie, changes)
-        if new.root_hash != header.state_root:
-            raise InvalidBlock("state-root", f"{new.root_hash.hex()}, the header says {header.state_root.hex()}")
-        return Outcome(block, Executed(header, tuple(result.receipts), tuple(transactions)), changes, new, reward)
+        new_trie = self.update(trie, changes)
+        if new_trie.root_hash != header.state_root:
+            raise InvalidBlock("state-root", f"{new_trie.root_hash.hex()}, the header says {header.state_root.hex()}")
+        return Outcome(block, Executed(header, tuple(result.receipts), tuple(transactions)), changes, new_trie, reward)
 
     def decode_all(self, block: Block) -> list[Transaction]:
         """Decode the block's transactions and verify their senders. Raises InvalidBlock."""

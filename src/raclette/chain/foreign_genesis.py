@@ -25,46 +25,50 @@ _SETTINGS = re.compile(
     r"\w+(Block|Time)|terminalTotalDifficulty(Passed)?|daoForkSupport|blobSchedule|depositContractAddress|ethash|clique|"
     r"ibft2?|istanbul|qbft|isQuorum|zeroBaseFee|discovery|evmStackSize|contractSizeLimit|(maxCode|txn)Size\w*"
 )
+# The settings that activate a hard fork.
 _FORKS = re.compile(r"\w+(Block|Time)|terminalTotalDifficulty")
-# Ledgers with a parameter `fork` that takes these.
+# Ledgers that receive those activations as their parameter `fork`.
 _WITH_FORKS = ("evm",)
 
 
 def respelled(data: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
-    """Return `data` with `keys` in their usual case, which geth and Besu ignore.
+    """Return `data` with its keys in the letter case that `keys` has; geth and Besu ignore case.
 
-    A key without a value, or beside another spelling of itself, stays as it is.
+    A key stays as it is if its value is null, or if `data` has it in a second spelling.
     """
-    usual = {key.lower(): key for key in keys}
+    by_lower_case = {key.lower(): key for key in keys}
     spellings = Counter(key.lower() for key, value in data.items() if value is not None)
-    found = {}
+    result = {}
     for key, value in data.items():
-        meant = usual.get(key.lower(), key)
-        is_clear = value is not None and key not in keys and meant not in data and spellings[key.lower()] == 1
-        found[meant if is_clear else key] = value
-    return found
+        proper = by_lower_case.get(key.lower(), key)
+        is_unique = value is not None and key not in keys and proper not in data and spellings[key.lower()] == 1
+        result[proper if is_unique else key] = value
+    return result
 
 
 def set_aside(
     data: Mapping[str, Any], keys: Sequence[str], config_keys: Sequence[str]
 ) -> tuple[dict[str, Any], tuple[str, ...]]:
-    """Return `data` without the ignored keys, and their paths. `keys` and `config_keys` are the known ones."""
+    """Return the genesis `data` without the keys that are ignored, and the paths of those keys.
+
+    `keys` and `config_keys` are the keys that Raclette reads at the top level and in `config`.
+    """
     data = respelled(data, (*keys, *_ZEROS))
-    own = {key: value for key, value in data.items() if not _says_nothing(key, value)}
-    unused = [key for key in data if key not in own]
+    cleaned = {key: value for key, value in data.items() if not _is_ignorable(key, value)}
+    unused = [key for key in data if key not in cleaned]
     config = data.get("config")
     if isinstance(config, Mapping):
         config = respelled(config, config_keys)
         ledger = _with_forks(config)
-        own["config"] = {key: value for key, value in config.items() if not _SETTINGS.fullmatch(key)}
-        if len(own["config"]) < len(config):  # another client's file: keep only known keys and typos
-            ours = [key for key in own["config"] if key in config_keys or did_you_mean(key, config_keys)]
-            own["config"] = {key: config[key] for key in ours}
-        used = {**own["config"], **ledger.get("fork", {})}
+        cleaned["config"] = {key: value for key, value in config.items() if not _SETTINGS.fullmatch(key)}
+        if len(cleaned["config"]) < len(config):  # another client's file: keep only known keys and typos
+            known = [key for key in cleaned["config"] if key in config_keys or did_you_mean(key, config_keys)]
+            cleaned["config"] = {key: config[key] for key in known}
+        used = {**cleaned["config"], **ledger.get("fork", {})}
         unused = [f"config.{key}" for key in config if key not in used] + unused
         if ledger:
-            own["config"]["ledger"] = ledger
-    return own, tuple(unused)
+            cleaned["config"]["ledger"] = ledger
+    return cleaned, tuple(unused)
 
 
 def _with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
@@ -77,7 +81,8 @@ def _with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
     return {**section, "fork": forks} if forks else {}
 
 
-def _says_nothing(key: str, value: Any) -> bool:
+def _is_ignorable(key: str, value: Any) -> bool:
+    """Return whether a top-level key can be dropped, because it is null or has its standard value for block 0."""
     if key not in _ZEROS:
         return value is None and key != "alloc"
     if key.lower() == "mixhash":  # mixHash is computed, so only the standard values are ignored

@@ -13,6 +13,9 @@ rules never become peers.
 
 Accounts are hashed as written: `100` and `"0x64"` give two chains. With `"spelling": "free"` only the state root covers
 them. That is opt-in, because old and new versions must compute the same hash from an existing file.
+
+The *protocol* is the consensus protocol, the *ledger* the application that executes transactions, and `alloc` its
+initial accounts. A `path` names a value of the file in error messages.
 """
 
 import json
@@ -45,13 +48,14 @@ EXTRA_DATA_DEFAULT = b"RacletteCheese"
 GAS_LIMIT_MIN = 21_000  # a block must have room for a transfer
 # Deepest nesting of the text. The deepest genesis we write has 4 levels; parameters may have 8 (`canonical_json`).
 JSON_DEPTH_MAX = 16
-# Addresses of `alloc` that are read together: many, for speed, but no second copy of a million.
+# Addresses of `alloc` that are parsed in one call: enough for speed, without copying a huge `alloc` as a whole.
 ADDRESSES_AT_ONCE = 10_000
 UINT64_MAX = 2**64 - 1
 UINT256_MAX = 2**256 - 1
 
 _CANONICAL: Any = {"sort_keys": True, "separators": (",", ":"), "ensure_ascii": True, "allow_nan": False}
 _CONFIG_KEYS = ("chainId", "protocol", "ledger")
+# Whether the genesis hash covers the accounts' exact text ("fixed", the default) or only their state ("free").
 SPELLINGS = ("fixed", "free")
 
 
@@ -84,7 +88,7 @@ class Genesis:
         """Parse text or loaded JSON. Raises ConfigError with the path and accepted values of every mistake."""
         mistakes = ErrorCollector()
         genesis = cls.examine(source, mistakes)
-        mistakes.tell()
+        mistakes.tell()  # raises if any was recorded
         return genesis
 
     @classmethod
@@ -96,20 +100,22 @@ class Genesis:
         loaded = source if isinstance(source, Mapping) else _load(source)
         data, unused = foreign_genesis.set_aside(loaded, _KEYS, _CONFIG_KEYS)
         _check_keys(data, _KEYS, "", mistakes)
-        found: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
+        fields: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
         config = mistakes.attempt(_section, data.get("config", {}), "config")
         if config is not None:
             _check_keys(config, _CONFIG_KEYS, "config.", mistakes)
+            # A file with neither protocol nor ledger is taken for one of geth or Besu, and gets one error that explains
+            # what to add. The exception is an empty `config` in a file without ignored keys.
             if config.keys() & _CONFIG_KEYS[1:] or not (unused or config or "config" not in data):
-                found |= _protocol_and_ledger(config, mistakes)
+                fields |= _protocol_and_ledger(config, mistakes)
             else:
                 mistakes.add(foreign_genesis.explain(unused, _KEYS[1:]))
-            found["chain_id"] = mistakes.attempt(_chain_id, config)
+            fields["chain_id"] = mistakes.attempt(_chain_id, config)
         for key, (name, read) in _READERS.items():
             if key in data:
-                found[name] = mistakes.attempt(read, data[key], key)
-        found["alloc"] = plain_accounts(found.get("alloc") or {}, mistakes)
-        return cls(**{name: value for name, value in found.items() if value is not None})
+                fields[name] = mistakes.attempt(read, data[key], key)
+        fields["alloc"] = plain_accounts(fields.get("alloc") or {}, mistakes)
+        return cls(**{name: value for name, value in fields.items() if value is not None})
 
     def to_json(self) -> dict[str, Any]:
         """Return JSON data from which `from_json` builds an equal Genesis. Quantities are 0x strings."""
@@ -144,6 +150,7 @@ class Genesis:
             rules = json.dumps(self._rules(), **_CANONICAL).encode()
             if self.spelling == "free":
                 return keccak256(rules)
+            # Splice `alloc` in as the first key; `rules[1:]` drops the opening brace.
             return keccak256(b'{"alloc":' + _canonical_alloc(self.alloc) + b"," + rules[1:])
         except (TypeError, ValueError):
             check_plain(self.protocol_parameters, "config.protocol")
@@ -186,6 +193,7 @@ def make_genesis_block(
 
 
 def _first_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
+    """Return the ledger's initial state. If that fails, try each account alone, so as to report all errors."""
     try:
         return ledger.genesis(alloc)
     except ConfigError as first:
@@ -222,20 +230,21 @@ def address(value: Any, path: str) -> bytes:
         raise ConfigError(f"{path} is {_show(value)}; accepted: an address of {2 * ADDRESS_BYTES} hex digits")
     try:
         return parse_address(value)
-    except DecodeError as wrong:
-        raise ConfigError(f"{path}: {wrong.detail}") from None
+    except DecodeError as error:
+        raise ConfigError(f"{path}: {error.detail}") from None
 
 
 def owners_of(alloc: Mapping[str, Any]) -> list[bytes]:
     """Return the address of every account, in order. Raises ConfigError for invalid or duplicate ones."""
     owners: list[bytes] = []
     texts = iter(alloc)
-    while part := list(islice(texts, ADDRESSES_AT_ONCE)):
-        owners += parse_addresses(part) or [address(text, f"alloc.{text}") for text in part]
+    while chunk := list(islice(texts, ADDRESSES_AT_ONCE)):
+        # The fast parser returns None for anything unusual; the slow one then accepts it or names the error.
+        owners += parse_addresses(chunk) or [address(text, f"alloc.{text}") for text in chunk]
     if len(set(owners)) < len(owners):
-        last = dict(zip(owners, alloc, strict=True))
-        twice = next(text for owner, text in zip(owners, alloc, strict=True) if last[owner] != text)
-        raise ConfigError(f"alloc.{twice}: duplicate address in alloc")
+        last_text = dict(zip(owners, alloc, strict=True))
+        duplicate = next(text for owner, text in zip(owners, alloc, strict=True) if last_text[owner] != text)
+        raise ConfigError(f"alloc.{duplicate}: duplicate address in alloc")
     return owners
 
 
@@ -250,10 +259,10 @@ def _load(source: str | bytes) -> Mapping[str, Any]:
 
 
 def _no_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    found = dict(pairs)
-    if len(found) < len(pairs):
+    mapping = dict(pairs)
+    if len(mapping) < len(pairs):
         raise ConfigError(f"{_show(repeated_key(pairs))} appears twice in one object")
-    return found
+    return mapping
 
 
 def _check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str, mistakes: ErrorCollector) -> None:
@@ -275,12 +284,13 @@ def _section(value: Any, path: str) -> Mapping[str, Any]:
 
 
 def _protocol_and_ledger(config: Mapping[str, Any], mistakes: ErrorCollector) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+    """Return the fields of `Genesis` that hold the names and parameters of the protocol and the ledger."""
+    fields: dict[str, Any] = {}
     for key in _CONFIG_KEYS[1:]:
         named = mistakes.attempt(_named, config, key)
         if named is not None:
-            found[key], found[f"{key}_parameters"] = named
-    return found
+            fields[key], fields[f"{key}_parameters"] = named
+    return fields
 
 
 def _chain_id(config: Mapping[str, Any]) -> int:

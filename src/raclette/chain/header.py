@@ -1,8 +1,8 @@
 """The block header, in Ethereum's format so that standard tools can hash it.
 
 It has London's fields unless genesis sets a later fork. Source: Ethereum Yellow Paper, section 4.3 and EIP-1559.
-Consensus data is in `extra_data`, as in QBFT. Certificates are outside the header, so a block has the same hash in
-every view.
+Consensus data is in `extra_data`, as in QBFT. Certificates (a quorum's signatures) are outside the header, so a block
+has the same hash in every consensus round.
 """
 
 from dataclasses import dataclass, replace
@@ -24,8 +24,10 @@ ZERO_BLOOM = bytes(BLOOM_BYTES)
 EMPTY_UNCLES_HASH = bytes.fromhex("1dcc4de8dec75d7aab85b567b6ccd41ad312451b948a7413f0a142fd40d49347")
 # keccak256(rlp(b"")): root of an empty Merkle-Patricia trie.
 EMPTY_ROOT = bytes.fromhex("56e81f171bcc55a6ff8345e692c0f86e5b48e01b996cadc001622fb5e363b421")
-# Engines put at most a few signatures or a ticket here; Ethereum's 32 bytes are too few, QBFT's unbounded too many.
+# Consensus protocols put at most a few signatures or a ticket in `extra_data`. Ethereum's 32 bytes are too few for
+# that, and QBFT has no bound.
 EXTRA_DATA_BYTES_MAX = 4096
+# Number of fields in a London header.
 HEADER_FIELDS = 16
 # Empty values of the fields added after London: withdrawals root, blob gas used, excess blob gas, beacon root and
 # requests hash. Only a development chain has blobs.
@@ -36,7 +38,7 @@ LATER_FIELDS = (
     ZERO_HASH,
     bytes.fromhex("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
 )
-# Longest encoding read: all other fields together are under 1 KiB. Checked first, because decoding costs by the item.
+# Longest accepted encoding; the fields besides `extra_data` take under 1 KiB. The limit bounds the cost of decoding.
 ENCODED_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
@@ -83,11 +85,13 @@ class Header:
     nonce: bytes = ZERO_NONCE
     base_fee: int = 0
     uncles_hash: bytes = EMPTY_UNCLES_HASH
+    # How many of the `LATER_FIELDS` the header has. All have their empty values, except the second, `blob_gas`.
     later: int = 0
     blob_gas: int = 0
 
     def _fields(self) -> list[bytes]:
         later = list(LATER_FIELDS[: self.later])
+        # Fill in the blob gas, if the header has that field.
         later[1:2] = [int_to_bytes(self.blob_gas)] * (self.later > 1)
         return [
             self.parent_hash,
@@ -130,10 +134,10 @@ class Header:
         return replace(self, nonce=nonce)
 
     def known_as(self, name: bytes) -> "Header":
-        """Return a copy with a fixed hash, for a block of a forked chain whose headers have more fields."""
-        twin = replace(self)
-        vars(twin)["hash"] = name
-        return twin
+        """Return a copy whose `hash` is `name`, for a block of a forked chain whose headers have more fields."""
+        copy = replace(self)
+        vars(copy)["hash"] = name
+        return copy
 
     @classmethod
     def decode(cls, data: bytes) -> "Header":

@@ -8,6 +8,9 @@ computed from the base's trie and the changes since.
 
 The rows share the table of undo records, because RocksDB cannot open a database with unknown tables and older versions
 must still open it. Those versions read that table by hash only.
+
+The *base* is the block whose state is on disk, as a plain key-value table: the *flat* state. An *undo record* holds all
+values that one block overwrote. In a history row, an empty value means that the key did not exist.
 """
 
 from collections.abc import Callable, Iterator
@@ -41,14 +44,14 @@ class OldState(StateReader):
 
     def __init__(self, reader: Reader, flat: FlatState, number: int) -> None:
         self._reader, self._flat = reader, flat
-        self._behind = number_key(number + 1)
+        self._next_number_key = number_key(number + 1)
 
     def over(self, frozen: Reader) -> "OldState":
         """Return the same state over a store snapshot."""
-        return OldState(frozen, FlatState(frozen), int.from_bytes(self._behind) - 1)
+        return OldState(frozen, FlatState(frozen), int.from_bytes(self._next_number_key) - 1)
 
     def get(self, key: bytes) -> bytes | None:
-        first = ROW + key + self._behind
+        first = ROW + key + self._next_number_key
         for row, before in self._reader.scan(Table.UNDO, first, ROW + key + _LAST):
             if len(row) == len(first):  # others are those of longer keys
                 return before or None
@@ -75,29 +78,32 @@ def changes_by_block(reader: Reader, first: int) -> Iterator[tuple[int, Changes]
     """
     end = 1 << 8 * NUMBER_BYTES
     while end > first:
-        end, found = _highest_changes(reader, first, end)
-        for number in sorted(found, reverse=True):
-            yield number, found.pop(number)
+        end, by_block = _highest_changes(reader, first, end)
+        for number in sorted(by_block, reverse=True):
+            yield number, by_block.pop(number)
 
 
 def _highest_changes(reader: Reader, start: int, end: int) -> tuple[int, dict[int, Changes]]:
-    """Raise `start` until the changes of the blocks from there to below `end` fit in memory. Return it and them."""
-    found: dict[int, Changes] = {}
-    numbers: list[int] = []
-    held = 0
+    """Return (lowest block covered, overwritten values by block) for the highest blocks in [start, end) that fit.
+
+    Drops the lowest block whenever more than `ROWS_HELD_MAX` rows are in memory, but keeps at least one.
+    """
+    by_block: dict[int, Changes] = {}
+    number_heap: list[int] = []
+    row_count = 0
     for row, before in reader.scan(Table.UNDO, ROW, _END):
         number = _number_of(row)
         if not start <= number < end:
             continue
-        if number not in found:
-            heappush(numbers, number)
-        found.setdefault(number, {})[_key_of(row)] = before or None
-        held += 1
-        if held > ROWS_HELD_MAX and len(found) > 1:
-            lowest = heappop(numbers)
-            held -= len(found.pop(lowest))
+        if number not in by_block:
+            heappush(number_heap, number)
+        by_block.setdefault(number, {})[_key_of(row)] = before or None
+        row_count += 1
+        if row_count > ROWS_HELD_MAX and len(by_block) > 1:
+            lowest = heappop(number_heap)
+            row_count -= len(by_block.pop(lowest))
             start = lowest + 1
-    return start, found
+    return start, by_block
 
 
 def history_row(key: bytes, number: int) -> bytes:
@@ -119,15 +125,18 @@ class History:
     def __init__(self, archive: Archive, base: Header, limits: ChainLimits) -> None:
         self._archive, self._limits = archive, limits
         self.first, reached = self._read()
+        # A history that does not end at the base is unusable until `begin` completes it.
         if reached != base.hash:
             self.first = None
+        # Whether new rows are written: only if states are wanted beyond those that undo records serve.
         self._adds = limits.history_depth > limits.undo_depth
+        # Whether each move of the base deletes expired rows, and the key at which that scan continues.
         self._sweeps, self._swept_to = False, ROW
 
     def _read(self) -> tuple[int | None, bytes]:
         """Return the lowest block number and the hash of the base up to which the history is complete."""
-        known = self._archive.store.get(Table.META, HISTORY_KEY) or b""
-        return int.from_bytes(known[:NUMBER_BYTES]) if known else None, known[NUMBER_BYTES:]
+        record = self._archive.store.get(Table.META, HISTORY_KEY) or b""
+        return int.from_bytes(record[:NUMBER_BYTES]) if record else None, record[NUMBER_BYTES:]
 
     def begin(self, base: Header, undo_from: int, undo_of: Callable[[Header], Changes]) -> None:
         """Fill in missing rows from the undo records from block `undo_from` on. Call once, before the base moves.
@@ -135,11 +144,13 @@ class History:
         Rows are missing if the history was just enabled, or if an older version has moved the base.
         """
         if not self._adds:
+            # Rows that are left from an earlier setting are deleted gradually.
             self._sweeps = not self.is_shorter(1)
             return
         self._sweeps = self._limits.history_depth < HISTORY_ALL
         first, reached = self._read()
         header = self._archive.header(reached) if reached else None
+        # Start over unless the stored history ends at a canonical block from which the undo records continue.
         if header is None or header.number < undo_from - 1 or self._archive.canonical(header.number) != reached:
             self._delete_all()
             missing, first = [*range(undo_from, base.number + 1)], undo_from
@@ -160,16 +171,16 @@ class History:
     def add(self, batch: Batch, number: int, before: Changes) -> None:
         """Record the values that block `number` overwrote."""
         if self._adds:
-            behind = number_key(number)
+            suffix = number_key(number)
             for key, value in before.items():
-                batch.put(Table.UNDO, ROW + key + behind, value or b"")
+                batch.put(Table.UNDO, ROW + key + suffix, value or b"")
 
     def take_back(self, batch: Batch, number: int, before: Changes) -> None:
         """Delete the rows of a reverted block."""
         if self.first is not None:
-            behind = number_key(number)
+            suffix = number_key(number)
             for key in before:
-                batch.delete(Table.UNDO, ROW + key + behind)
+                batch.delete(Table.UNDO, ROW + key + suffix)
             self.first = min(self.first, number)
 
     def moved(self, batch: Batch, base: Header) -> None:
@@ -183,12 +194,14 @@ class History:
             batch.put(Table.META, HISTORY_KEY, number_key(self.first) + base.hash)
 
     def _sweep(self, batch: Batch, oldest: int) -> None:
+        """Scan the next portion of the rows, and delete those of blocks below `oldest`."""
         count = max(ROWS_SWEPT_MIN, ROWS_SWEPT * len(batch))
         rows = [row for row, _ in islice(self._archive.store.scan(Table.UNDO, self._swept_to, _END), count)]
         for row in rows:
             if _number_of(row) < oldest:
                 batch.delete(Table.UNDO, row)
         self._swept_to = rows[-1] + b"\0" if len(rows) == count else ROW
+        # A disabled history needs only one pass through the table.
         self._sweeps = self._adds or self._swept_to != ROW
 
     def _delete_all(self) -> None:
@@ -198,8 +211,8 @@ class History:
                 batch.delete(Table.UNDO, row)
             self._archive.store.write(batch)
 
-    def _rows(self, most: int) -> Iterator[bytes]:
-        return (row for row, _ in islice(self._archive.store.scan(Table.UNDO, ROW, _END), most))
+    def _rows(self, limit: int) -> Iterator[bytes]:
+        return (row for row, _ in islice(self._archive.store.scan(Table.UNDO, ROW, _END), limit))
 
     def is_shorter(self, rows: int) -> bool:
         """Return whether the history has fewer than `rows` rows."""

@@ -1,6 +1,9 @@
-"""Background builder of the address index (`address_index`).
+"""Background builder of the index from addresses to their transactions, whose rows `address_index` defines.
 
-It works on adopted blocks a few milliseconds at a time; indexing in the adopting batch would delay consensus.
+It indexes canonical blocks in *turns* of a few milliseconds; indexing while a block becomes the head would delay
+consensus. A *mention* is one occurrence of an address in a transaction, or among the accounts that a block pays
+(*earnings*). The *trail* records progress: the last indexed block and some of its ancestors, from which indexing
+resumes after a reorganisation.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,12 +20,13 @@ from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# Transactions indexed per turn (20 us each, or 60 with sender recovery), and the same limit for empty blocks.
+# Limits of one turn. A transaction takes 20 us, or 60 with sender recovery; the second limit bounds empty blocks.
 TRANSACTIONS_PER_TURN = 32
 BLOCKS_PER_TURN = 64
-# In `meta`: blocks that are done, each as number and hash.
+# The key of the trail in the table META. Its value has the number and hash of each block.
 REACHED_KEY = b"mentions/reached"
-# Ends that value. Releases up to 0.22 ignore it and write no rows of earnings, so their blocks are indexed again.
+# The last byte of a stored trail. Releases up to 0.22 write neither it nor rows of earnings, so a trail without it
+# counts as empty and the blocks are indexed again.
 _WITH_EARNINGS = b"\1"
 # Rows deleted at once.
 ROWS_AT_ONCE = 10_000
@@ -45,11 +49,12 @@ class Index:
         self.reader: Reader = store
         self._chain, self._mentions, self._store = chain, mention_finder(ledger), store
         self._decode = decode or ledger.decode
-        # Indexed blocks, newest first; the older ones are possible fork points of a reorganisation.
+        # (number, hash) of the trail's blocks, newest first.
         self._trail = _read_trail(store.get(Table.META, REACHED_KEY) or b"")
-        # The remainder of the current block.
+        # The block being indexed, its remaining (position, raw transaction, receipt), and whether any of its
+        # transactions so far may pay a fee.
         self._header: Header | None = None
-        self._left: Iterator[tuple[int, bytes, Receipt]] = iter(())
+        self._remaining: Iterator[tuple[int, bytes, Receipt]] = iter(())
         self._has_fees = False
 
     @property
@@ -65,24 +70,24 @@ class Index:
 
     def turn(self, room: int = TRANSACTIONS_PER_TURN) -> bool:
         """Index up to `room` transactions, a few milliseconds of work. Return False if there is nothing to do."""
-        batch, done = Batch(), 0
-        while room and done < BLOCKS_PER_TURN and (header := self._under_way()) is not None:
-            part = list(islice(self._left, room))
-            for index, raw, receipt in part:
+        batch, blocks_done = Batch(), 0
+        while room and blocks_done < BLOCKS_PER_TURN and (header := self._current_block()) is not None:
+            chunk = list(islice(self._remaining, room))
+            for index, raw, receipt in chunk:
                 transaction = self._decode(raw)
                 for mention in self._mentions(transaction, receipt):
                     batch.put(Table.INDEX, row_of(mention, header.number, index), b"")
-                # A spend has no nonce, and its `fee` per gas is rounded down.
+                # A UTXO transaction (no nonce) may pay a fee although its `fee` per gas is rounded down to 0.
                 self._has_fees |= bool(header.base_fee or transaction.fee or transaction.nonce is None)
-            if len(part) < room:
+            if len(chunk) < room:  # the block is finished
                 for account in self._earners(header):
                     batch.put(Table.INDEX, row_of(Mention(EARNED, account), header.number, BLOCK_END), b"")
                 self._trail = [(header.number, header.hash)]
                 self._header = None
-                done += 1
-            room -= len(part)
-        if done:
-            self._trail += self._older(self._trail[0][0])
+                blocks_done += 1
+            room -= len(chunk)
+        if blocks_done:
+            self._trail += self._restart_points(self._trail[0][0])
             trail = b"".join(n.to_bytes(NUMBER_BYTES) + h for n, h in self._trail)
             batch.put(Table.META, REACHED_KEY, trail + _WITH_EARNINGS)
         if batch.operations:
@@ -93,29 +98,29 @@ class Index:
         """Return the accounts that the block may pay."""
         try:
             reward = self._chain.reward_of(header) if header.number > self._chain.genesis.number else 0
-        except RacletteError:  # it depends on pruned blocks
+        except RacletteError:  # the reward depends on pruned blocks
             return [header.beneficiary]
         others = [account for account, _ in other_parts(reward)]
         return [header.beneficiary, *others] if self._has_fees or own_part(reward) else others
 
-    def _under_way(self) -> Header | None:
+    def _current_block(self) -> Header | None:
         """Return the block being indexed, else the next one, else None."""
         chain = self._chain
         if self._header is not None and chain.is_canonical(self._header) and not chain.is_pruned(self._header.number):
             return self._header
         header, self._has_fees = chain.canonical(self.reached + 1), False
         if header is not None and header.transactions_root == EMPTY_ROOT:
-            self._header, self._left = header, iter(())
+            self._header, self._remaining = header, iter(())
             return header
         block = None if header is None else chain.block(header.hash)
         receipts = None if header is None else chain.receipts(header.hash)
         if block is None or receipts is None:
             return None
         self._header = header
-        self._left = zip(range(len(receipts)), block.transactions, receipts, strict=True)
+        self._remaining = zip(range(len(receipts)), block.transactions, receipts, strict=True)
         return header
 
-    def _older(self, number: int) -> Iterator[tuple[int, bytes]]:
+    def _restart_points(self, number: int) -> Iterator[tuple[int, bytes]]:
         """Yield restart points at doubling distances, down to the final block."""
         step = 1
         while number > self._chain.finalized.number:
@@ -141,6 +146,7 @@ class Index:
 
 
 def _read_trail(data: bytes) -> list[tuple[int, bytes]]:
+    """Decode a stored trail; the result is empty if `data` lacks the final byte `_WITH_EARNINGS`."""
     size = NUMBER_BYTES + HASH_BYTES
     parts = (data[at : at + size] for at in range(0, len(data) - 1, size) if len(data) % size == len(_WITH_EARNINGS))
     return [(int.from_bytes(part[:NUMBER_BYTES]), part[NUMBER_BYTES:]) for part in parts]

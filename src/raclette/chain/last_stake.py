@@ -1,6 +1,7 @@
-"""Detection of the transaction after which no enrolled account has a stake, and so no block can follow.
+"""Detection of a transaction that would leave no validator with a stake, so that no further block could follow.
 
-This is a policy of admission and proposals under stake-weighted protocols. Such a block of another node stays valid.
+Under stake-weighted protocols, a node keeps such a transaction out of its mempool and its own proposals. That is only a
+local policy: another node's block that contains one stays valid. The *roll* is the on-chain validator registry.
 """
 
 from bisect import bisect_left
@@ -10,6 +11,7 @@ from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.state import StateJournal
 from raclette.chain.validator_registry import read_roll
 
+# The reason code with which such a transaction is rejected.
 LAST_STAKE = "last-stake"
 
 
@@ -21,7 +23,10 @@ def has_stake(ledger: Ledger, state: StateReader) -> bool:
 def ending_transaction(
     ledger: Ledger, context: BlockContext, state: StateReader, transactions: Sequence[Transaction]
 ) -> Transaction | None:
-    """Return one that takes the last stake, if a block of these transactions would leave none of that in `state`."""
+    """Return a transaction that removes the last stake when `transactions` are executed in order on `state`.
+
+    Returns None if a stake remains after all of them, or if `state` has none to begin with.
+    """
 
     def ends_chain(last: int) -> bool:
         journal = StateJournal(state)
@@ -31,4 +36,5 @@ def ending_transaction(
     last = len(transactions) - 1
     if not transactions or not has_stake(ledger, state) or not ends_chain(last):
         return None
+    # Binary search for a prefix that leaves no stake, while the prefix before it leaves some.
     return transactions[bisect_left(range(last), True, key=ends_chain)]

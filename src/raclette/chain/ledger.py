@@ -2,6 +2,9 @@
 
 State maps byte keys to byte values. Its root is that of a secure Merkle-Patricia trie, keccak256(key) -> value, so a
 ledger that maps addresses to Ethereum account records has Ethereum's state root and proofs.
+
+`Ledger` has the required methods, and `OptionalMembers` the hooks that a ledger may add. A block's *terms* are its base
+fee and gas limit. An *engine* is a node's consensus protocol. A *live* node is a real process, not a simulated one.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -110,7 +113,7 @@ class BlockContext:
     # What consensus pays the beneficiary for this block, in the ledger's smallest unit. New money, counted in supply.
     reward: int = 0
     parent_hash: bytes = ZERO_HASH
-    # The hash of a block before this one, on its branch.
+    # Returns the hash of this block's ancestor at a height.
     block_hash: Callable[[int], bytes] = no_hash
     # Consensus has ordered the candidates and every replica builds this block: no local policy may leave one out.
     is_ordered: bool = False
@@ -254,7 +257,8 @@ class OptionalMembers(NamedTuple):
     idle_seconds: int | None = None
     # Returns whether the ledger needs a further block after this state. Ignored if `idle_seconds` is None.
     awaits_block: Callable[[StateReader], bool] | None = None
-    # Returns all mentions but the sender's for the address index, in any order, duplicates allowed. It must be pure.
+    # Returns the addresses other than the sender that a transaction involves, for the explorer's address index. Order
+    # and duplicates do not matter. It must be pure.
     mentions: Callable[[Transaction, Receipt], Iterable["Mention"]] = lambda transaction, receipt: ()
     # Returns the gas that a transaction with this recipient, data and access list uses. Raises Refused. A ledger that
     # has it has Ethereum's account records and transactions.
@@ -266,7 +270,7 @@ class OptionalMembers(NamedTuple):
     # Returns the time, in seconds since 1970, from which the ledger needs a block after this state, or None. Nodes
     # compare it with their clocks every `idle_seconds`.
     next_deadline: Callable[[StateReader], int | None] = lambda state: None
-    # The chain's own money, whose supply genesis fixes; None for coins.
+    # The chain's own currency, whose supply genesis fixes; None for the default unit, coins of 10**18 wei.
     own_currency: "Currency | None" = None
     # Like `check_at`, but only for the node's own clients: at this time, a block would include the transaction as
     # failed. A deadline belongs here, since engines wait for a block once a transaction is pooled.
@@ -278,6 +282,7 @@ class OptionalMembers(NamedTuple):
 def optional_members(ledger: object) -> OptionalMembers:
     """Return the ledger's optional members. It takes a microsecond: keep the result for use with each transaction."""
     defaults = OptionalMembers._field_defaults
+    # For each field: getattr(ledger, name, default).
     return OptionalMembers._make(map(getattr, repeat(ledger), defaults, defaults.values()))
 
 

@@ -23,8 +23,8 @@ def run_in_order(
     for transaction in transactions:
         if result.gas_used + transaction.gas > context.gas_limit:
             if strict:
-                place = len(result.included)
-                raise InvalidBlock("gas-limit", f"transaction {place} exceeds the block's {context.gas_limit} gas")
+                index = len(result.included)
+                raise InvalidBlock("gas-limit", f"transaction {index} exceeds the block's {context.gas_limit} gas")
             break
         outcome = attempt(transaction)
         if isinstance(outcome, str):
@@ -34,6 +34,7 @@ def run_in_order(
             continue
         result.gas_used += transaction.gas
         result.included.append(transaction)
-        kind = transaction.raw[0] if transaction.raw[0] < 0x80 else 0
-        result.receipts.append(Receipt(outcome, result.gas_used, kind))
+        # EIP-2718: a first byte below 0x80 is the type; otherwise the transaction is a legacy one.
+        transaction_type = transaction.raw[0] if transaction.raw[0] < 0x80 else 0
+        result.receipts.append(Receipt(outcome, result.gas_used, transaction_type))
     return result

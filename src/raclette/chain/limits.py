@@ -1,13 +1,19 @@
-"""Size, retention and cache limits of the chain."""
+"""Size, retention and cache limits of the chain.
+
+The *base* is the block whose state is on disk; states of newer blocks are in-memory *layers* over it. An *undo record*
+holds the state values that a block overwrote. *Side* blocks are those off the head's branch. A *whole* block still has
+its body. Pruning deletes old blocks in *steps* of one atomic write each. A *snapshot* is a recent state from which a
+new node starts. An *engine* is a node's consensus protocol.
+"""
 
 from dataclasses import dataclass
 
 from raclette.chain.block import BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX
 from raclette.primitives.units import MEBIBYTE
 
-# Protocols may ask for states that far below the head.
+# Default number of old states that stay readable. Protocols may ask for states that many blocks below the head.
 HISTORY_DEFAULT = 256
-# More than any chain has.
+# The `history_depth` that keeps every state: more blocks than any chain has.
 HISTORY_ALL = 1 << 62
 
 
@@ -15,11 +21,12 @@ HISTORY_ALL = 1 << 62
 class Retention:
     """Windows and step sizes of pruning and snapshots. Only simulations lower them, so that short chains prune."""
 
-    # The lowest `keep_blocks`: engines may look up this many ancestors of a final block (`Engine.check_header`).
+    # The lowest value of the node's setting `keep_blocks`: engines may look up this many ancestors of a final block
+    # (`Engine.check_header`).
     keep_min: int = 2048
     # Headers below the first whole block: BLOCKHASH reads this many hashes below any block that is executed or traced.
     headers_below: int = 256
-    # Blocks that the head advances between two rounds of steps.
+    # Pruning starts a new series of steps each time the head has advanced by this many blocks.
     round_blocks: int = 16
     # A step ends after this many blocks, or with the block in which it reaches this many transactions or bytes.
     step_blocks: int = 64
@@ -31,7 +38,7 @@ class Retention:
     final_ahead: int = 4096
     # Headers below a snapshot's block, for engines and BLOCKHASH. `join` asks for a snapshot only of a longer chain.
     snapshot_headers: int = 2048
-    # Whole blocks in a snapshot at most. A writer adds none once they have this many bytes.
+    # Most whole blocks in a snapshot, and the total size after which no further block is added.
     snapshot_blocks: int = 256
     snapshot_bytes: int = 16 * MEBIBYTE
 
@@ -49,29 +56,29 @@ class ChainLimits:
     # Blocks between base and head while nothing is final. Deeper reorganisations go through undo records; proof-of-work
     # chains rarely see three blocks, so this costs them nothing.
     layers_kept: int = 128
-    # The base moves by this many blocks, or sooner by about this many changed keys: many blocks write a hot account
-    # once, yet no single write takes much more than 20 ms.
+    # The base advances once this many blocks are due, or sooner if they changed this many keys. A frequently changed
+    # account is then written once for many blocks, yet no single write takes much more than 20 ms.
     flush_blocks: int = 16
     flush_keys: int = 2048
     # Blocks below the base whose state can be asked for.
     history_depth: int = HISTORY_DEFAULT
-    # Of those, how many are rebuilt from undo records, at about 0.25 ms a full block; where blocks become final, no
-    # older records are kept. Only if there are more does the base keep a history by key.
+    # How many of those states are rebuilt from undo records, at about 0.25 ms per full block. Older undo records of
+    # final blocks are deleted. If `history_depth` is larger, a per-key history serves the other states (`history`).
     undo_depth: int = HISTORY_DEFAULT
-    # Rows of the history that may be read to prove something of an older state: some 0.2 s. A proof reads all rows,
-    # and EIP-2935 adds two with every block.
+    # Size of the per-key history from which Merkle proofs of its states are refused. A proof reads all rows, which
+    # takes some 0.2 s at this limit, and EIP-2935 adds two rows with every block.
     proof_rows_max: int = 100_000
-    # Blocks beside the head's branch, at about 2 KiB each in memory.
+    # Most side blocks, at about 2 KiB each in memory.
     side_blocks_max: int = 2048
-    # ... and their bodies on disk: 128 full blocks.
+    # Most bytes of the side blocks' bodies on disk: 128 full blocks.
     side_bytes_max: int = 256 * MEBIBYTE
     # Side blocks that keep their state in memory; the others are re-executed when they get a child.
     side_layers_max: int = 64
     # Blocks below the head whose decoded transactions stay in memory; at most as many again below the base.
     bodies_kept: int = 32
-    # Blocks built here and not yet seen again (sealed, or proposed and checked).
+    # Locally built blocks whose results are cached, so that they need no second execution once mined or proposed.
     built_max: int = 16
-    # Hashes of blocks that failed, so that sending one again costs us nothing.
+    # Hashes of invalid blocks that are remembered, so that a repeated one is not executed again.
     invalid_max: int = 1024
     # Trie nodes of the base kept loaded, at about 300 bytes each.
     trie_nodes_max: int = 300_000

@@ -9,6 +9,11 @@ A ledger without nonces (`Transaction.nonce` is None) gets one lane per transact
 and a transaction that depends on another is held outside the lanes (`mempool_held`).
 
 Error messages follow geth's `core/txpool/errors.go`, since wallets and libraries match on them.
+
+A lane's *head* is the transaction with its next nonce, and its *tail* the one with its highest. A *loose* transaction
+has no nonce. A *short id* is the first bytes of a transaction's hash. The *ledger* is the application that validates
+transactions; it reports a sender's next nonce and funds as a `Standing`, and is *adaptive* if its base fee or gas limit
+can change from block to block.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
@@ -52,7 +57,7 @@ CheckAfter: TypeAlias = Callable[[Transaction, Sequence[Transaction], StateReade
 class MempoolLimits:
     """Bounds of the pool, and how blocks are chosen from it."""
 
-    # Waiting transactions; four seconds of the fastest network we measured, and about 20 MB of memory.
+    # Most transactions: four seconds of the fastest network we measured, and about 20 MB of memory.
     count_max: int = 10_000
     # Their bytes on the wire.
     bytes_max: int = 32 * MEBIBYTE
@@ -63,7 +68,7 @@ class MempoolLimits:
     transaction_bytes_max: int = 128 * KIBIBYTE
     # How far beyond the sender's last executable nonce a transaction may lie: what gossip may reorder.
     gap_max: int = 1_024
-    # Transactions held for others (ledgers without nonces), of all senders and of one: a long chain of payments.
+    # Most transactions that wait for a dependency (ledgers without nonces), in total and per sender.
     held_max: int = 1_024
     held_sender_max: int = 64
     # Minimum fee.
@@ -78,9 +83,11 @@ class MempoolLimits:
 
 
 def _gives_way(tail: Entry, transaction: Transaction, fee: int, is_queued: bool) -> bool:
-    """Return whether a full pool evicts a tail: if it is queued or pays less, but its own sender's only for a gap.
+    """Return whether a full pool may evict `tail` for the new `transaction`, which pays `fee`.
 
-    A transaction that `is_queued` evicts no pending one, since it may never pay the fee that it offers.
+    The sender's own tail leaves only if it is queued and the new transaction has the lane's first missing nonce.
+    Another sender's tail leaves if it is queued, or if it or a predecessor pays less (`floor`). But a new transaction
+    that `is_queued` evicts no pending one, since it may never pay the fee that it offers.
     """
     if tail.lane.key == lane_key(transaction):
         return transaction.nonce == tail.lane.end and not is_pending(tail)
@@ -104,6 +111,7 @@ class Mempool:
         self._ledger = ledger
         optional = optional_members(ledger)
         self._check_after = optional.check_after
+        # Returns the accounts other than the sender whose nonces a transaction increments.
         self._counts_up = optional.counts_up
         self._check_at = optional.check_at
         self._check_submission = optional.check_submission
@@ -122,7 +130,7 @@ class Mempool:
         self._lanes = self._waiting.by_key
         self._ranking = self._waiting.ranking
         self._evicted = 0
-        self._leaving: list[bytes] = []
+        self._evicted_hashes: list[bytes] = []
         self._expired = 0
         self._replaced = 0
 
@@ -191,11 +199,11 @@ class Mempool:
 
     def take_evicted(self) -> list[bytes]:
         """Return the transactions that were evicted since the last call."""
-        evicted, self._leaving = self._leaving, []
+        evicted, self._evicted_hashes = self._evicted_hashes, []
         return evicted
 
     def waiting_since(self, is_due: Callable[[int], bool]) -> list[bytes]:
-        """Return the transactions whose time of arrival (ns, as given to `add`) `is_due`, in order of arrival."""
+        """Return the hashes of the lanes' transactions whose arrival time (ns) satisfies `is_due`, in pool order."""
         return [entry.transaction.hash for entry in self._entries.values() if is_due(entry.since)]
 
     def oldest(self) -> int | None:
@@ -219,7 +227,7 @@ class Mempool:
 
     def raws(self, hashes: Iterable[bytes]) -> list[bytes]:
         """Return the raw bytes of those of `hashes` that are in the pool."""
-        return [found.raw for found in map(self.get, hashes) if found is not None]
+        return [pooled.raw for pooled in map(self.get, hashes) if pooled is not None]
 
     def by_short_id(self, short_id: bytes) -> Transaction | None:
         """Return the transaction whose hash starts with `short_id`, or None. Ignores held transactions."""
@@ -270,7 +278,7 @@ class Mempool:
         }
 
     def candidates(self, skip: Container[bytes] = ()) -> Iterator[Transaction]:
-        """Iterate over the pending transactions that pay the base fee, by nonce, then fee, then turn.
+        """Iterate over the pending transactions that pay the base fee, in the order for a block.
 
         `skip` holds the hashes of transactions in unadopted ancestors; their successors stay eligible. Raises Misuse if
         the pool changes during iteration.
@@ -312,6 +320,7 @@ class Mempool:
         before, self._next = self._next, next_context(self._ledger, parent)
         base_fee = self._base_fee = self._next.base_fee
         self._parent_time = parent.timestamp
+        # A new gas limit may change which transactions are barred; a new base fee changes only the others' prices.
         if before is None or before.gas_limit != self._next.gas_limit:
             for entry in self._entries.values():
                 entry.fee = self._worth(entry.transaction)
@@ -325,7 +334,7 @@ class Mempool:
         self._ranking.rerank()
 
     def follow_clock(self) -> None:
-        """Bar the transactions that a fork has ruled out since their admission. Call now and then."""
+        """Reprice the pool, since the clock may have passed a hard fork that bars a transaction. Call periodically."""
         if self._adaptive is None:
             return
         changed = [(one, fee) for one in self._entries.values() if (fee := self._worth(one.transaction)) != one.fee]
@@ -379,9 +388,9 @@ class Mempool:
         Raises Refused: already-known, oversized, underpriced, nonce-too-low, nonce-too-high, replacement-underpriced,
         conflict, insufficient-funds, account-limit, pool-full, short-id, fee-below-base, or the ledger's reason.
         """
-        name, size, limits, held = transaction.hash, len(transaction.raw), self.limits, self._held
-        twin = self._entries.get(name[:SHORT_ID_BYTES])
-        if (twin is not None and twin.transaction.hash == name) or name in held.waiters:
+        tx_hash, size, limits, held = transaction.hash, len(transaction.raw), self.limits, self._held
+        same_id = self._entries.get(tx_hash[:SHORT_ID_BYTES])
+        if (same_id is not None and same_id.transaction.hash == tx_hash) or tx_hash in held.waiters:
             raise Refused("already-known", "already known")
         if size > limits.transaction_bytes_max:
             detail = f"oversized data: transaction size {size}, limit {limits.transaction_bytes_max}"
@@ -393,7 +402,7 @@ class Mempool:
         if fee < self._base_fee and not relayed:
             detail = f"max fee per gas less than block base fee: maxFeePerGas: {fee}, baseFee: {self._base_fee}"
             raise Refused("fee-below-base", detail)
-        if twin is not None:
+        if same_id is not None:
             # A short-id collision (2**32 hashes of work): keep only the first transaction.
             raise Refused("short-id", "already known: another transaction has the same short id")
         try:
@@ -433,25 +442,25 @@ class Mempool:
     ) -> tuple[Entry | None, list[Entry]]:
         """Check nonce, price and funds within the sender's lane.
 
-        Return the entry to replace, if any, and the queued ones that must leave the sender's share to a missing nonce.
+        Return the entry to replace, if any, and the queued entries to evict so that the sender stays within its limits.
         """
         next_nonce = standing.next_nonce or 0
         lane = self._lanes.get(transaction.sender)
         if nonce < next_nonce:
             raise Refused("nonce-too-low", f"nonce too low: next nonce {next_nonce}, tx nonce {nonce}")
         if lane is None:
-            end, cost, count, held, old = next_nonce, 0, 0, 0, None
+            end, cost, count, size, old = next_nonce, 0, 0, 0, None
         else:
             if lane.next != next_nonce:
                 self._waiting.settle(lane, next_nonce)
-            end, cost, count, held = lane.end, lane.cost, len(lane.nonces), lane.bytes
+            end, cost, count, size = lane.end, lane.cost, len(lane.nonces), lane.bytes
             old = lane.entries.get(nonce)
         if nonce > end + self.limits.gap_max:
             detail = f"nonce too high: next nonce {end}, tx nonce {nonce}, at most {self.limits.gap_max} ahead"
             raise Refused("nonce-too-high", detail)
         if old is not None:
             self._check_bump(fee, old)
-            cost, count, held = cost - old.cost, count - 1, held - old.transaction.size
+            cost, count, size = cost - old.cost, count - 1, size - old.transaction.size
         if cost + standing.cost > standing.funds:
             detail = (
                 "insufficient funds for gas * price + value: "
@@ -459,15 +468,16 @@ class Mempool:
                 f"overshot {cost + standing.cost - standing.funds}"
             )
             raise Refused("insufficient-funds", detail)
-        held += len(transaction.raw)
+        size += len(transaction.raw)
         displaced: list[Entry] = []
+        # Only the lane's first missing nonce displaces queued entries, highest nonce first.
         if lane is not None and nonce == end:
             for later in reversed(lane.nonces):
-                if later < nonce or (count < self.limits.sender_count_max and held <= self.limits.sender_bytes_max):
+                if later < nonce or (count < self.limits.sender_count_max and size <= self.limits.sender_bytes_max):
                     break
                 displaced.append(lane.entries[later])
-                count, held = count - 1, held - lane.entries[later].transaction.size
-        self._check_share(count, held)
+                count, size = count - 1, size - lane.entries[later].transaction.size
+        self._check_share(count, size)
         return old, displaced
 
     def _try_after(self, check: CheckAfter, transaction: Transaction, nonce: int, state: StateReader) -> None:
@@ -491,26 +501,27 @@ class Mempool:
         if len(rivals) > 1:
             raise Refused("conflict", f"conflicts with {len(rivals)} waiting transactions")
         old = next(iter(rivals.values()), None)
-        count, held = self._waiting.loose.get(transaction.sender, (0, 0))
+        count, sender_bytes = self._waiting.loose.get(transaction.sender, (0, 0))
         if old is not None:
             self._check_bump(fee, old)
             if old.transaction.sender == transaction.sender:
-                count, held = count - 1, held - old.transaction.size
-        self._check_share(count, held + len(transaction.raw))
+                count, sender_bytes = count - 1, sender_bytes - old.transaction.size
+        self._check_share(count, sender_bytes + len(transaction.raw))
         return old
 
     def _check_bump(self, fee: int, old: Entry) -> None:
         if fee * 100 < old.fee * (100 + self.limits.price_bump):
             raise Refused("replacement-underpriced", "replacement transaction underpriced")
+        # The percentage alone would let a fee of 0 replace a fee of 0.
         if fee <= old.fee:
             raise Refused("replacement-underpriced", "replacement transaction underpriced")
 
-    def _check_share(self, count: int, held: int) -> None:
-        """Check the per-sender limits for `count` pooled transactions and `held` bytes, including the new one."""
+    def _check_share(self, count: int, sender_bytes: int) -> None:
+        """Check the per-sender limits. `count` excludes the new transaction, and `sender_bytes` includes it."""
         if count >= self.limits.sender_count_max:
             raise Refused("account-limit", f"account limit exceeded: pooled {count} txs")
-        if held > self.limits.sender_bytes_max:
-            raise Refused("account-limit", f"account limit exceeded: pooled {held} bytes")
+        if sender_bytes > self.limits.sender_bytes_max:
+            raise Refused("account-limit", f"account limit exceeded: pooled {sender_bytes} bytes")
 
     def _make_room(
         self, transaction: Transaction, standing: Standing, fee: int, replaced: Entry | None, displaced: list[Entry]
@@ -520,20 +531,20 @@ class Mempool:
         end = (standing.next_nonce or 0) if lane is None else lane.end
         is_queued = transaction.nonce is not None and transaction.nonce > end
         leaving = dict.fromkeys(displaced)
-        gone = displaced if replaced is None else [replaced]
-        many = len(self) + 1 - len(gone) - self.limits.count_max
-        much = self._waiting.bytes + self._held.bytes + transaction.size - self.limits.bytes_max
-        much -= sum(entry.transaction.size for entry in gone)
+        freed = displaced if replaced is None else [replaced]
+        excess_count = len(self) + 1 - len(freed) - self.limits.count_max
+        excess_bytes = self._waiting.bytes + self._held.bytes + transaction.size - self.limits.bytes_max
+        excess_bytes -= sum(entry.transaction.size for entry in freed)
         tails = (entry for entry in self._ranking.worst_first() if entry not in leaving)
-        while many > 0 or much > 0:
+        while excess_count > 0 or excess_bytes > 0:
             worst = next(tails, None)
             if worst is None or worst is replaced or not _gives_way(worst, transaction, fee, is_queued):
                 raise Refused("pool-full", "txpool is full")
             leaving[worst] = None
-            many, much = many - 1, much - worst.transaction.size
+            excess_count, excess_bytes = excess_count - 1, excess_bytes - worst.transaction.size
         for entry in leaving:
             self._waiting.remove(entry)
-            self._leaving.append(entry.transaction.hash)
+            self._evicted_hashes.append(entry.transaction.hash)
         self._evicted += len(leaving)
 
     def _check_bounds(self, size: int) -> None:
@@ -551,14 +562,17 @@ class Mempool:
         included: Sequence[Transaction],
         now: int = 0,
     ) -> list[Transaction]:
-        """Update the pool for a new head: remove `included`, re-add `returned`. Return those re-added."""
+        """Update the pool for a new head, and return the transactions that were re-added.
+
+        `included` are the transactions of the blocks that joined the chain, `returned` those of reverted blocks.
+        """
         self.expect(head)
         returned = tuple(returned)
-        self._reopen(returned)
+        self._rewind_lanes(returned)
         self._take_out(included, state)  # first, so that there is room
-        self._recount(returned, state)
-        inside = {transaction.hash for transaction in included}
-        lost = [transaction for transaction in returned if transaction.hash not in inside]
+        self._update_other_nonces(returned, state)
+        included_hashes = {transaction.hash for transaction in included}
+        lost = [transaction for transaction in returned if transaction.hash not in included_hashes]
         back = self.returned(lost, state, now)
         self._release(state)
         if len(back) < len(lost) and len(self) < self.limits.count_max:
@@ -566,7 +580,7 @@ class Mempool:
             back += self.returned([transaction for transaction in lost if transaction.hash not in self], state, now)
         return back
 
-    def _reopen(self, transactions: Iterable[Transaction]) -> None:
+    def _rewind_lanes(self, transactions: Iterable[Transaction]) -> None:
         """Lower the lanes' next nonces to those of reverted transactions, which may fail to re-enter."""
         for transaction in transactions:
             lane = self._lanes.get(transaction.sender)
@@ -582,14 +596,15 @@ class Mempool:
         self._release(state)
 
     def _take_out(self, transactions: Sequence[Transaction], state: StateReader) -> None:
-        reached: dict[bytes, int] = {}
+        """Remove included transactions and their conflicts, and advance their senders' lanes."""
+        next_nonces: dict[bytes, int] = {}
         for transaction in transactions:
             nonce = transaction.nonce
             if nonce is None:
                 self._included_loose(transaction)
-            elif nonce >= reached.get(transaction.sender, 0):
-                reached[transaction.sender] = nonce + 1
-        for sender, next_nonce in reached.items():
+            elif nonce >= next_nonces.get(transaction.sender, 0):
+                next_nonces[transaction.sender] = nonce + 1
+        for sender, next_nonce in next_nonces.items():
             lane = self._lanes.get(sender)
             if lane is None or lane.next >= next_nonce:
                 continue
@@ -598,10 +613,10 @@ class Mempool:
             else:
                 self._waiting.settle(lane, next_nonce)
                 self._recheck(lane, state)
-        self._recount(transactions, state)
+        self._update_other_nonces(transactions, state)
         self._ranking.drop_stale_heads()
 
-    def _recount(self, transactions: Iterable[Transaction], state: StateReader) -> None:
+    def _update_other_nonces(self, transactions: Iterable[Transaction], state: StateReader) -> None:
         """Update the lanes of accounts whose nonces were changed by other senders' transactions."""
         if self._counts_up is None:
             return
@@ -636,14 +651,14 @@ class Mempool:
 
         `state` is the state after the new head. Call this before `included` for the new branch.
         """
-        back: list[Transaction] = []
+        accepted: list[Transaction] = []
         for transaction in transactions:
             try:
                 self.add(transaction, state, now, relayed=True)
             except Refused:
                 continue
-            back.append(transaction)
-        return back
+            accepted.append(transaction)
+        return accepted
 
     def discard(self, transaction_hash: bytes) -> Transaction | None:
         """Forget one transaction (a proposer found it invalid). What follows it is queued until the gap is filled."""
@@ -654,16 +669,17 @@ class Mempool:
         return entry.transaction
 
     def expire(self, now: int) -> list[Transaction]:
-        """Forget what has waited longer than `age_max`."""
-        first_kept = now - self.limits.age_max
-        old = list(takewhile(lambda entry: entry.since < first_kept, self._entries.values()))
+        """Remove and return the transactions that have waited longer than `age_max` at `now` (ns)."""
+        cutoff = now - self.limits.age_max
+        old = list(takewhile(lambda entry: entry.since < cutoff, self._entries.values()))
         for entry in old:
             self._waiting.remove(entry)
-        late = [entry.transaction for entry in old] + self._held.expire(first_kept)
-        self._expired += len(late)
-        return late
+        expired = [entry.transaction for entry in old] + self._held.expire(cutoff)
+        self._expired += len(expired)
+        return expired
 
     def _recheck(self, lane: Lane, state: StateReader) -> None:
+        """Revalidate the lane's head: remove it if the ledger rejects it, else take the ledger's next nonce."""
         head = lane.entries.get(lane.next)
         if head is None:
             return

@@ -12,6 +12,8 @@ from raclette.primitives.errors import Refused
 
 
 class _Waiter(NamedTuple):
+    """A held transaction, the hashes of its dependencies, and its time of arrival in nanoseconds."""
+
     transaction: Transaction
     needs: tuple[bytes, ...]
     since: int
@@ -23,10 +25,11 @@ class DependentTransactions:
     def __init__(self, count_max: int, sender_count_max: int) -> None:
         self._count_max = count_max
         self._sender_count_max = sender_count_max
-        # By hash; to be changed here only.
+        # By transaction hash. Other classes only read it.
         self.waiters: dict[bytes, _Waiter] = {}
+        # Number of held transactions by sender.
         self._senders: dict[bytes, int] = {}
-        # Bytes on the wire.
+        # Total size of the raw transactions.
         self.bytes = 0
 
     def __len__(self) -> int:
@@ -43,7 +46,10 @@ class DependentTransactions:
         return None if waiter is None else waiter.transaction
 
     def hold(self, transaction: Transaction, early: Early, waits: Callable[[bytes], bool], since: int) -> None:
-        """Hold a transaction if all its dependencies pass `waits`. Raises `early`, or Refused at a limit."""
+        """Hold a transaction that the ledger rejected with `early`, if all its dependencies are in the pool.
+
+        `waits` tells whether a hash is in the pool. Raises `early` if a dependency is not, or Refused at a limit.
+        """
         if not early.needs or not all(map(waits, early.needs)):
             raise early
         if self._senders.get(transaction.sender, 0) >= self._sender_count_max:

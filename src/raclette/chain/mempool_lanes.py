@@ -1,4 +1,10 @@
-"""The mempool's data structure: per-sender lanes with their conflict keys, totals and ranking kept consistent."""
+"""The mempool's data structure: per-sender lanes with their conflict keys, totals and ranking kept consistent.
+
+`mempool` decides what enters and leaves; this module does the bookkeeping. In a lane, the gapless nonces from
+`lane.next` (the account's next nonce) up to but excluding `lane.end` are *pending*: a block could include them. The
+*head* is the entry at `lane.next`, the *tail* the one with the highest nonce; `Ranking` orders heads for inclusion and
+tails for eviction. A conflict key, or *claim*, names a resource that only one transaction can consume, such as a UTXO.
+"""
 
 from bisect import bisect_left, insort
 
@@ -13,19 +19,27 @@ class Lanes:
     """All lanes. A lane holds one sender's transactions by nonce; a transaction without a nonce has its own."""
 
     def __init__(self, *, takes_turns: bool = False) -> None:
+        """Create empty lanes. With `takes_turns` (free gas), senders rank in rotation instead of by fee."""
         # By short id, in order of arrival.
         self.entries: dict[bytes, Entry] = {}
+        # The lanes by `lane_key`. None of them is empty.
         self.by_key: dict[bytes, Lane] = {}
+        # The entry that holds each conflict key.
         self.claims: dict[bytes, Entry] = {}
         # Per sender of loose (nonce-less) transactions: count and bytes.
         self.loose: dict[bytes, list[int]] = {}
         self.ranking = Ranking(self.by_key, takes_turns=takes_turns)
+        # The total size of all raw transactions, and the number of pending ones.
         self.bytes = 0
         self.pending = 0
         self._arrivals = 0
 
     def insert(self, transaction: Transaction, standing: Standing, now: int, fee: int) -> None:
-        """Add a transaction whose nonce and conflict keys are free. `fee` is its price in the next block."""
+        """Add a transaction whose nonce and conflict keys are free. `fee` is its price in the next block.
+
+        `standing` is the ledger's report of the sender's next nonce and the transaction's cost; `now` is in
+        nanoseconds.
+        """
         key, nonce, size = lane_key(transaction), transaction.nonce or 0, len(transaction.raw)
         ranking, cost = self.ranking, standing.cost
         lane = self.by_key.get(key)
@@ -39,9 +53,9 @@ class Lanes:
         lane.bytes += size
         lane.cost += cost
         if transaction.nonce is None:
-            share = self.loose.setdefault(transaction.sender, [0, 0])
-            share[0] += 1
-            share[1] += size
+            totals = self.loose.setdefault(transaction.sender, [0, 0])
+            totals[0] += 1
+            totals[1] += size
         for claim in transaction.conflicts:
             self.claims[claim] = entry
         if not lane.nonces or nonce > lane.nonces[-1]:
@@ -58,7 +72,7 @@ class Lanes:
         ranking.list_tail(lane, nonce)
 
     def remove(self, entry: Entry) -> None:
-        """Remove an entry. The heaps drop it lazily."""
+        """Remove an entry. Later nonces of its lane stop being pending. The ranking's heaps drop it lazily."""
         transaction, lane = entry.transaction, entry.lane
         nonce = transaction.nonce or 0
         del lane.nonces[bisect_left(lane.nonces, nonce)]
@@ -72,11 +86,11 @@ class Lanes:
 
     def settle(self, lane: Lane, next_nonce: int) -> None:
         """Set the lane's next nonce, drop lower nonces and recompute the pending range."""
-        below = bisect_left(lane.nonces, next_nonce)
+        used_count = bisect_left(lane.nonces, next_nonce)
         self.pending -= lane.end - lane.next
-        for nonce in lane.nonces[:below]:
+        for nonce in lane.nonces[:used_count]:
             self._forget(lane.entries[nonce], nonce)
-        del lane.nonces[:below]
+        del lane.nonces[:used_count]
         moved_up = next_nonce > lane.next
         lane.next = next_nonce
         if moved_up and lane.end >= next_nonce:
@@ -93,7 +107,7 @@ class Lanes:
             self.ranking.list_head(head)
 
     def drop(self, lane: Lane) -> None:
-        """Remove a sender's whole lane: `settle` for a next nonce above all of its own, in half the time."""
+        """Remove a sender's whole lane. This equals `settle` beyond its last nonce, but takes half the time."""
         del self.by_key[lane.key]
         self.pending -= lane.end - lane.next
         self.bytes -= lane.bytes
@@ -107,6 +121,7 @@ class Lanes:
                     del self.claims[claim]
 
     def _forget(self, entry: Entry, nonce: int) -> None:
+        """Remove an entry from the maps and totals. The caller updates `lane.nonces` and the pending range."""
         transaction, lane = entry.transaction, entry.lane
         size = len(transaction.raw)
         entry.gone = True
@@ -117,16 +132,17 @@ class Lanes:
         del lane.entries[nonce]
         del self.entries[transaction.hash[:SHORT_ID_BYTES]]
         if transaction.nonce is None:
-            share = self.loose[transaction.sender]
-            share[0] -= 1
-            share[1] -= size
-            if not share[0]:
+            totals = self.loose[transaction.sender]
+            totals[0] -= 1
+            totals[1] -= size
+            if not totals[0]:
                 del self.loose[transaction.sender]
         for claim in transaction.conflicts:
             if self.claims.get(claim) is entry:
                 del self.claims[claim]
 
     def _extend(self, lane: Lane) -> None:
+        """Extend the lane's pending range up to its next nonce gap."""
         end = lane.end
         entries = lane.entries
         while end in entries:

@@ -1,12 +1,15 @@
-"""Inclusion and eviction order of the mempool, kept in two lazy heaps.
+"""Inclusion and eviction order of the mempool, kept in two heaps with lazy deletion.
 
-`heads` is best first with one entry per lane, `tails` is worst first. Stale entries are skipped, and a heap is rebuilt
-when most of it is stale: amortised constant work. Tails are maintained only while the pool is full. Ordered reading
-leaves the heap intact by walking it as a tree with a second heap.
+A *lane* holds one sender's transactions. Those without a nonce gap before them are *pending*, the others *queued*. Its
+*head* is the first pending transaction, and its *tail* the one with the highest nonce. Blocks take heads, best first; a
+full pool evicts tails, worst first.
 
-Equal fees are ordered by arrival. With free gas a long lane would then delay all later ones at no cost, so lanes take
-turns instead: a new head goes behind all other heads, and its successors rank by the gas ahead of them in their lane.
-Fees then rank as at most 0, since accounts without coins could not outbid one wei.
+Stale heap items are skipped, and a heap is rebuilt when most of it is stale: amortised constant work. Tails are
+maintained only while the pool is full. Ordered reading leaves a heap intact by walking it as a tree with a second heap.
+
+Equal fees are ordered by arrival. On a chain with free gas, a long lane would then delay all later ones at no cost, so
+lanes *take turns* instead: a new head goes behind all other heads, and its successors rank by the gas ahead of them in
+their lane. Fees then rank as at most 0, since accounts without coins could not outbid one wei.
 """
 
 from bisect import bisect_left
@@ -19,7 +22,7 @@ from raclette.primitives.errors import Misuse
 
 # A heap or queue is rebuilt when it exceeds twice its live entries by this much.
 SLACK = 64
-# Exceeds every turn, so that a lane's gas ranks before its turn.
+# Exceeds every turn. The sort key `gas ahead * _TURNS_END + turn` thus compares the gas first.
 _TURNS_END = 1 << 64
 
 
@@ -40,18 +43,21 @@ class Entry:
         self.transaction = transaction
         self.fee = fee
         self.lane = lane
+        # `arrival` is a sequence number, and `since` the time of arrival in nanoseconds.
         self.arrival = self.turn = arrival
         self.since = since
+        # The most that the transaction can cost its sender.
         self.cost = cost
         self.floor = fee
         self.in_heads = False
         self.as_tail: _Tail | None = None
+        # True once the entry has left the pool; the heaps may still hold it.
         self.gone = False
 
     def least_fee(self) -> int:
         """Compute `floor` from the predecessor's floor."""
-        before = self.lane.entries.get((self.transaction.nonce or 0) - 1)
-        return self.fee if before is None else min(self.fee, before.floor)
+        predecessor = self.lane.entries.get((self.transaction.nonce or 0) - 1)
+        return self.fee if predecessor is None else min(self.fee, predecessor.floor)
 
 
 class Lane:
@@ -63,6 +69,7 @@ class Lane:
         self.key = key
         self.next = next_nonce
         self.end = next_nonce
+        # The entries by nonce, their sorted nonces, and their total size and cost.
         self.entries: dict[int, Entry] = {}
         self.nonces: list[int] = []
         self.bytes = 0
@@ -78,7 +85,7 @@ class Lane:
 
 # (-fee, turn, entry): unique by turn, so entries are never compared.
 _Head: TypeAlias = tuple[int, int, Entry]
-# (pending?, floor, -arrival, number, entry): unique by number.
+# (is pending, floor, -arrival, serial number, entry): unique by serial number.
 _Tail: TypeAlias = tuple[bool, int, int, int, Entry]
 
 
@@ -96,29 +103,30 @@ class Ranking:
         self._takes_turns, self._turns = takes_turns, 0
         self._heads: list[_Head] = []
         self._tails: list[_Tail] = []
-        self._listed = 0
+        self._tail_serial = 0
         # Counts the changes of the pool, so that a stale reading is noticed.
         self.version = 0
         # Whether each heap is out of date and must be rebuilt on its next use.
-        self._old_heads, self._old_tails = False, True
+        self._heads_outdated, self._tails_outdated = False, True
         # Whether the tails have been used since they were last rebuilt.
-        self._evicts = False
+        self._tails_used = False
 
     def in_order(self, skip: Container[bytes], least: int = 0) -> Iterator[Transaction]:
         """Yield executable transactions by fee and nonce, except those in `skip`, down to the fee `least`.
 
         Raises Misuse if the pool changes during iteration.
         """
-        if self._old_heads:
+        if self._heads_outdated:
             self._rebuild_heads()
         heads, version = self._heads, self.version
-        # The heap is walked as the binary tree it is: (-fee, turn, index or -1, entry).
-        ahead: list[tuple[int, int, int, Entry]] = []
+        # Walk the heap as a binary tree. The frontier holds (-fee, turn, index in `heads`, entry); the index is -1 for
+        # a successor within a lane, which is not in `heads`.
+        frontier: list[tuple[int, int, int, Entry]] = []
         if heads:
-            ahead.append((heads[0][0], heads[0][1], 0, heads[0][2]))
-        while ahead:
-            rank, turn, index, entry = heappop(ahead)
-            if -rank < least:
+            frontier.append((heads[0][0], heads[0][1], 0, heads[0][2]))
+        while frontier:
+            negated_fee, turn, index, entry = heappop(frontier)
+            if -negated_fee < least:
                 return
             lane = entry.lane
             transaction = entry.transaction
@@ -126,17 +134,17 @@ class Ranking:
             if index >= 0:
                 for child in (2 * index + 1, 2 * index + 2):
                     if child < len(heads):
-                        fee, later, below = heads[child]
-                        heappush(ahead, (fee, later, child, below))
+                        child_key, next_turn, child_entry = heads[child]
+                        heappush(frontier, (child_key, next_turn, child, child_entry))
                 if entry.gone or nonce != lane.next:
                     continue
-            following = lane.entries.get(nonce + 1)
-            if following is not None:
+            successor = lane.entries.get(nonce + 1)
+            if successor is not None:
                 if self._takes_turns:
-                    later = turn + (transaction.gas or 1) * _TURNS_END
-                    heappush(ahead, (-min(following.fee, 0), later, -1, following))
+                    next_turn = turn + (transaction.gas or 1) * _TURNS_END
+                    heappush(frontier, (-min(successor.fee, 0), next_turn, -1, successor))
                 else:
-                    heappush(ahead, (-following.fee, following.arrival, -1, following))
+                    heappush(frontier, (-successor.fee, successor.arrival, -1, successor))
             if transaction.hash in skip:
                 continue
             yield transaction
@@ -147,7 +155,7 @@ class Ranking:
         """Register the entry as its lane's first executable one."""
         if self._takes_turns:
             entry.turn = self._turns = self._turns + 1
-        if not entry.in_heads and not self._old_heads:
+        if not entry.in_heads and not self._heads_outdated:
             if len(self._heads) > 2 * len(self._lanes) + SLACK:
                 self._rebuild_heads()
                 if entry.in_heads:
@@ -160,7 +168,7 @@ class Ranking:
 
     def drop_stale_heads(self) -> None:
         """Pop stale entries from the top of the heads; rebuild the heap if most of it is stale."""
-        if self._old_heads:
+        if self._heads_outdated:
             return
         heads = self._heads
         while heads:
@@ -174,39 +182,40 @@ class Ranking:
 
     def list_tail(self, lane: Lane, nonce: int) -> None:
         """Re-rank the lane's tail after a change at `nonce`."""
-        if self._old_tails or not lane.nonces:
+        if self._tails_outdated or not lane.nonces:
             return
         lane.set_floors(nonce)
         if len(self._tails) > 2 * len(self._lanes) + SLACK:
-            if not self._evicts:
-                self._old_tails = True
+            # Without an eviction since the last rebuild, stop maintaining the tails until `worst` needs them.
+            if not self._tails_used:
+                self._tails_outdated = True
                 return
-            self._evicts = False
+            self._tails_used = False
             self._rebuild_tails()
         entry = lane.entries[lane.nonces[-1]]
         if entry.as_tail is None or entry.as_tail[:2] != (is_pending(entry), entry.floor):
             heappush(self._tails, self._as_tail(entry))
 
     def _as_tail(self, entry: Entry) -> _Tail:
-        self._listed += 1
-        entry.as_tail = (is_pending(entry), entry.floor, -entry.arrival, self._listed, entry)
+        self._tail_serial += 1
+        entry.as_tail = (is_pending(entry), entry.floor, -entry.arrival, self._tail_serial, entry)
         return entry.as_tail
 
     def worst(self) -> Entry | None:
         """Return the tail to evict first: queued before pending, then lowest fee, then newest."""
-        if self._old_tails:
+        if self._tails_outdated:
             for lane in self._lanes.values():
                 for nonce in lane.nonces:
                     lane.entries[nonce].floor = lane.entries[nonce].least_fee()
             self._rebuild_tails()
-        self._evicts = True
+        self._tails_used = True
         while self._tails:
-            listed = self._tails[0]
-            entry = listed[-1]
-            if not entry.gone and entry.as_tail is listed and entry.lane.nonces[-1] == (entry.transaction.nonce or 0):
+            item = self._tails[0]
+            entry = item[-1]
+            if not entry.gone and entry.as_tail is item and entry.lane.nonces[-1] == (entry.transaction.nonce or 0):
                 return entry
             heappop(self._tails)
-            if entry.as_tail is listed:
+            if entry.as_tail is item:
                 entry.as_tail = None
         return None
 
@@ -216,32 +225,33 @@ class Ranking:
         if first is None:
             return
         yield first  # mostly the only one that is asked for
-        # Walked as `in_order` walks the heads: (how it is listed, index or -1).
-        ahead: list[tuple[_Tail, int]] = [(tails[0], 0)]
-        while ahead:
-            listed, index = heappop(ahead)
-            entry = listed[-1]
+        # Walk the heap as `in_order` does. The frontier holds (item, index in `tails`); the index is -1 for a
+        # predecessor within a lane.
+        frontier: list[tuple[_Tail, int]] = [(tails[0], 0)]
+        while frontier:
+            item, index = heappop(frontier)
+            entry = item[-1]
             lane, nonce = entry.lane, entry.transaction.nonce or 0
             if index >= 0:
                 for child in (2 * index + 1, 2 * index + 2):
                     if child < len(tails):
-                        heappush(ahead, (tails[child], child))
-                if entry.gone or entry.as_tail is not listed or lane.nonces[-1] != nonce:
+                        heappush(frontier, (tails[child], child))
+                if entry.gone or entry.as_tail is not item or lane.nonces[-1] != nonce:
                     continue
-            if index:
+            if index:  # index 0 is `first`, which was yielded above
                 yield entry
-            place = bisect_left(lane.nonces, nonce)
-            if place:
-                before = lane.entries[lane.nonces[place - 1]]
-                heappush(ahead, ((is_pending(before), before.floor, -before.arrival, 0, before), -1))
+            position = bisect_left(lane.nonces, nonce)
+            if position:
+                previous = lane.entries[lane.nonces[position - 1]]
+                heappush(frontier, ((is_pending(previous), previous.floor, -previous.arrival, 0, previous), -1))
 
     def rerank(self) -> None:
         """Invalidate both heaps after fees have changed."""
         self.version += 1
-        self._old_heads = self._old_tails = True
+        self._heads_outdated = self._tails_outdated = True
 
     def _rebuild_heads(self) -> None:
-        self._old_heads = False
+        self._heads_outdated = False
         for _, _, entry in self._heads:
             entry.in_heads = False
         self._heads = []
@@ -252,7 +262,7 @@ class Ranking:
         heapify(self._heads)
 
     def _rebuild_tails(self) -> None:
-        self._old_tails = False
+        self._tails_outdated = False
         for *_, entry in self._tails:
             entry.as_tail = None
         self._tails = [self._as_tail(lane.entries[lane.nonces[-1]]) for lane in self._lanes.values()]

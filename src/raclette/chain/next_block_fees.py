@@ -1,4 +1,8 @@
-"""Base fee and gas limit of the next block, derived from its parent."""
+"""Base fee and gas limit of the next block, derived from its parent.
+
+Together they are the block's *terms*. A ledger (the application that executes transactions) is `Adaptive` if it changes
+them from block to block, as EIP-1559 does. A *context* is the block data that execution may read.
+"""
 
 from dataclasses import replace
 
@@ -11,8 +15,8 @@ FULL_BLOCKS = 2
 
 def terms_after(ledger: object, parent: Header) -> GasTerms:
     """Return the terms of a block on `parent`: the parent's, unless the ledger is `Adaptive`."""
-    own = optional_members(ledger).terms_after
-    return GasTerms(parent.base_fee, parent.gas_limit) if own is None else own(parent)
+    rule = optional_members(ledger).terms_after
+    return GasTerms(parent.base_fee, parent.gas_limit) if rule is None else rule(parent)
 
 
 def has_free_gas(ledger: object) -> bool:
@@ -21,7 +25,7 @@ def has_free_gas(ledger: object) -> bool:
 
 
 def free_gas_advice(ledger: object, price: int) -> str:
-    """Return the end of a refusal for lack of funds, if the offered `price` is not needed; else nothing."""
+    """Return a hint to append to an insufficient-funds error if gas is free but `price` is not 0; else ""."""
     if not (price and has_free_gas(ledger)):
         return ""
     return "; gas is free on this chain, so offer a price of 0 (Hardhat: gasPrice: 0; cast and forge: --legacy)"
@@ -34,7 +38,7 @@ def next_context(ledger: object, parent: Header) -> BlockContext:
 
 
 def expected_context(ledger: object, head: Header, now_s: int, beneficiary: bytes) -> BlockContext:
-    """Return the next block as `pending`, calls and estimates assume it.
+    """Return the next block's context as JSON-RPC assumes it for the tag `pending`, calls and gas estimates.
 
     Its time is later than the head's: it usually will be, and contracts do more work once time has passed.
     """
@@ -50,7 +54,7 @@ def fee_falls(ledger: object, parent: Header) -> bool:
 
 
 def lasting_fee(ledger: object, head: Header) -> int:
-    """Return the base fee in wei per gas after `FULL_BLOCKS` more full blocks."""
+    """Return a fee to suggest: the base fee in wei per gas after `FULL_BLOCKS` more full blocks."""
     fee, limit = terms_after(ledger, head)
     for _ in range(FULL_BLOCKS):
         fee, limit = terms_after(ledger, replace(head, base_fee=fee, gas_limit=limit, gas_used=limit))

@@ -1,4 +1,8 @@
-"""Initialisation of an empty store from genesis, and reopening of an existing one."""
+"""Initialisation of an empty store from genesis, and reopening of an existing one.
+
+`Chain.open` uses both. The store names four blocks: genesis, the head, the last final block, and the *base*, whose
+state and trie are on disk. In a new store all four are the first block.
+"""
 
 from collections.abc import Mapping, Sequence
 from itertools import chain, islice
@@ -14,8 +18,8 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Batch, Store, Table
 
-# Rows of a state written at once. Larger ones go before the batch that begins the chain: a crash between them leaves
-# rows that the next start deletes, which may be with another genesis.
+# Most state and trie rows in one batch. A larger state takes several, and only the last one records the genesis. After
+# a crash in between, the next start deletes the partial state, since it may be given another genesis.
 ROWS_AT_ONCE_MAX = 20_000
 
 
@@ -32,8 +36,8 @@ def begin(
     if known. Raises StoreRefused if the store has another chain, Misuse if `genesis` does not match `state`.
     """
     store = archive.store
-    kept = store.get(Table.META, records.GENESIS_KEY)
-    if kept is None:
+    stored_hash = store.get(Table.META, records.GENESIS_KEY)
+    if stored_hash is None:
         nodes = nodes_of_state(state) if nodes is None else nodes
         if genesis.transactions or root_of_nodes(nodes) != genesis.header.state_root:
             raise Misuse("the genesis block has transactions, or not the root of its state")
@@ -46,36 +50,37 @@ def begin(
     if not records.FORMAT <= version <= records.FORMAT_WITH_MOVES:
         newest = records.FORMAT_WITH_MOVES
         raise StoreRefused(f"the chain's records have format {version}, this program reads up to {newest}")
-    if kept != genesis.hash:
-        raise StoreRefused(f"the store has the chain of genesis {kept.hex()}, not {genesis.hash.hex()}")
-    kept_id = int.from_bytes(store.get(Table.META, records.CHAIN_ID_KEY) or b"", "big")
-    if kept_id != chain_id:
-        raise StoreRefused(f"the store has chain {kept_id}, not {chain_id}")
+    if stored_hash != genesis.hash:
+        raise StoreRefused(f"the store has the chain of genesis {stored_hash.hex()}, not {genesis.hash.hex()}")
+    stored_id = int.from_bytes(store.get(Table.META, records.CHAIN_ID_KEY) or b"", "big")
+    if stored_id != chain_id:
+        raise StoreRefused(f"the store has chain {stored_id}, not {chain_id}")
 
 
 def _clear(store: Store) -> None:
+    """Delete the state and trie rows that an interrupted initialisation has left."""
     for table in (Table.STATE, Table.TRIE):
         rows = store.scan(table)
-        while part := list(islice(rows, ROWS_AT_ONCE_MAX)):
+        while chunk := list(islice(rows, ROWS_AT_ONCE_MAX)):
             batch = Batch()
-            for key, _ in part:
+            for key, _ in chunk:
                 batch.delete(table, key)
             store.write(batch)
 
 
 def write_state(store: Store, state: Mapping[bytes, bytes], nodes: Sequence[tuple[bytes, bytes]]) -> Batch:
-    """Write all but the last rows, which are returned."""
+    """Write the state and its trie `nodes` (path, encoding) in batches. Return the last batch unwritten."""
     # In order, so that RocksDB has files that need no merging.
     rows = chain(
         ((Table.STATE, key, value) for key, value in sorted(state.items(), key=itemgetter(0)) if value),
         ((Table.TRIE, path, encoded) for path, encoded in nodes),
     )
     batch = Batch()
-    while part := list(islice(rows, ROWS_AT_ONCE_MAX)):
+    while chunk := list(islice(rows, ROWS_AT_ONCE_MAX)):
         if batch.operations:
             store.write(batch)
         batch = Batch()
-        batch.operations += part
+        batch.operations += chunk
     return batch
 
 
@@ -87,9 +92,10 @@ def put_genesis(batch: Batch, genesis: Block, chain_id: int) -> None:
     batch.put(Table.CANONICAL, number_key(genesis.number), genesis.hash)
     batch.put(Table.META, records.FORMAT_KEY, int_to_bytes(records.FORMAT))
     batch.put(Table.META, records.CHAIN_ID_KEY, int_to_bytes(chain_id))
-    if (own := keccak256(genesis.header.encoded)) != genesis.hash:  # the first block of a forked chain
-        batch.put(Table.META, records.BORROWED_KEY, own)
+    if (local_hash := keccak256(genesis.header.encoded)) != genesis.hash:  # it keeps the hash from the forked chain
+        batch.put(Table.META, records.BORROWED_KEY, local_hash)
     if genesis.number:
+        # Only later blocks will have undo records, so no earlier state can be rebuilt.
         batch.put(Table.META, records.UNDO_FROM_KEY, number_key(genesis.number + 1))
     for key in (records.GENESIS_KEY, records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
         batch.put(Table.META, key, genesis.hash)

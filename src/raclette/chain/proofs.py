@@ -1,4 +1,8 @@
-"""Merkle proofs of a block's transactions and receipts, and of the state that a query reads."""
+"""Merkle proofs of a block's transactions and receipts, and of the state that a query reads.
+
+To prove a query, a node runs it on a `RecordedState` and sends the trie nodes for the keys that it read. The client
+repeats the query on a `ProvenState`, which answers only from those nodes.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import NoReturn
@@ -12,7 +16,7 @@ from raclette.primitives.errors import RacletteError, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import encode_bytes, int_to_bytes
 
-# State keys of one proven query. A page of 1,000 entries or outputs reads up to three for each.
+# Most state keys that one proven query may read. A page of 1,000 results reads up to three keys for each.
 KEYS_MAX = 4_096
 # A leaf holds a whole transaction or receipt, and a receipt's logs may have megabytes.
 ITEM_BYTES_MAX = 16 << 20
@@ -20,7 +24,7 @@ ITEM_BYTES_MAX = 16 << 20
 
 def prove_item(items: Sequence[bytes], index: int) -> list[bytes]:
     """Return the trie nodes from `roots.ordered_root(items)` to one item."""
-    trie = trie_of_mapping({_key(place): item for place, item in enumerate(items)}, secure=False)
+    trie = trie_of_mapping({_key(position): item for position, item in enumerate(items)}, secure=False)
     return trie.prove(_key(index))
 
 
@@ -57,7 +61,7 @@ class RecordedState:
 
     def get(self, key: bytes) -> bytes | None:
         if key not in self.read:
-            _check_room(len(self.read))
+            _check_key_limit(len(self.read))
             self.read[key] = self._state.get(key)
         return self.read[key]
 
@@ -65,15 +69,16 @@ class RecordedState:
         raise _scan_refused()
 
 
-def _check_room(keys: int) -> None:
-    if keys >= KEYS_MAX:
+def _check_key_limit(keys_read: int) -> None:
+    if keys_read >= KEYS_MAX:
         raise Refused("too-many-keys", f"this query cannot be verified: it reads more than {KEYS_MAX:,} keys")
 
 
 class ProvenState:
-    """A `StateReader` of the values that untrusted trie nodes and contract codes prove under a state root.
+    """A `StateReader` of the values that `parts`, untrusted trie nodes and contract codes, prove under a state root.
 
-    Reads raise InvalidProof, or Refused as those of `RecordedState`. A ledger may catch that, so call `check` after it.
+    A read raises InvalidProof if the proof is insufficient, and Refused at a scan or beyond KEYS_MAX. The ledger's
+    query may catch these errors, so call `check` after the query.
     """
 
     def __init__(self, root: bytes, parts: Iterable[bytes]) -> None:
@@ -85,7 +90,7 @@ class ProvenState:
     def get(self, key: bytes) -> bytes | None:
         if key not in self._read:
             try:
-                _check_room(len(self._read))
+                _check_key_limit(len(self._read))
                 self._read[key] = self._proven(key)
             except (InvalidProof, Refused) as failure:
                 self.fail(failure)
@@ -105,7 +110,10 @@ class ProvenState:
             raise self._failure
 
     def _proven(self, key: bytes) -> bytes | None:
-        """Return the value as the flat state has it (`storage_keys`)."""
+        """Return the proven value in the form that ledgers read (`storage_keys`).
+
+        In that form, an account with storage has the placeholder `HAS_STORAGE` instead of its storage root.
+        """
         if is_code(key):
             if key[1:] not in self._parts:
                 raise InvalidProof("proof-incomplete", f"it lacks the code 0x{key[1:].hex()}")

@@ -1,8 +1,8 @@
-"""Deletion of old final blocks, in bounded atomic steps.
+"""Deletion of old final blocks, in bounded atomic steps. The current state is not affected.
 
-A pruned store has whole blocks from `Kept.block` on, and headers with their numbers from `Kept.header` on. Below those
-it has block 0 and the *anchors*: the blocks after which a term of validators began, each as header, number and
-certificate. The state is complete.
+A pruned store has whole blocks from number `Kept.block` on, and headers from `Kept.header` on. Below those it has block
+0 and the *anchors*: the blocks after which a new validator set took over. An anchor keeps its header, its row in the
+table of canonical numbers, and its certificate (the proof of finality).
 """
 
 from collections.abc import Container
@@ -17,33 +17,36 @@ from raclette.store.contract import Batch, Store, Table
 def prune_step(
     archive: Archive, kept: Kept, target: int, anchors: Container[int], windows: Retention = RETENTION
 ) -> Kept:
-    """Delete some blocks below `target` in one batch, and return what is kept then. Raises StoreDamaged."""
-    batch, first, transactions, size = Batch(), max(kept.block, 1), 0, 0
-    end = min(target, first + windows.step_blocks)
-    while first < end and transactions < windows.step_transactions and size < windows.step_bytes:
-        block = archive.block(archive.need_header(archive.need_hash(Table.CANONICAL, number_key(first))))
+    """Delete some blocks below number `target` in one batch, and return the new lower bounds. Raises StoreDamaged."""
+    batch, first_block, transactions, size = Batch(), max(kept.block, 1), 0, 0
+    end = min(target, first_block + windows.step_blocks)
+    while first_block < end and transactions < windows.step_transactions and size < windows.step_bytes:
+        block = archive.block(archive.need_header(archive.need_hash(Table.CANONICAL, number_key(first_block))))
         batch.delete_all(Table.INDEX, block.transaction_hashes)
         batch.delete(Table.BODIES, block.hash)
         batch.delete(Table.RECEIPTS, block.hash)
         transactions += len(block.transactions)
         size += sum(map(len, block.transactions))
-        first += 1
-    lowest = max(kept.header, min(first - windows.headers_below, kept.header + 2 * windows.step_blocks))
-    numbers = [number for number in range(max(kept.header, 1), lowest) if number not in anchors]
+        first_block += 1
+    # Headers are kept for `headers_below` more blocks than bodies, and one step deletes a bounded number of them.
+    first_header = max(kept.header, min(first_block - windows.headers_below, kept.header + 2 * windows.step_blocks))
+    numbers = [number for number in range(max(kept.header, 1), first_header) if number not in anchors]
     archive.forget_headers(batch, archive.canonical_many(numbers))
     batch.delete_all(Table.CANONICAL, map(number_key, numbers))
-    put_kept(batch, archive.store, Kept(first, lowest))
+    put_kept(batch, archive.store, Kept(first_block, first_header))
     archive.store.write(batch)
-    return Kept(first, lowest)
+    return Kept(first_block, first_header)
 
 
 def sweep_mentions(store: Store, start: bytes, first: int, count: int) -> bytes | None:
-    """Of `count` rows of the address index from key `start` on, delete those below block `first`; return the next key.
+    """Scan `count` rows of the address index from key `start` on, and delete those of blocks below number `first`.
 
-    Finding a block's rows would need its senders, whose recovery costs far more than a scan. Rows that say who has
-    held a token have no block; they grow with the state, and stay.
+    Returns the key at which to continue, or None at the end. Looking up a block's rows directly would need its senders,
+    whose recovery costs far more than a scan. The rows from kind `HAS_HAD` on record who has held a token; they belong
+    to no block, and stay.
     """
     rows = [row for row, _ in islice(store.scan(Table.INDEX, max(start, MARK), ROW[HAS_HAD]), count)]
+    # A row's key ends with its `Place`, which sorts by block number.
     batch, lowest = Batch(), Place(first, 0).encode()
     batch.delete_all(Table.INDEX, (row for row in rows if row[-PLACE_BYTES:] < lowest))
     if batch.operations:

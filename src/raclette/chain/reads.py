@@ -1,4 +1,10 @@
-"""Read-only queries of the chain: blocks, transactions, receipts, states and proofs."""
+"""Read-only queries of the chain: blocks, transactions, receipts, states and proofs.
+
+The *base* is the block whose state is on disk; it and its ancestors are *settled*. The in-memory *tree* holds the
+*line*, which is the head's branch above the base, and all side branches. Their states are *layers* of changes over the
+base. A locally *built* block enters the tree only once it is checked or used. The *archive* reads block records from
+the store. A *certificate* is the proof for a block that the *engine*, the consensus protocol, has stored.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
@@ -28,14 +34,16 @@ from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Store, Table
 
-# More than a governor's vote of 50,400 blocks; some 50 MB of empty ones.
+# Exceeds a governor contract's voting period of 50,400 blocks, which a test may mine and revert. That many empty blocks
+# take some 50 MB.
 DELETED_BLOCKS_MAX = 65_536
 
 
 class DeletedBlocks:
-    """The most recently deleted blocks by hash: an empty one as its header's RLP, any other with its receipts.
+    """The most recently deleted blocks by hash: an empty one as its header's RLP, any other as (block, receipts).
 
-    Filters and subscriptions walk a branch that `Chain.remove_idle` deleted to find the fork and report removed logs.
+    Only a development chain deletes blocks in this way (`Chain.remove_idle`). RPC filters and subscriptions walk the
+    deleted branch to find the fork and report removed logs.
     """
 
     def __init__(self) -> None:
@@ -43,21 +51,21 @@ class DeletedBlocks:
 
     def add(self, blocks: Iterable[tuple[bytes, bytes | tuple[Block, tuple[Receipt, ...]]]]) -> None:
         """Add blocks and evict the oldest beyond `DELETED_BLOCKS_MAX`."""
-        for block_hash, kept in blocks:
+        for block_hash, record in blocks:
             self._kept.pop(block_hash, None)
-            self._kept[block_hash] = kept
+            self._kept[block_hash] = record
         for block_hash in list(islice(self._kept, max(0, len(self._kept) - DELETED_BLOCKS_MAX))):
             del self._kept[block_hash]
 
     def block(self, block_hash: bytes) -> Block | None:
         """Return the block, or None if it is not kept."""
-        kept = self._kept.get(block_hash)
-        return Block(Header.decode(kept)) if isinstance(kept, bytes) else None if kept is None else kept[0]
+        record = self._kept.get(block_hash)
+        return Block(Header.decode(record)) if isinstance(record, bytes) else None if record is None else record[0]
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """Return the block's receipts, or None if it is not kept."""
-        kept = self._kept.get(block_hash)
-        return () if isinstance(kept, bytes) else None if kept is None else kept[1]
+        record = self._kept.get(block_hash)
+        return () if isinstance(record, bytes) else None if record is None else record[1]
 
 
 class ChainReads:
@@ -71,7 +79,9 @@ class ChainReads:
         self._deleted = DeletedBlocks()
         self._archive = Archive(store)
         self.genesis, self.head, self.finalized, base = reopen(self._archive)
+        # The numbers of the first unpruned block and header.
         self.kept = records.read_kept(store)
+        # Whether the store already has the format for receipts with moves (internal transfers).
         self._has_moves = store.get(Table.META, records.FORMAT_KEY) != int_to_bytes(records.FORMAT)
         self._base = Base(self._archive, base, executor, limits)
         self._tree = BlockTree()
@@ -80,7 +90,7 @@ class ChainReads:
         # Hashes of the head's branch above the base, lowest first.
         self._line = self._read_line()
         self._versions = Versions(self._archive, self._tree, self._base, executor, limits)
-        # Blocks built here, by what a seal does not change (`Header.prehash`).
+        # Locally built blocks by `Header.prehash`, which mining does not change.
         self._built: dict[bytes, Outcome] = {}
         self._recent = RecentBlocks(limits.bodies_kept)
         executor.hash_before = self.hash_before
@@ -148,24 +158,25 @@ class ChainReads:
 
     def encoded_headers(self, number: int, count: int) -> Iterator[tuple[EncodedHeader, bytes]]:
         """Yield up to `count` canonical headers from `number` up, undecoded, each with its certificate."""
-        below = range(max(0, number), min(number + count, self._base.number + 1))
-        above = map(self._canonical_hash, range(max(number, self._base.number + 1), number + count))
-        hashes = [*self._archive.canonical_many(below), *(one for one in above if one is not None)]
+        settled = range(max(0, number), min(number + count, self._base.number + 1))
+        line = map(self._canonical_hash, range(max(number, self._base.number + 1), number + count))
+        hashes = [*self._archive.canonical_many(settled), *(hash_ for hash_ in line if hash_ is not None)]
         store = self._archive.store
         headers, certificates = (store.get_many(table, hashes) for table in (Table.HEADERS, Table.CERTIFICATES))
         for block_hash, encoded, certificate in zip(hashes, headers, certificates, strict=True):
             # A header with another hash is from a forked chain or damaged; decoding tells which.
-            is_plain = encoded is not None and keccak256(encoded) == block_hash
-            header = encoded if is_plain and encoded else self._need_header(block_hash).encoded
+            hash_matches = encoded is not None and keccak256(encoded) == block_hash
+            header = encoded if hash_matches and encoded else self._need_header(block_hash).encoded
             yield EncodedHeader(block_hash, header), certificate or b""
 
     def headers_with(self, number: int, count: int, is_wanted: Callable[[bytes], bool]) -> list[Header]:
-        """Return those of `count` canonical headers from `number` up whose logs bloom `is_wanted`."""
+        """Return those of `count` canonical headers from `number` up whose logs bloom satisfies `is_wanted`."""
         end = number + count
-        below = range(max(0, number), min(end, self._base.number + 1))
+        settled = range(max(0, number), min(end, self._base.number + 1))
         store = self._archive.store
-        hashes = [found for found in store.get_many(Table.CANONICAL, list(map(number_key, below))) if found]
+        hashes = [found for found in store.get_many(Table.CANONICAL, list(map(number_key, settled))) if found]
         rows = zip(hashes, store.get_many(Table.HEADERS, hashes), strict=True)
+        # Test the bloom in the encoded header first, so that only likely matches are decoded.
         blooms = ((block_hash, None if row is None else bloom_in(row)) for block_hash, row in rows)
         found = [self.header(block_hash) for block_hash, bloom in blooms if bloom is None or is_wanted(bloom)]
         found += map(self.canonical, range(max(number, self._base.number + 1), end))
@@ -182,9 +193,9 @@ class ChainReads:
     def _canonical_hash(self, number: int) -> bytes | None:
         if number == self.head.number:
             return self.head.hash
-        above = number - self._base.header.number - 1
-        if above >= 0:
-            return self._line[above] if above < len(self._line) else None
+        index = number - self._base.header.number - 1
+        if index >= 0:
+            return self._line[index] if index < len(self._line) else None
         return self._archive.canonical(number) if number >= 0 else None
 
     def is_canonical(self, header: Header) -> bool:
@@ -193,14 +204,14 @@ class ChainReads:
 
     def is_ancestor(self, ancestor: bytes, descendant: bytes) -> bool:
         """Return whether `descendant` equals or builds on `ancestor`; False if either is unknown."""
-        above, cursor = self.header(ancestor), self.header(descendant)
-        if above is None or cursor is None:
+        target, cursor = self.header(ancestor), self.header(descendant)
+        if target is None or cursor is None:
             return False
-        while cursor.number > above.number:
+        while cursor.number > target.number:
             if self.is_canonical(cursor):
-                return self._canonical_hash(above.number) == above.hash
+                return self._canonical_hash(target.number) == target.hash
             cursor = self._need_header(cursor.parent_hash)
-        return cursor.hash == above.hash
+        return cursor.hash == target.hash
 
     def hash_before(self, block_hash: bytes, number: int) -> bytes:
         """Return the hash at height `number` on the branch of a known block, or zeros if there is none."""
@@ -213,13 +224,13 @@ class ChainReads:
 
     def headers_from(self, number: int, count: int) -> list[Header]:
         """Return up to `count` canonical headers from `number` up."""
-        found: list[Header] = []
+        headers: list[Header] = []
         for height in range(max(0, number), min(number + count, self.head.number + 1)):
             header = self.canonical(height)
             if header is None:
                 break
-            found.append(header)
-        return found
+            headers.append(header)
+        return headers
 
     def beside(self) -> Iterator[Block]:
         """Yield the side-branch blocks, parents first, so that an engine can rebuild its tree after a restart."""
@@ -229,8 +240,8 @@ class ChainReads:
 
     def headers_beside(self) -> list[Header]:
         """Return the side-branch headers, parents first."""
-        found = (node.header for node in self._tree if not self.is_canonical(node.header))
-        return sorted(found, key=lambda header: header.number)
+        headers = (node.header for node in self._tree if not self.is_canonical(node.header))
+        return sorted(headers, key=lambda header: header.number)
 
     def certificate(self, block_hash: bytes) -> bytes:
         """Return the block's certificate, or empty bytes."""
@@ -241,12 +252,12 @@ class ChainReads:
         node = self._tree.get(block_hash)
         if node is not None and node.executed is not None:
             return node.executed.receipts
-        kept = self._archive.receipts(block_hash)
-        if kept is None and node is not None:
+        stored = self._archive.receipts(block_hash)
+        if stored is None and node is not None:
             return self.executed(block_hash).receipts
-        if kept is None and (built := self._built_as(block_hash)) is not None:
+        if stored is None and (built := self._built_as(block_hash)) is not None:
             return built.executed.receipts
-        return self._deleted.receipts(block_hash) if kept is None else kept
+        return self._deleted.receipts(block_hash) if stored is None else stored
 
     def in_memory(self, block_hash: bytes) -> Executed | None:
         """Return a recent block's receipts and decoded transactions; None if they would have to be read."""
@@ -274,13 +285,13 @@ class ChainReads:
 
     def locate(self, transaction_hash: bytes) -> tuple[Header, int] | None:
         """Return the header and position of a canonical transaction, or None. Raises StoreDamaged."""
-        place = self._archive.place(transaction_hash)
-        if place is None:
+        location = self._archive.place(transaction_hash)
+        if location is None:
             return None
-        header = self.header(place[0])
+        header = self.header(location[0])
         if header is None:
-            raise damaged(Table.INDEX, transaction_hash, f"block {place[0].hex()} is missing")
-        return header, place[1]
+            raise damaged(Table.INDEX, transaction_hash, f"block {location[0].hex()} is missing")
+        return header, location[1]
 
     def state(self, block_hash: bytes) -> StateReader:
         """Return the state after a block, valid until the chain changes. Raises Misuse if unknown or pruned."""
@@ -327,11 +338,11 @@ class ChainReads:
         layer = None if header is None else self._old(header) or self._layer(header)
         if header is None or layer is None:
             return None
-        before: dict[int, bytes] = {}
+        ancestor_hashes: dict[int, bytes] = {}
         while not self.is_canonical(header):
             header = self._need_header(header.parent_hash)
-            before[header.number] = header.hash
-        return FrozenState(self._archive.store.snapshot(), layer, before)
+            ancestor_hashes[header.number] = header.hash
+        return FrozenState(self._archive.store.snapshot(), layer, ancestor_hashes)
 
     def _kept(self, block_hash: bytes) -> Header | None:
         """Return the header if the block's state is available."""
@@ -348,6 +359,7 @@ class ChainReads:
         return max(self._base.oldest_state, self.first)
 
     def _old(self, header: Header) -> OldState | None:
+        """Return the state from the per-key history if the block is more than `undo_depth` below the base."""
         return self._base.old(header) if self._is_settled(header) else None
 
     def _layer(self, header: Header) -> StateLayer | None:
@@ -405,6 +417,7 @@ class ChainReads:
 def _overlaid(
     flat: Iterator[tuple[bytes, bytes]], changes: Mapping[bytes, bytes | None]
 ) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the entries of the base state `flat` with `changes` applied; None deletes a key."""
     for key, value in flat:
         if key not in changes:
             yield key, value

@@ -65,8 +65,8 @@ def _bits(entry: bytes) -> int:
     """Return the three bloom bits of an entry (Yellow Paper, 4.3.1: M3:2048)."""
     hashed = keccak256(entry)
     bits = 0
-    for place in (0, 2, 4):
-        bits |= 1 << (int.from_bytes(hashed[place : place + 2]) & 8 * BLOOM_BYTES - 1)
+    for offset in (0, 2, 4):
+        bits |= 1 << (int.from_bytes(hashed[offset : offset + 2]) & 8 * BLOOM_BYTES - 1)
     return bits
 
 
@@ -86,9 +86,9 @@ def may_have(bloom: bytes, entry: bytes) -> bool:
     return int.from_bytes(bloom) & bits == bits
 
 
-# The filter and the list of a receipt without logs, as RLP has them.
+# The RLP of the bloom filter and the log list of a receipt without logs.
 _NO_LOGS = rlp.encode_bytes(ZERO_BLOOM) + b"\xc0"
-# Receipts of plain transfers are the same in every block.
+# Size of the cache of encoded receipts without logs: those of plain transfers are the same in every block.
 ENCODED_REMEMBERED = 4_096
 
 

@@ -1,11 +1,14 @@
-"""Bounded cache of the last blocks that left the tree for the base: clients mostly ask for the newest blocks."""
+"""Bounded cache of the decoded transactions and receipts of recent blocks, which clients ask for most.
+
+`Chain` adds a block when it writes the block's state to disk and drops it from the in-memory block tree.
+"""
 
 from raclette.chain.ledger import Executed
 from raclette.primitives.units import MEBIBYTE
 
 # Memory of all cached blocks: about 34,000 transfers.
 BYTES_MAX = 32 * MEBIBYTE
-# Approximate bytes of memory, beside their data, of a decoded transaction with its receipt, and of a log or move.
+# Approximate memory overhead of a decoded transaction with its receipt, and of a log or move (an internal transfer).
 TRANSACTION_BYTES = 768
 EVENT_BYTES = 384
 
@@ -15,25 +18,25 @@ class RecentBlocks:
 
     def __init__(self, count_max: int, bytes_max: int = BYTES_MAX) -> None:
         self._count_max, self._bytes_max = count_max, bytes_max
-        # With their sizes, oldest first.
+        # (block, estimated bytes) by block hash, oldest first.
         self._kept: dict[bytes, tuple[Executed, int]] = {}
         self._bytes = 0
 
     def get(self, block_hash: bytes) -> Executed | None:
         """Return a cached block, or None."""
-        found = self._kept.get(block_hash)
-        return None if found is None else found[0]
+        entry = self._kept.get(block_hash)
+        return None if entry is None else entry[0]
 
     def add(self, executed: Executed) -> None:
         """Cache a block, and evict the oldest ones beyond the limits."""
-        kept = self._kept
-        if executed.header.hash in kept:  # it settles again after a reorganisation
+        cache = self._kept
+        if executed.header.hash in cache:  # a block can be added again after a reorganisation
             return
         size = _size_of(executed)
-        kept[executed.header.hash] = executed, size
+        cache[executed.header.hash] = executed, size
         self._bytes += size
-        while len(kept) > self._count_max or self._bytes > self._bytes_max:
-            self._bytes -= kept.pop(next(iter(kept)))[1]
+        while len(cache) > self._count_max or self._bytes > self._bytes_max:
+            self._bytes -= cache.pop(next(iter(cache)))[1]
 
 
 def _size_of(executed: Executed) -> int:

@@ -1,4 +1,8 @@
-"""The new money of a block: the reward of its beneficiary, and payments to other accounts."""
+"""The new money of a block: the reward of its beneficiary, and payments to other accounts.
+
+The *beneficiary* is the account that the header names, such as the miner's. Some mining rules also pay others, such as
+the miners of stale blocks that the block references.
+"""
 
 from dataclasses import replace
 from typing import NamedTuple, TypeAlias
@@ -13,6 +17,7 @@ from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 class Split(NamedTuple):
     """The reward of a block that pays `own` to its beneficiary, and amounts to different `others` in sorted order."""
 
+    # `others` holds (address, amount) pairs.
     own: int
     others: tuple[tuple[bytes, int], ...]
 
@@ -39,10 +44,11 @@ def total_of(reward: Reward) -> int:
 
 
 def pay_others(ledger: Ledger, context: BlockContext, reward: Reward, state: StateWriter) -> None:
-    """After a block's execution, pay each other account as the beneficiary of a further part without transactions.
+    """Pay the accounts other than the beneficiary, after the block's execution.
 
-    Every ledger can do that. An account that the ledger refuses as a beneficiary gets nothing; otherwise a stale block
-    with such a miner would make every block that references it invalid.
+    Each is paid by executing an empty list of transactions with that account as beneficiary, which every ledger
+    supports. An account that the ledger refuses as a beneficiary gets nothing; otherwise a stale block with such a
+    miner would make every block that references it invalid.
     """
     for account, amount in other_parts(reward):
         mark = state.checkpoint()

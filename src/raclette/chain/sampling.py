@@ -18,30 +18,33 @@ def best_of_sample(
     keep: int,
     random: Random,
 ) -> list[Transaction]:
-    """Draw `sample` of `waiting` without replacement; return the `keep` highest fees in executable order.
+    """Draw `sample` of the mempool's `waiting` transactions; return the `keep` best by fee, in executable order.
 
-    `lane` returns a sender's executable transactions in nonce order. Each draw takes the sender's next one, so the
-    drawn nonces have no gap. A sender's highest nonces are dropped first.
+    `lane` returns the executable transactions of a transaction's sender, in nonce order. `skip` holds hashes to leave
+    out. A draw, without replacement, only selects a sender and takes its next transaction, so the drawn nonces have no
+    gap. A sender's highest nonces are dropped first.
     """
     pool = list(waiting)
+    # Each sender's undrawn transactions, lowest nonce last. A transaction without a nonce counts as its own sender.
     lanes: dict[bytes, list[Transaction]] = {}
+    # (-fee, number of the draw, transaction).
     drawn: list[tuple[int, int, Transaction]] = []
     while pool and len(drawn) < sample:
-        place = random.below(len(pool))
-        pool[place], pool[-1] = pool[-1], pool[place]
+        index = random.below(len(pool))
+        pool[index], pool[-1] = pool[-1], pool[index]
         picked = pool.pop()
         key = picked.hash if picked.nonce is None else picked.sender
         if key not in lanes:
             lanes[key] = [item for item in lane(picked) if item.hash not in skip]
             lanes[key].reverse()
         if lanes[key]:
-            following = lanes[key].pop()
-            drawn.append((-following.fee, len(drawn), following))
+            next_in_lane = lanes[key].pop()
+            drawn.append((-next_in_lane.fee, len(drawn), next_in_lane))
     return _in_nonce_order(drawn, keep)
 
 
 def _in_nonce_order(drawn: list[tuple[int, int, Transaction]], keep: int) -> list[Transaction]:
-    """Return the `keep` best, giving each of a sender's positions to its lowest remaining nonce."""
+    """Take the `keep` best draws, and fill each sender's positions among them with its lowest nonces, in order."""
     queues: dict[bytes, list[Transaction]] = {}
     for _, _, item in drawn:
         queues.setdefault(item.hash if item.nonce is None else item.sender, []).append(item)

@@ -1,10 +1,14 @@
 """State of a block as an overlay on the last persisted state.
 
-The store holds one flat state, that of the *base* block. Every other state is a layer of the values that differ from
-the base, newest block first. When the base moves, putting the overwritten values underneath (`put_under`) keeps a layer
-valid on any branch.
+The store holds one *flat* state, a plain key-value table: that of the *base* block. Every other state is a *layer* of
+the values that differ from the base. When the base moves, putting the overwritten values underneath the layer's own
+(`put_under`) keeps a layer valid on any branch.
 
-A read checks one dictionary per segment. Segments merge like a binary counter, so 100 blocks cost seven look-ups.
+A layer consists of *segments*, each a dictionary with the changes of consecutive blocks. A read checks them newest
+first. Segments merge like a binary counter, so 100 blocks cost at most seven look-ups.
+
+The `candidates` methods search records by content (`state_index`). A *term* is an integer that an `Indexer` derives
+from a record, like a word in an inverted index.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -16,6 +20,7 @@ from raclette.chain.ledger import StateReader
 from raclette.chain.state_index import Indexer, Indexes, candidates_in
 from raclette.store.contract import Reader, Table
 
+# State values by key. None means that the key is deleted or absent.
 Changes: TypeAlias = dict[bytes, bytes | None]
 
 # Entries of the flat state kept in memory, about 250 bytes each; then the cache starts over.
@@ -61,13 +66,13 @@ class FlatState:
     def get_many(self, keys: Collection[bytes]) -> Changes:
         """Return the values of distinct keys, with one store read for all cache misses."""
         cache = self._cache
-        found = {key: cache[key] for key in keys if key in cache}
-        if len(found) < len(keys):
-            wanted = [key for key in keys if key not in found]
-            read = dict(zip(wanted, self._reader.get_many(Table.STATE, wanted), strict=True))
+        values = {key: cache[key] for key in keys if key in cache}
+        if len(values) < len(keys):
+            misses = [key for key in keys if key not in values]
+            read = dict(zip(misses, self._reader.get_many(Table.STATE, misses), strict=True))
             self._remember(read.items())
-            found |= read
-        return found
+            values |= read
+        return values
 
     def replaced(self, changes: Changes) -> None:
         """Update the cache and the indexes with changes that were written to the store."""
@@ -86,17 +91,18 @@ def end_of(prefix: bytes) -> bytes:
 
 
 def keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[bytes]:
-    """Return the sorted keys with this prefix after `changes`; `below` are those before."""
-    found = dict.fromkeys(below, True)
-    found |= {key: value is not None for key, value in changes.items() if key.startswith(prefix)}
-    return sorted(key for key, is_there in found.items() if is_there)
+    """Return the sorted keys with this prefix after `changes`; `below` are the keys before them."""
+    exists = dict.fromkeys(below, True)
+    exists |= {key: value is not None for key, value in changes.items() if key.startswith(prefix)}
+    return sorted(key for key, is_there in exists.items() if is_there)
 
 
 # (number of the newest block in it, how many blocks it holds, values, their indexes).
 _Segment: TypeAlias = tuple[int, int, Changes, Indexes]
 
 
-# Old and merged underlying values by the id of the old ones, so that the layers of a branch share one dictionary.
+# A memo for one move of the base, so that layers that shared their underlying values still share them afterwards:
+# id(old values) -> (old values, merged values). Holding the old dictionary keeps its id from being reused.
 Merged: TypeAlias = dict[int, tuple[Changes, Changes]]
 
 
@@ -114,6 +120,7 @@ class StateLayer:
         self._maps = self._list_maps()
 
     def _list_maps(self) -> tuple[Changes, ...]:
+        """Return the dictionaries that a read checks before the base, in that order."""
         maps = tuple(values for _, _, values, _ in self._segments)
         return (*maps, self._under) if self._under else maps
 
@@ -139,6 +146,7 @@ class StateLayer:
     def child(self, number: int, changes: Changes) -> "StateLayer":
         """Return the layer of the child block `number`, which made `changes`."""
         segments: list[_Segment] = [(number, 1, changes, Indexes()), *self._segments]
+        # Merge the two newest segments while the newer one holds at least as many blocks.
         while len(segments) > 1 and segments[0][1] >= segments[1][1]:
             newer, older = segments[0], segments[1]
             segments[:2] = [(newer[0], newer[1] + older[1], {**older[2], **newer[2]}, Indexes())]
@@ -168,7 +176,7 @@ class StateLayer:
         if self._under:
             self.put_under(before, merged)
             return
-        self._segments = tuple(part for part in self._segments if part[0] > base_number)
+        self._segments = tuple(segment for segment in self._segments if segment[0] > base_number)
         self._maps = self._list_maps()
 
     def over(self, frozen: Reader) -> "StateLayer":
@@ -194,7 +202,7 @@ class StateJournal:
         self._written: Changes = {}
         # (key, what `_written` held before), oldest first.
         self._journal: list[tuple[bytes, bytes | _Missing | None]] = []
-        # The indexes know the writes before the checkpoint `_indexed`.
+        # The indexes cover the writes up to the checkpoint `_indexed`.
         self._indexes, self._indexed = Indexes(), 0
 
     def get(self, key: bytes) -> bytes | None:

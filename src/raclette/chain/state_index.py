@@ -1,7 +1,11 @@
-"""Search of a state's records by content, with indexes that are only in memory and affect no state root.
+"""Search of a state's records by content, with inverted indexes that are only in memory and affect no state root.
 
-Each part of a state (the base, a segment, a journal) indexes its own records at its first search. So an index needs no
-knowledge of branches, and is freed with its part. Indexes only name candidates: the caller reads each from the state.
+A *record* is a state value, and a *term* an integer that is derived from it and can be searched for.
+
+A state is a stack of *parts* (`state`): the base on disk, segments with the changes of newer blocks, and the journal of
+the block being executed. Each part indexes its own records at its first search. So an index needs no knowledge of
+branches, and is freed with its part. Indexes only name candidates: the caller must read each from the state to confirm
+it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -21,7 +25,10 @@ class Indexer(NamedTuple):
 
 
 class _Postings:
-    """The keys by term. Most terms have one key, and a list for each would load the cycle collector."""
+    """The `first` and the `further` keys of each term.
+
+    Most terms have one key, and a list for each term would slow down the garbage collector.
+    """
 
     def __init__(self) -> None:
         self.first: dict[int, bytes] = {}
@@ -57,6 +64,7 @@ class Indexes:
 
     def add(self, changes: dict[bytes, bytes | None]) -> None:
         """Extend the indexes with records that were written to the part. An interruption discards the indexes."""
+        # Detach the indexes meanwhile, so that an exception leaves none half updated. A search then rebuilds them.
         built, self._built = self._built, {}
         for indexer, postings in built.items():
             postings.add(indexer, changes.items())

@@ -13,7 +13,8 @@ _Value = TypeVar("_Value")
 def decodes_record(read: Callable[_Arguments, _Value]) -> Callable[_Arguments, _Value]:
     """Decorate a reader of state records: a malformed one raises StoreDamaged, so that no peer is blamed for it.
 
-    The reader must parse nothing else, and no key that a client can name may hold a record of another kind.
+    Bad input must never look like a damaged store. So the reader must parse nothing but state records, and no key that
+    a client can make it read may hold a record of another kind.
     """
 
     @wraps(read)

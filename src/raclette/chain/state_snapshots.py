@@ -2,6 +2,9 @@
 
 Rebuilding a state below the base takes a millisecond per block that changed a thousand accounts, a proof takes longer,
 and a contract call can take seconds.
+
+The *base* is the block whose state is on disk. `FrozenState` binds a state that the chain already has at hand to a
+store snapshot. `PastState` is for an ancestor of the base, and leaves the rebuilding to the worker.
 """
 
 from collections.abc import Mapping, Sequence
@@ -55,6 +58,7 @@ class PastState:
 
     def state(self) -> StateReader | None:
         """Return the state, or None if it is pruned. The first call is slow."""
+        # Very old states come from the per-key history; newer ones are rebuilt by undoing blocks from the base.
         return self._base.old(self._header) or self._versions.layer(self._header)
 
     def block_hash(self, number: int) -> bytes:

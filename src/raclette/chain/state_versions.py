@@ -1,4 +1,10 @@
-"""Lookup of a block's state: from memory, else by re-execution or from undo records."""
+"""Lookup of a block's state: from memory, else by re-execution or from undo records.
+
+The *base* is the block whose state is on disk; it and its ancestors are *settled*. The *tree* holds all other blocks:
+the *line* (the head's branch above the base) and side branches. A state has two forms: a *layer* of changes over the
+base, for reading values, and a *trie*, for roots and proofs, which loads unchanged nodes from disk on demand. An *undo
+record* holds the values that a settled block overwrote.
+"""
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Set
@@ -28,6 +34,7 @@ class Versions:
         self._base = base
         self._executor = executor
         self._limits = limits
+        # States of the base's ancestors by block hash, oldest entry first. The trie is None until it is needed.
         self._past: OrderedDict[bytes, tuple[StateLayer, StateTrie | None]] = OrderedDict()
 
     def layer(self, header: Header) -> StateLayer | None:
@@ -45,6 +52,7 @@ class Versions:
         if node is None:
             return self._settled_trie(header)
         if node.trie is None:
+            # Getting the layer may re-execute the block, which also sets its trie.
             layer = self.layer(header)
             if node.trie is None and layer is not None and not self._follow(node):
                 node.trie = self.over_base(header, layer)
@@ -56,33 +64,33 @@ class Versions:
         A trie built from the base in one step leaves unloaded the nodes that one block changes and a later one
         restores; those are overwritten on disk when the base reaches the first block.
         """
-        waiting: list[TreeNode] = []
+        path: list[TreeNode] = []
         cursor: TreeNode | None = node
         while cursor is not None and cursor.trie is None and cursor.changes is not None:
-            waiting.append(cursor)
+            path.append(cursor)
             cursor = self._tree.get(cursor.header.parent_hash)
-        trie = self.trie(self._archive.need_header(waiting[-1].header.parent_hash)) if waiting else None
+        trie = self.trie(self._archive.need_header(path[-1].header.parent_hash)) if path else None
         if trie is None:
             return False
-        for each in reversed(waiting):
-            trie = each.trie = self._checked(each.header, self._executor.update(trie, each.changes or {}))
+        for step in reversed(path):
+            trie = step.trie = self._checked(step.header, self._executor.update(trie, step.changes or {}))
         return True
 
     def proof_trie(self, header: Header) -> StateTrie | None:
         """Return the trie like `trie`, or None if that would read too much history."""
         if header.hash in self._tree or self._base.old(header) is None:
             return self.trie(header)
-        found = self._past.get(header.hash)
-        if found is None:
+        cached = self._past.get(header.hash)
+        if cached is None:
             layer = self._base.old_layer(header)
             if layer is None:
                 return None
-            found = layer, self.over_base(header, layer)
-            self._remember(header, found)
-        return found[1] or self.trie(header)
+            cached = layer, self.over_base(header, layer)
+            self._remember(header, cached)
+        return cached[1] or self.trie(header)
 
     def need_changes(self, node: TreeNode) -> None:
-        """Execute `node` again if it is not remembered what it changed."""
+        """Make sure that `node.changes` is set, by executing the block again if necessary."""
         if node.changes is None:
             node.layer = None
             self._replay(node)
@@ -110,14 +118,17 @@ class Versions:
                 yield str(problem)
 
     def hold(self, node: TreeNode, outcome: Outcome, parent: StateLayer) -> None:
-        """Remember what executing `node` gave."""
+        """Store the `outcome` of a block's execution in its `node`; `parent` is the state before the block."""
         node.executed = outcome.executed
         node.changes = outcome.changes
         node.trie = outcome.trie
         node.layer = parent.child(node.header.number, outcome.changes)
 
     def moved(self, before: Changes, settled: Set[bytes]) -> None:
-        """Update all states after the base has overwritten the values `before`; `settled` are its descendants."""
+        """Update all states after a move of the base, which overwrote the values `before`.
+
+        `settled` holds the hashes of the new base's descendants if it advanced along the tree, and is otherwise empty.
+        """
         self._past.clear()
         merged: Merged = {}
         for node in self._tree:
@@ -126,17 +137,17 @@ class Versions:
             if node.header.hash in settled:
                 node.layer = self._settled_over(node, node.layer, before, merged)
                 if node.trie is not None:
-                    node.trie.settled(self._base.trie)
+                    node.trie.settled(self._base.trie)  # drops the storage tries that it shares with the base
             else:
                 node.layer.put_under(before, merged)
-                # Its unloaded parts were the old base's; it can be made again from the new one.
+                # The trie's unloaded nodes were those of the old base. It is rebuilt from the new base on demand.
                 node.trie = None
-        self._base.trie.leave_accounts()
+        self._base.trie.leave_accounts()  # drops the base's loaded storage tries
 
     def _settled_over(self, node: TreeNode, layer: StateLayer, before: Changes, merged: Merged) -> StateLayer:
         """Return the layer of a block whose ancestor is the new base."""
-        below = self._tree.get(node.header.parent_hash)
-        parent = self._base.layer() if below is None else below.layer
+        parent_node = self._tree.get(node.header.parent_hash)
+        parent = self._base.layer() if parent_node is None else parent_node.layer
         if layer.underneath and parent is not None and node.changes is not None:
             # The base came from another branch. Rebuild the layer, or all descendants would keep that branch's values.
             return parent.child(node.header.number, node.changes)
@@ -145,27 +156,28 @@ class Versions:
 
     def drop_side_layers(self, line: set[bytes]) -> None:
         """Drop the states of older side blocks beyond `side_layers_max` or `side_keys_max`."""
-        held = [node for node in self._tree if node.layer is not None and node.header.hash not in line]
-        room = self._limits.side_keys_max
-        for count, node in enumerate(reversed(held)):
-            room -= 0 if node.layer is None else node.layer.underneath
-            if count >= self._limits.side_layers_max or (count and room < 0):
+        side_nodes = [node for node in self._tree if node.layer is not None and node.header.hash not in line]
+        spare_keys = self._limits.side_keys_max
+        for newer_count, node in enumerate(reversed(side_nodes)):
+            spare_keys -= 0 if node.layer is None else node.layer.underneath
+            # The newest side block is exempt from the limit on keys.
+            if newer_count >= self._limits.side_layers_max or (newer_count and spare_keys < 0):
                 node.layer = node.trie = node.changes = node.executed = node.block = None
 
     def _settled_layer(self, header: Header) -> StateLayer | None:
         if header.hash == self._base.header.hash:
             return self._base.layer()
-        found = self._past.get(header.hash)
-        if found is None:
+        cached = self._past.get(header.hash)
+        if cached is None:
             past = self._base.past(header)
             if past is None:
                 return None
-            found = past.layer, None
-            self._remember(header, found)
-        return found[0]
+            cached = past.layer, None
+            self._remember(header, cached)
+        return cached[0]
 
-    def _remember(self, header: Header, found: tuple[StateLayer, StateTrie | None]) -> None:
-        self._past[header.hash] = found
+    def _remember(self, header: Header, state: tuple[StateLayer, StateTrie | None]) -> None:
+        self._past[header.hash] = state
         if len(self._past) > PAST_KEPT_MAX:
             self._past.popitem(last=False)
 
@@ -192,21 +204,21 @@ class Versions:
 
     def _replay(self, node: TreeNode) -> None:
         """Execute checked blocks again, from the nearest one whose state is at hand up to `node`."""
-        waiting: list[TreeNode] = []
+        path: list[TreeNode] = []
         cursor: TreeNode | None = node
         while cursor is not None and cursor.layer is None:
-            waiting.append(cursor)
+            path.append(cursor)
             parent = self._archive.need_header(cursor.header.parent_hash)
             cursor = self._tree.get(parent.hash)
-        while waiting:
-            todo = waiting.pop()
-            parent = self._archive.need_header(todo.header.parent_hash)
+        while path:
+            step = path.pop()
+            parent = self._archive.need_header(step.header.parent_hash)
             layer, trie = self.layer(parent), self.trie(parent)
             if layer is None or trie is None:
                 raise damaged(Table.UNDO, parent.hash, "the state that a block of the tree builds on is gone")
-            block = todo.block or self._archive.block(todo.header)
+            block = step.block or self._archive.block(step.header)
             try:
-                outcome = self._executor.execute(block, todo.reward, layer, trie)
+                outcome = self._executor.execute(block, step.reward, layer, trie)
             except InvalidBlock as error:
                 raise damaged(Table.BODIES, block.hash, f"no longer executes: {error}") from error
-            self.hold(todo, outcome, layer)
+            self.hold(step, outcome, layer)

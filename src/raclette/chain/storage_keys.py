@@ -1,9 +1,9 @@
-"""Keys for contract storage and code in the flat state.
+"""Keys for contract storage and code in the flat state, the plain key-value table that ledgers read and write.
 
-    0xea | address (20) | slot (32)  -> RLP of the word
+    0xea | address (20) | slot (32)  -> RLP of the slot's value
     0xeb | code hash (32)            -> code
 
-Slots and code are ordinary flat keys, so layers and undo records cover them; any ledger may use them. Slots go into one
+Slots and code are ordinary flat keys, so they are versioned and reverted like others, in any ledger. Slots go into one
 trie per account, not into the state trie, so that standard tools can verify eth_getProof. Code is in no trie; the
 account record holds its hash.
 
@@ -18,13 +18,14 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 from raclette.primitives.rlp import as_bytes, decode_list
 
-# Far from the small numbers with which other ledgers' keys begin: a ballot's key in `poll` is as long as a slot's.
+# Key prefixes, far from the small numbers with which other keys begin. Length alone would not tell keys apart: a
+# ballot's key in the ledger `poll` is as long as a slot's.
 _SLOT, _CODE = 0xEA, 0xEB
 SLOT_KEY_BYTES = 1 + ADDRESS_BYTES + HASH_BYTES
 CODE_KEY_BYTES = 1 + HASH_BYTES
 # A placeholder that no real root can equal.
 HAS_STORAGE = keccak256(b"only the trie knows this root")
-# A record ends with the root and the code hash, each a string of 32 bytes.
+# The storage root's position in an account record, which ends with the root, a one-byte RLP prefix and the code hash.
 _ROOT = slice(-2 * HASH_BYTES - 1, -HASH_BYTES - 1)
 
 
@@ -68,7 +69,7 @@ def lacks_root(record: bytes) -> bool:
 
 
 def with_root(record: bytes, root: bytes) -> bytes:
-    """Return the record with its real storage root, as the trie stores it."""
+    """Return the account record with `root`, a real root or `HAS_STORAGE`, as its storage root."""
     return record[: _ROOT.start] + root + record[_ROOT.stop :]
 
 

@@ -10,6 +10,9 @@ the list, and the chain id matches. Only the signer can therefore change a trans
 
 Source: Ethereum Yellow Paper, section 4.2 and appendix F; EIP-2, EIP-155, EIP-2028, EIP-2681, EIP-2718, EIP-2930,
 EIP-1559, EIP-4844, EIP-7702. Error messages are geth's, since wallets display them.
+
+Plain EIP-1559 transfers have a faster path through `transfer_kernel`, a decoder compiled to machine code (the
+*kernel*), if the process has installed it.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -50,7 +53,7 @@ GAS_PER_TRANSACTION = 21_000
 GAS_PER_CREATION = 32_000
 GAS_PER_ZERO_BYTE = 4
 GAS_PER_NONZERO_BYTE = 16  # EIP-2028
-GAS_FLOOR_PER_TOKEN = 10  # EIP-7623: a zero byte is one, another one four
+GAS_FLOOR_PER_TOKEN = 10  # EIP-7623: a zero byte is one token, any other byte four
 GAS_PER_ACCESS_ADDRESS = 2_400  # EIP-2930
 GAS_PER_ACCESS_SLOT = 1_900
 
@@ -101,7 +104,7 @@ class Authored(NamedTuple):
     detail: EthereumTransaction
 
 
-# Of each type: number of fields, and which of them are lists.
+# By transaction type: the number of fields, and the reader of each field that is a list, by its index.
 _SHAPES: dict[int, tuple[int, dict[int, Callable[[bytes, int, int], Any]]]] = {
     LEGACY: (9, {}),
     ACCESS_LIST: (11, {7: read_access_list}),
@@ -118,11 +121,12 @@ _PARITY_BYTES = (b"\x00", b"\x01")
 
 # For the path of every transfer: `_new` creates a named tuple from all its fields in a third of the constructor's time.
 _new, _number = tuple.__new__, int.from_bytes
-# Result format of `transfer_kernel`.
+# Result format of `transfer_kernel`. Bytes 0 to 31 are the signed digest, and 32 to 96 the signature.
 _TRANSFER = Struct(">32s32s32sB32sQQQ32s32s32s20sHH")
 
 
 def _read_no_transfer(raw: bytes) -> bytes:
+    """Decline every transaction, as the kernel does by an empty result. Used until the kernel is installed."""
     return b""
 
 
@@ -179,6 +183,7 @@ def decode_authored(
     `allow_high_s` accepts malleable signatures, as before EIP-2.
     """
     s_max = _S_MAX_BYTES if allow_high_s else _LOW_S_MAX_BYTES
+    # Take the result of `recover_ahead` if there is one; otherwise try the kernel, which recovers no sender.
     transfer, sender = (_ahead.pop(raw, None) if _ahead else None) or (_read_transfer(raw), None)
     if transfer and DYNAMIC_FEE in types:
         return _interpret_transfer(raw, transfer, sender, chain_id, s_max)
@@ -186,6 +191,7 @@ def decode_authored(
     if size > TRANSACTION_BYTES_MAX:
         raise Refused("oversized", f"oversized data: transaction size {size}, limit {TRANSACTION_BYTES_MAX}")
     first = raw[0] if size else 0
+    # EIP-2718: a legacy transaction begins as an RLP list, any other with its type. The type byte 0 is invalid.
     kind = LEGACY if first >= 0xC0 else first
     if (kind == LEGACY and first == 0) or kind not in types:
         raise Refused("type-not-supported", "transaction type not supported")
@@ -202,12 +208,13 @@ def decode_authored(
 
 def _interpret_transfer(raw: bytes, transfer: bytes, sender: bytes | None, chain_id: int, s_max: bytes) -> Authored:
     """Validate the output of `transfer_kernel` as `_interpret` does, and recover the sender if it is None."""
-    digest, r, s, parity, name, chain, nonce, gas, tip, fee, value, to, data, end = _TRANSFER.unpack(transfer)
+    # `name` is the transaction hash, and raw[start:end] its data.
+    digest, r, s, parity, name, chain, nonce, gas, tip, fee, value, to, start, end = _TRANSFER.unpack(transfer)
     _require_chain(chain, chain_id)
     _check_signature(r, s, parity, s_max)
     _check_nonce(nonce)
     fields = (
-        DYNAMIC_FEE, chain_id, nonce, _number(tip), _number(fee), gas, to, _number(value), raw[data:end], (),
+        DYNAMIC_FEE, chain_id, nonce, _number(tip), _number(fee), gas, to, _number(value), raw[start:end], (),
         parity, _number(r), _number(s), (), (), 0,
     )  # fmt: skip
     return _new(Authored, (name, sender or recover_compact(digest, transfer[32:97]), _new(EthereumTransaction, fields)))
@@ -230,7 +237,7 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
     unsigned_end = position
     while position < end:
         index = len(fields)
-        if index == count - 3:
+        if index == count - 3:  # the last three fields are v, r and s
             unsigned_end = position
         prefix = raw[position]
         # Fast path for canonically encoded short strings.
@@ -259,18 +266,18 @@ def _interpret(
     """Return the transaction, its 65-byte signature and the EIP-155 suffix of the signed fields."""
     signed_for: int | None = chain_id
     suffix, access_list = b"", ()
-    others = _take_others(fields, kind) if kind > DYNAMIC_FEE else None
+    extra_fields = _take_extra_fields(fields, kind) if kind > DYNAMIC_FEE else None
     if kind == LEGACY:
         nonce, tip, gas, to, value, data, v, r, s = fields
         signed_for, parity = _read_v(_integer(v, 8), chain_id, allow_unprotected)
         suffix = b"" if signed_for is None else _chain_suffix(chain_id)
-        price = fee = _integer(tip, 32)
+        priority_fee = fee_cap = _integer(tip, 32)
     elif kind == ACCESS_LIST:
         chain, nonce, tip, gas, to, value, data, access_list, v, r, s = fields
-        price = fee = _integer(tip, 32)
+        priority_fee = fee_cap = _integer(tip, 32)
     else:
         chain, nonce, tip, max_fee, gas, to, value, data, access_list, v, r, s = fields
-        price, fee = _integer(tip, 32), _integer(max_fee, 32)
+        priority_fee, fee_cap = _integer(tip, 32), _integer(max_fee, 32)
     if kind != LEGACY:
         _require_chain(_integer(chain, 32), chain_id)
         parity = _integer(v, 1)
@@ -283,8 +290,8 @@ def _interpret(
         kind,
         signed_for,
         _integer(nonce, 8),
-        price,
-        fee,
+        priority_fee,
+        fee_cap,
         _integer(gas, 8),
         to or None,
         _integer(value, 32),
@@ -295,12 +302,12 @@ def _interpret(
         s_value,
     )
     _check_nonce(detail.nonce)
-    if others is not None:
-        detail = detail._replace(**others)
+    if extra_fields is not None:
+        detail = detail._replace(**extra_fields)
     return detail, r + s + _PARITY_BYTES[parity], suffix
 
 
-def _take_others(fields: list[Any], kind: int) -> dict[str, Any]:
+def _take_extra_fields(fields: list[Any], kind: int) -> dict[str, Any]:
     """Remove and return the fields that `DYNAMIC_FEE` does not have."""
     others = fields[9:-3]
     del fields[9:-3]
@@ -397,7 +404,7 @@ def sign_transaction(
         body += rlp.encode([[address, list(slots)] for address, slots in access_list]) if access_list else b"\xc0"
     if kind == SET_CODE:
         body += rlp.encode([authorization.items() for authorization in authorizations])
-    return _sealed(key, kind, chain_id, body)
+    return _sign_and_wrap(key, kind, chain_id, body)
 
 
 def sign_transfer(
@@ -410,16 +417,16 @@ def sign_transfer(
         (
             _encode_integer(chain_id),
             _encode_integer(nonce),
-            _encode_integer(fee) * 2,
+            _encode_integer(fee) * 2,  # the priority fee and the maximum fee
             _encode_integer(enough_gas(data)),
-            b"\x94",
+            b"\x94",  # the RLP prefix of 20 bytes
             to,
             _encode_integer(value),
             rlp.encode_bytes(data),
-            b"\xc0",
+            b"\xc0",  # an empty access list
         )
     )
-    return _sealed(key, DYNAMIC_FEE, chain_id, body)
+    return _sign_and_wrap(key, DYNAMIC_FEE, chain_id, body)
 
 
 def _encode_integer(value: int) -> bytes:
@@ -430,7 +437,7 @@ def _encode_integer(value: int) -> bytes:
     return bytes((0x80 + size,)) + value.to_bytes(size)
 
 
-def _sealed(key: AccountKey, kind: int, chain_id: int | None, body: bytes) -> bytes:
+def _sign_and_wrap(key: AccountKey, kind: int, chain_id: int | None, body: bytes) -> bytes:
     """Sign the encoded fields `body` and wrap them in the type's envelope."""
     prefix = bytes((kind,)) if kind else b""
     suffix = _chain_suffix(chain_id) if kind == LEGACY and chain_id is not None else b""

@@ -1,4 +1,7 @@
-"""The lists inside an Ethereum transaction, read where they stand in its RLP. Each reader raises DecodeError.
+"""Decoders of the lists inside an Ethereum transaction, which `transaction` calls. Each raises DecodeError.
+
+They read a list's payload in place, at raw[position:end]. `header_at` returns whether an RLP item is a list, and the
+start and end of its payload.
 
 Source: EIP-2930 (access list), EIP-4844 (blobs), EIP-7702 (authorizations).
 """
@@ -59,11 +62,11 @@ def read_hashes(raw: bytes, position: int, end: int) -> tuple[bytes, ...]:
 
 def read_authorizations(raw: bytes, position: int, end: int) -> tuple[SignedAuthorization, ...]:
     """Read six-field authorizations from raw[position:end]."""
-    found: list[SignedAuthorization] = []
+    authorizations: list[SignedAuthorization] = []
     while position < end:
         _, _, stop = header_at(raw, position, end)
         chain_id, address, nonce, y_parity, r, s = rlp.decode_list(raw[position:stop], 6)
-        found.append(
+        authorizations.append(
             SignedAuthorization(
                 bytes_to_int(chain_id),
                 as_bytes(address, ADDRESS_BYTES),
@@ -74,4 +77,4 @@ def read_authorizations(raw: bytes, position: int, end: int) -> tuple[SignedAuth
             )
         )
         position = stop
-    return tuple(found)
+    return tuple(authorizations)

@@ -5,6 +5,10 @@ leaves all errors to Python. The result has big-endian numbers:
 
     digest (32)  r (32)  s (32)  parity (1)  hash (32)  chain id (8)  nonce (8)  gas (8)
     max priority fee (32)  max fee (32)  value (32)  receiver (20)  start and end of data (2 each)
+
+A *kernel* never runs as Python: `raclette.compiler` translates it to machine code. `text` is the memory address of the
+raw transaction, `at` an offset in it, and `to` the address to write to. The offset 0 means failure. The helpers pass it
+on, so a series of reads needs only one check at its end.
 """
 
 from __future__ import annotations
@@ -15,10 +19,12 @@ from raclette.primitives.kernel.keccak import keccak
 
 # Longer transactions are skipped: hashing dominates their cost.
 TEXT_BYTES_MAX = 2_048
+# The type byte of EIP-1559.
 _TYPE = 2
+# Offsets of the result's fields, and its total size.
 _R, _S, _PARITY, _HASH, _CHAIN, _NONCE, _GAS = 32, 64, 96, 97, 129, 137, 145
 _TIP, _FEE, _VALUE, _TO, _DATA, _END, ANSWER_BYTES = 153, 185, 217, 249, 269, 271, 273
-# Prefix of the fields: a type and a list header.
+# Most bytes before the first field: the type and the RLP list header.
 _HEAD_MAX = 4
 
 
@@ -27,16 +33,17 @@ def read_transfer(text: u64, size: u64, to: u64) -> u64:
     """Write the fields and return their size; 0 for another type, an access list or an unusual encoding."""
     if size < _HEAD_MAX or size > TEXT_BYTES_MAX or load8(text) != _TYPE:
         return 0
-    first = _HEAD_MAX - 1
+    # The list header is 0xF8 and one length byte, or 0xF9 and two. RLP allows only the shortest form.
+    fields_start = _HEAD_MAX - 1
     length = load8(text + 2)
     if load8(text + 1) == 0xF9:
-        first, length = _HEAD_MAX, length << 8 | load8(text + 3)
+        fields_start, length = _HEAD_MAX, length << 8 | load8(text + 3)
     elif load8(text + 1) != 0xF8:
         return 0
-    if length < 56 or (first == _HEAD_MAX and length < 256) or first + length != size:
+    if length < 56 or (fields_start == _HEAD_MAX and length < 256) or fields_start + length != size:
         return 0
     fill(to, 0, ANSWER_BYTES)
-    at = _number(text, first, size, to + _CHAIN, 8)
+    at = _number(text, fields_start, size, to + _CHAIN, 8)
     at = _number(text, at, size, to + _NONCE, 8)
     at = _number(text, at, size, to + _TIP, 32)
     at = _number(text, at, size, to + _FEE, 32)
@@ -47,17 +54,18 @@ def read_transfer(text: u64, size: u64, to: u64) -> u64:
     copy(to + _TO, text + receiver, 20)
     at = _number(text, at, size, to + _VALUE, 32)
     data, at = _string(text, at, size)
+    # The access list must be empty, which is the single byte `LIST`.
     if at == 0 or at >= size or load8(text + at) != LIST:
         return 0
     _store16(to + _DATA, data)
     _store16(to + _END, at)
-    unsigned = at + 1
-    at = _number(text, unsigned, size, to + _PARITY, 1)
+    unsigned_end = at + 1
+    at = _number(text, unsigned_end, size, to + _PARITY, 1)
     at = _number(text, at, size, to + _R, 32)
     at = _number(text, at, size, to + _S, 32)
     if at != size:
         return 0
-    _hash_unsigned(text + first, unsigned - first, to)
+    _hash_unsigned(text + fields_start, unsigned_end - fields_start, to)
     keccak(text, size, to + _HASH)
     return ANSWER_BYTES
 
@@ -72,7 +80,7 @@ def _string(text: u64, at: u64, end: u64) -> tuple[u64, u64]:
     at += 1
     length = prefix - 0x80
     if prefix >= 0xB8:
-        # More than 55 bytes: one of length, or two.
+        # A string of more than 55 bytes: one or two length bytes follow the prefix.
         if prefix > 0xB9 or at + 2 > end:
             return 0, 0
         length = load8(text + at)

@@ -1,4 +1,8 @@
-"""The in-memory block tree: the canonical blocks above the base, and all side branches."""
+"""The in-memory block tree: the canonical blocks above the base, and all side branches.
+
+The *base* is the block whose state is on disk. It and its ancestors are not in the tree, so a node's parent may be
+absent. `Chain` adds and removes the nodes; `state_versions` fills in their states.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -16,11 +20,13 @@ class TreeNode:
     """A checked block. Fields that are None can be reloaded from the store or recomputed."""
 
     header: Header
-    # Block reward in the ledger's smallest unit, kept so that re-execution needs no engine.
+    # Block reward in the ledger's smallest unit, kept so that re-execution need not ask the consensus protocol.
     reward: Reward
     block: Block | None = None
+    # Its receipts and decoded transactions, and the state values that it wrote.
     executed: Executed | None = None
     changes: Changes | None = None
+    # The state after the block: as an overlay on the base's state, and as a Merkle trie.
     layer: StateLayer | None = None
     trie: StateTrie | None = None
     # Hashes of its transactions, computed on demand.
@@ -64,7 +70,7 @@ class BlockTree:
                 del self._children[parent]
 
     def sort(self) -> None:
-        """Restore the order after blocks from below were put back."""
+        """Restore the order of parents before children, after the base has moved down and its blocks were re-added."""
         ordered = sorted(self._nodes.items(), key=lambda item: item[1].header.number)
         self._nodes.clear()
         self._nodes.update(ordered)
@@ -75,9 +81,9 @@ class BlockTree:
 
     def descendants(self, block_hash: bytes) -> set[bytes]:
         """Return the hashes of all descendants of the block."""
-        found: set[bytes] = set()
-        for own, node in self._nodes.items():
+        descendants: set[bytes] = set()
+        for node_hash, node in self._nodes.items():
             parent = node.header.parent_hash
-            if parent == block_hash or parent in found:
-                found.add(own)
-        return found
+            if parent == block_hash or parent in descendants:
+                descendants.add(node_hash)
+        return descendants

@@ -1,7 +1,7 @@
-"""Undo records: what a block overwrote, so that the base can go back through it.
+"""Undo records: the state values that a block overwrote, so that the state on disk can be reverted to its parent's.
 
-A record is an RLP list: the reward that the block paid (so that it can be executed again), then key and former value
-in turn. No state value is empty, so the empty string says that the key was not there.
+A record is an RLP list: the reward that the block paid (so that it can be executed again), then alternating keys and
+former values. No state value is empty, so the empty string means that the key did not exist.
 """
 
 from raclette.chain.rewards import Reward, decode_reward, encode_reward
@@ -29,14 +29,15 @@ def decode_undo(data: bytes) -> tuple[Reward, Changes]:
 
 
 def _strings(data: bytes) -> list[bytes]:
-    """Decode a flat list faster than `rlp.decode_list`; an old state needs one record per block."""
+    """Decode a list of strings faster than `rlp.decode_list`: rebuilding an old state decodes a record per block."""
     is_list, position, end = header_at(data, 0, len(data))
     if not is_list or end != len(data):
         raise DecodeError("undo", "not one list")
-    found: list[bytes] = []
+    strings: list[bytes] = []
     while position < end:
         prefix = data[position]
-        # Fast path for canonically encoded keys and account records.
+        # Fast paths for keys and account records: RLP strings of 2 to 55 bytes, whose prefix is 0x80 + length, and of
+        # 56 to 255 bytes, whose prefix is 0xB8 and a length byte.
         if 0x82 <= prefix <= 0xB7 and position + prefix - 0x7F <= end:
             start, position = position + 1, position + prefix - 0x7F
         elif prefix == 0xB8 and position + 2 < end and 56 <= data[position + 1] <= end - position - 2:
@@ -45,5 +46,5 @@ def _strings(data: bytes) -> list[bytes]:
             nested, start, position = header_at(data, position, end)
             if nested:
                 raise DecodeError("undo", "expected a string, got a list")
-        found.append(data[start:position])
-    return found
+        strings.append(data[start:position])
+    return strings

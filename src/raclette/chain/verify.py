@@ -1,4 +1,10 @@
-"""Consistency check of a whole database, for `raclette db check`."""
+"""Consistency check of a whole database, for `raclette db check`.
+
+`verify_blocks` checks the blocks; this module adds the states. The *base* is the block whose state is on disk, both
+*flat* (a plain key-value table) and as a Merkle trie. Older states follow from *undo records*, which hold the values
+that each block overwrote, and from the optional *history*, which holds the same values in one row per key and block. A
+*problem* is one line of text for the operator.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 
@@ -19,8 +25,8 @@ from raclette.store.contract import Table
 
 _NO_CODE = keccak256(b"")
 # The end of the record of an account without code and storage.
-_PLAIN = EMPTY_ROOT + encode_bytes(_NO_CODE)
-# Follows the lowest block of a history.
+_PLAIN_ACCOUNT_END = EMPTY_ROOT + encode_bytes(_NO_CODE)
+# The (block number, changes) that stands for an exhausted history.
 _NO_MORE = (-1, Changes())
 
 
@@ -34,9 +40,9 @@ def verify_chain(
     plan: CheckPlan = DEFAULT_PLAN,
 ) -> Iterator[str]:
     """Yield the problems of the canonical blocks, the index, the base state and all retained older states."""
-    kept, below = read_kept(archive.store), windows.headers_below
-    if kept.block > base.number or kept.header > max(0, kept.block - below):
-        yield problem(Table.META, FIRST_BLOCK_KEY, f"above the state's block, or without {below} headers below")
+    kept, headers_below = read_kept(archive.store), windows.headers_below
+    if kept.block > base.number or kept.header > max(0, kept.block - headers_below):
+        yield problem(Table.META, FIRST_BLOCK_KEY, f"above the state's block, or without {headers_below} headers below")
     is_linked = yield from BlockCheck(archive, genesis, head, base, plan).verify()
     if is_linked:
         plan.progress("the state", 0, None)
@@ -46,6 +52,7 @@ def verify_chain(
 def _verify_base(
     archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None, plan: CheckPlan
 ) -> Iterator[str]:
+    """Check the flat state against the base's state root and stored trie; then, if possible, the older states."""
     state = dict(archive.store.scan(Table.STATE))
     if archive.store.get(Table.META, BORROWED_KEY) is not None:
         # A fork of another chain stores only its changes; the accounts and the code that they refer to may be remote.
@@ -54,22 +61,25 @@ def _verify_base(
         yield from verify_beyond_root(state)
     nodes = nodes_of_state(state)
     if root_of_nodes(nodes) != base.header.state_root:
-        found = root_of_nodes(nodes).hex()
-        yield f"table {Table.STATE.value}: its root is {found}, block {base.number} says otherwise"
+        actual_root = root_of_nodes(nodes).hex()
+        yield f"table {Table.STATE.value}: its root is {actual_root}, block {base.number} says otherwise"
         return
     expected = dict(nodes)
     for path, encoded in archive.store.scan(Table.TRIE):
         if expected.pop(path, None) != encoded:
             yield problem(Table.TRIE, path, "not the node of the base state's trie")
-    is_whole = not expected
+    has_all_nodes = not expected
     for path in expected:
         yield problem(Table.TRIE, path, "missing")
-    if is_whole:
+    if has_all_nodes:
         yield from _verify_past(archive, genesis, base, reward_of, plan)
 
 
 def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
-    """Yield the problems of a flat state that leave its root unchanged: those of code, slots and empty values."""
+    """Yield the problems of a flat state that its root does not reveal: those of code, slots and empty values.
+
+    In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root (`lacks_root`).
+    """
     for key, value in state.items():
         if not value:
             yield problem(Table.STATE, key, "an empty value, which no state has")
@@ -77,7 +87,7 @@ def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
             yield problem(Table.STATE, key, "not the code of that hash")
         elif is_slot(key) and not lacks_root(state.get(key[1 : 1 + ADDRESS_BYTES], b"")):
             yield problem(Table.STATE, key, "a storage slot that its account's record does not cover")
-        elif len(key) == ADDRESS_BYTES and not value.endswith(_PLAIN) and is_account(value):
+        elif len(key) == ADDRESS_BYTES and not value.endswith(_PLAIN_ACCOUNT_END) and is_account(value):
             if root_in(value) not in (EMPTY_ROOT, HAS_STORAGE):
                 yield problem(Table.STATE, key, "the record has a storage root in place of the placeholder")
             if value[-HASH_BYTES:] != _NO_CODE and code_key(value[-HASH_BYTES:]) not in state:
@@ -88,14 +98,14 @@ def _verify_past(
     archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None, plan: CheckPlan
 ) -> Iterator[str]:
     """Check that undo records and history rows lead to each parent's state; stop at the first mismatch."""
-    header, trie, first = base.header, base.trie, base.history.first
-    history = iter(()) if first is None else changes_by_block(archive.store, first)
+    header, trie, history_from = base.header, base.trie, base.history.first
+    history = iter(()) if history_from is None else changes_by_block(archive.store, history_from)
     number, changes = next(history, _NO_MORE)
     while number > base.number:
         for key in changes:
             yield problem(Table.UNDO, history_row(key, number), f"behind the last state, of block {base.number}")
         number, changes = next(history, _NO_MORE)
-    oldest = max(base.undo_from if first is None else min(base.undo_from, first), genesis.number + 1)
+    oldest = max(base.undo_from if history_from is None else min(base.undo_from, history_from), genesis.number + 1)
     while header.number >= oldest:
         plan.progress("older states", base.number - header.number, base.number + 1 - oldest)
         rows = Changes()
@@ -104,16 +114,16 @@ def _verify_past(
             number, changes = next(history, _NO_MORE)
         try:
             if header.number >= base.undo_from:
-                reward, before = base.need_undo(header)
+                reward, overwritten = base.need_undo(header)
                 if reward_of is not None and reward != reward_of(header):
-                    pays = reward_of(header)
-                    yield problem(Table.UNDO, header.hash, f"reward {reward}, the protocol pays {pays}")
-                if first is not None and header.number >= first:
-                    yield from _compare(header, before, rows)
+                    expected = reward_of(header)
+                    yield problem(Table.UNDO, header.hash, f"reward {reward}, the protocol pays {expected}")
+                if history_from is not None and header.number >= history_from:
+                    yield from _compare(header, overwritten, rows)
             else:
-                before = rows
+                overwritten = rows
             parent = archive.need_header(header.parent_hash)
-            trie = base.undone(trie, before)
+            trie = base.undone(trie, overwritten)
         except StoreDamaged as damage:
             yield damage.what
             return
@@ -124,15 +134,15 @@ def _verify_past(
             else:
                 yield f"table {Table.UNDO.value}: the history by key of block {header.number} {what}"
             return
-        for key, value in before.items():
+        for key, value in overwritten.items():
             if is_code(key) and value is not None and code_key(keccak256(value)) != key:
                 yield problem(Table.UNDO, header.hash, f"not the code of hash {key[1:].hex()}")
         header = parent
 
 
-def _compare(header: Header, before: Changes, rows: Changes) -> Iterator[str]:
+def _compare(header: Header, undo: Changes, rows: Changes) -> Iterator[str]:
     """Compare a block's history rows with its undo record."""
-    for key in {**before, **rows}:
-        if key not in before or key not in rows or (before[key] or None) != rows[key]:
+    for key in {**undo, **rows}:
+        if key not in undo or key not in rows or (undo[key] or None) != rows[key]:
             row = history_row(key, header.number)
             yield problem(Table.UNDO, row, f"not what the undo record of block {header.number} says")

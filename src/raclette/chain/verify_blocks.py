@@ -3,6 +3,11 @@
 A range begins at the canonical row of its highest block and follows the parent hashes down. Each block confirms the
 canonical row of its parent, so a range confirms the beginning of the next. No hashes are collected: the ranges count
 their rows, and a table is searched for stray rows only if it has more.
+
+A *canonical row* maps a number to the hash of the block on the head's branch. The *base* is the block whose state is on
+disk; the *tree* lists the blocks above it and all *side* blocks, which are off the head's branch. A pruned store has
+bodies from number `Kept.block` on and headers from `Kept.header` on. Below that it keeps block 0 and the *anchors*, the
+headers after which the validator set changed.
 """
 
 from collections import Counter
@@ -31,7 +36,7 @@ def problem(table: Table, key: bytes, what: str) -> str:
 
 @dataclass
 class RangeReport:
-    """The problems of some blocks, and their rows in each table. `is_linked` is False if their branch breaks off."""
+    """The problems of a range of blocks, and its row count by table. `is_linked` is False if its branch breaks off."""
 
     problems: list[str] = field(default_factory=list)
     rows: Counter[Table] = field(default_factory=Counter)
@@ -50,13 +55,13 @@ def split(numbers: range) -> Iterator[range]:
 
 
 def verify_in_turn(verify: VerifyRange, numbers: range) -> Reports:
-    """Yield the report of each range of `numbers`."""
+    """Yield the report of each range of `numbers`, one after another in this process."""
     yield from map(verify, split(numbers))
 
 
 @dataclass(frozen=True)
 class CheckPlan:
-    """What a caller adds to a check."""
+    """The caller's hooks into a check: further inspections, parallel execution and progress reports."""
 
     # Yields further problems of some canonical or side blocks.
     inspect_headers: Callable[[list[Header]], Iterable[str]] = lambda headers: ()
@@ -101,8 +106,8 @@ class BlockCheck:
             yield from self._verify_anchors(rows)
         if not self._is_of_branch(Table.BODIES, self._store.get(Table.META, FINALIZED_KEY) or b""):
             yield problem(Table.META, FINALIZED_KEY, "the final block is not on the head's branch")
-        yield from self._verify_others(rows)
-        yield from self._verify_places(rows[Table.INDEX])
+        yield from self._verify_side_rows(rows)
+        yield from self._verify_transaction_index(rows[Table.INDEX])
         return True
 
     def verify_range(self, numbers: range) -> RangeReport:
@@ -150,6 +155,7 @@ class BlockCheck:
         yield from self._plan.inspect_headers(headers)
 
     def _verify_body(self, header: Header, rows: Counter[Table]) -> Iterator[str]:
+        """Check a block's body, index rows, receipts and undo record, and add its rows to the counts in `rows`."""
         archive, base = self._archive, self._base
         transactions: tuple[bytes, ...] = ()
         receipts = None
@@ -190,8 +196,8 @@ class BlockCheck:
             else:
                 yield from self._verify_blocks([header], rows)
 
-    def _verify_others(self, rows: Counter[Table]) -> Iterator[str]:
-        """Inspect the side blocks, and check that the tables have only their rows and the branch's `rows`."""
+    def _verify_side_rows(self, rows: Counter[Table]) -> Iterator[str]:
+        """Inspect the side blocks, and report rows of no known block. `rows` counts those of the head's branch."""
         tree = {header.hash: header for header, _ in self._archive.tree()}
         sides = [block_hash for block_hash in tree if not self._is_of_branch(Table.HEADERS, block_hash)]
         yield from self._plan.inspect_headers([tree[block_hash] for block_hash in sides])
@@ -205,8 +211,12 @@ class BlockCheck:
                 if key not in tree and not self._is_of_branch(table, key):
                     yield problem(table, key, "of no block of the head's branch or the tree")
 
-    def _verify_places(self, count: int) -> Iterator[str]:
-        """Check that the index has no transactions besides the `count` of the head's branch."""
+    def _verify_transaction_index(self, count: int) -> Iterator[str]:
+        """Check that the index has no transactions besides the `count` of the head's branch.
+
+        A transaction's row maps its hash to the block's hash and its position. Keys of other lengths belong to the
+        address index.
+        """
         if sum(len(key) == HASH_BYTES for key, _ in self._store.scan(Table.INDEX)) <= count:
             return
         for key, value in self._store.scan(Table.INDEX):
