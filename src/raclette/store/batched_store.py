@@ -1,4 +1,8 @@
-"""Store wrappers that defer writes: into one atomic batch, or for ever."""
+"""Store wrappers that buffer writes in memory.
+
+`BatchedStore` joins several writes into one atomic batch, for the development chain. `UnsavedStore` never passes its
+writes on, so that a node's start can be tried without changing its database.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,12 +17,17 @@ class BatchedStore:
 
     def __init__(self, store: Store) -> None:
         self._store = store
+        # The deferred operations in order; None while writes go straight to the store.
         self._batch: Batch | None = None
+        # The latest deferred value of each key, for reads. None is a deletion.
         self._changes: dict[Table, dict[bytes, bytes | None]] = {table: {} for table in Table}
 
     @contextmanager
     def as_one(self) -> Iterator[None]:
-        """Defer writes and commit them atomically at the end, also after an error, since memory reflects them."""
+        """Defer the writes of a `with` block, and commit them as one batch when the outermost such block ends.
+
+        They are committed after an exception too, since the caller's state in memory already reflects them.
+        """
         if self._batch is not None:
             yield
             return
@@ -36,8 +45,8 @@ class BatchedStore:
         return changes[key] if key in changes else self._store.get(table, key)
 
     def get_many(self, table: Table, keys: list[bytes]) -> list[bytes | None]:
-        changes, found = self._changes[table], self._store.get_many(table, keys)
-        return [changes.get(key, value) for key, value in zip(keys, found, strict=True)] if changes else found
+        changes, stored = self._changes[table], self._store.get_many(table, keys)
+        return [changes.get(key, value) for key, value in zip(keys, stored, strict=True)] if changes else stored
 
     def scan(
         self, table: Table, start: bytes = b"", stop: bytes | None = None, *, reverse: bool = False
@@ -46,9 +55,9 @@ class BatchedStore:
         if not self._changes[table]:
             return rows
         changes = self._changes[table].copy()
-        chosen = sorted((key for key in changes if start <= key and (stop is None or key < stop)), reverse=reverse)
-        new = ((key, value) for key in chosen if (value := changes[key]) is not None)
-        return merge((row for row in rows if row[0] not in changes), new, key=itemgetter(0), reverse=reverse)
+        in_range = sorted((key for key in changes if start <= key and (stop is None or key < stop)), reverse=reverse)
+        deferred = ((key, value) for key in in_range if (value := changes[key]) is not None)
+        return merge((row for row in rows if row[0] not in changes), deferred, key=itemgetter(0), reverse=reverse)
 
     def write(self, batch: Batch) -> None:
         if self._batch is None:

@@ -1,18 +1,22 @@
 """The key-value store interface and the table names.
 
 A store has ordered byte keys in named tables. A batch is atomic across tables. After `write` the batch is visible and
-survives a process crash (kill -9); after `sync` it also survives a power loss. Persist-before-send relies on this
-difference.
+survives a process crash (kill -9); after `sync` it also survives a power loss. A node therefore syncs before it
+sends a vote, so that it cannot forget a vote that a peer has seen.
+
+`store.rocks` implements the interface on disk, and `store.memory` in memory. Below, the *engine* is the node's
+consensus protocol, and the *ledger* is the application that executes transactions. RLP is Ethereum's serialisation.
 """
 
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from typing import Protocol
 
-# The database's format, 4 bytes in `Table.META`. It rises when the node first writes something that older versions
-# would misread: from the first record of an engine's archive on, they would miss that engine's old records;
-# from the first approval of a validator change on, they would follow the wrong validators; once blocks are pruned,
-# they would take those for damage, or answer without them.
+# Key in `Table.META` of the database's format number (4 bytes). The number rises when the node first writes something
+# that older versions of Raclette would misread:
+# - WITH_ARCHIVE: a record in an engine's archive (its records that are read on demand). Older versions would miss it.
+# - WITH_TERMS: the approval of a new validator set (a term). Older versions would follow the wrong validators.
+# - PRUNED: the deletion of old blocks. Older versions would report damage, or answer without those blocks.
 FORMAT_KEY = b"store/format"
 FORMAT_FIRST, FORMAT_WITH_ARCHIVE, FORMAT_WITH_TERMS = 1, 2, 3
 FORMAT_PRUNED = 4

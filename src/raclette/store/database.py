@@ -1,4 +1,7 @@
-"""Opening a database with a check of its format version and chain identity."""
+"""Opening a database with a check of its format version and chain identity.
+
+The identity is stored in `Table.META` when a database is first used, so that no node runs on another chain's data.
+"""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -40,14 +43,14 @@ def open_store(path: str | Path, chain_id: int, genesis_hash: bytes, options: St
 
 def claim_store(store: Store, path: str | Path, chain_id: int, genesis_hash: bytes) -> None:
     """Mark an empty store as this chain's. Raises StoreRefused if it is another one's, StoreDamaged."""
-    found = read_identity(store, path)
-    if found is None:
-        _claim_fresh(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
-    elif found.chain_id != chain_id:
-        raise StoreRefused(f"{path}: holds chain {found.chain_id}, not chain {chain_id}")
-    elif found.genesis_hash != genesis_hash:
+    stored = read_identity(store, path)
+    if stored is None:
+        _write_identity(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
+    elif stored.chain_id != chain_id:
+        raise StoreRefused(f"{path}: holds chain {stored.chain_id}, not chain {chain_id}")
+    elif stored.genesis_hash != genesis_hash:
         raise StoreRefused(
-            f"{path}: holds a chain with genesis {found.genesis_hash.hex()}, not {genesis_hash.hex()}; take the "
+            f"{path}: holds a chain with genesis {stored.genesis_hash.hex()}, not {genesis_hash.hex()}; take the "
             "file that it began with (accounts that are spelled otherwise can be another chain)"
         )
 
@@ -55,11 +58,12 @@ def claim_store(store: Store, path: str | Path, chain_id: int, genesis_hash: byt
 def open_existing(
     path: str | Path, *, read_only: bool = True, options: StoreOptions = BUILT_IN
 ) -> tuple[RocksStore, Identity]:
-    """Open whatever Raclette database is at `path`, by default beside a running node; `options` as for `RocksStore`.
+    """Open an existing database of any chain, and return it with its identity; `options` as for `RocksStore`.
 
-    Raises StoreRefused (nothing there, newer format, not ours), StoreDamaged.
+    With `read_only` this works while a node runs on it. Raises StoreRefused (missing, newer format, not a Raclette
+    database), StoreDamaged.
     """
-    if not (Path(path) / "CURRENT").exists():
+    if not (Path(path) / "CURRENT").exists():  # every RocksDB database has this file
         raise StoreRefused(f"{path}: no database here")
     store = RocksStore(path, read_only=read_only, options=options)
     try:
@@ -79,15 +83,15 @@ def read_identity(reader: Reader, path: str | Path) -> Identity | None:
         if any(next(iter(reader.scan(table)), None) for table in Table):
             raise StoreRefused(f"{path}: not a Raclette database (no format version in it)")
         return None
-    found = int.from_bytes(version, "big")
-    if found > FORMAT_VERSION:
-        raise StoreRefused(f"{path}: format {found} is newer than this version reads ({FORMAT_VERSION})")
+    stored_format = int.from_bytes(version, "big")
+    if stored_format > FORMAT_VERSION:
+        raise StoreRefused(f"{path}: format {stored_format} is newer than this version reads ({FORMAT_VERSION})")
     if chain_id is None or genesis_hash is None or len(genesis_hash) != 32:
         raise StoreDamaged(f"{path}, table meta: format version without chain id and genesis hash")
-    return Identity(found, int.from_bytes(chain_id, "big"), genesis_hash)
+    return Identity(stored_format, int.from_bytes(chain_id, "big"), genesis_hash)
 
 
-def _claim_fresh(store: Store, identity: Identity) -> None:
+def _write_identity(store: Store, identity: Identity) -> None:
     batch = Batch()
     batch.put(Table.META, FORMAT_KEY, identity.format.to_bytes(4, "big"))
     batch.put(Table.META, CHAIN_ID_KEY, identity.chain_id.to_bytes(32, "big"))

@@ -1,8 +1,12 @@
 """Discovery and loading of user-written protocols and ledgers by name.
 
+Such a module is an *extension*: a consensus protocol, or a ledger (the application that executes transactions). Its
+*place* is its file, or its folder if it is a package, and its *siblings* are the modules beside that place. A
+*namesake* is an extension of the same name from another folder. *The program* is a user's script that imports Raclette.
+
 The search order is: entry points of installed packages, then NAME.py or NAME/__init__.py in the current folder and in
-$RACLETTE_PATH. Child processes inherit both and find the same module. Genesis holds only the name, so nodes need no
-common file layout.
+$RACLETTE_PATH. Child processes inherit both and find the same module. A chain's genesis file holds only the name, so
+nodes need no common file layout.
 
 The name may come from an untrusted genesis. It must therefore be an identifier, Python's path is not searched, and a
 file is run only if parsing shows the factory function at its top level. A running process does not reload a changed
@@ -50,7 +54,10 @@ _appended: set[Path] = set()
 
 
 class Kind(NamedTuple):
-    """A kind of extension: its `word` and the name of its factory function. Entry point group: "raclette.<word>s"."""
+    """A kind of extension. `word` is its name in messages, and `maker` the name of its factory function.
+
+    Installed packages register their extensions in the entry point group "raclette.<word>s".
+    """
 
     word: str
     maker: str
@@ -62,13 +69,13 @@ LEDGER = Kind("ledger", "make_ledger")
 
 def find(kind: Kind, name: str) -> ModuleType | None:
     """Return the module, or None. Raises ConfigError with the file name if it is unusable."""
-    if not _is_name(name):
+    if not _is_valid_name(name):
         return None
     for entry in _installed(kind):
         if entry.name == name:
-            return _of_package(entry, kind)
+            return _load_entry_point(entry, kind)
     for file in map(Path.resolve, _files(name)):
-        if module := _of_program(kind, file, name):
+        if module := _imported_by_program(kind, file, name):
             return module
         if module := _read(kind, file, name):
             _make_current(module)
@@ -78,9 +85,9 @@ def find(kind: Kind, name: str) -> ModuleType | None:
 
 def names(kind: Kind) -> list[str]:
     """Return the sorted names of all discoverable extensions."""
-    found = {entry.name for entry in _installed(kind) if _is_name(entry.name)}
+    found = {entry.name for entry in _installed(kind) if _is_valid_name(entry.name)}
     for folder in _folders():
-        found |= {name for name in _modules(folder) if any(_looks_like(file, kind) for file in _files(name))}
+        found |= {name for name in _modules(folder) if any(_has_factory(file, kind) for file in _files(name))}
     return sorted(found)
 
 
@@ -93,19 +100,19 @@ def place_and_summary(kind: Kind, name: str) -> tuple[str, str]:
         if entry.name == name:
             return f"{entry.value} (installed)", ""
     for file in _files(name):
-        if _looks_like(file, kind):
+        if _has_factory(file, kind):
             return str(file), (ast.get_docstring(_parsed(file)) or "").partition("\n")[0].rstrip(".")
     raise ConfigError(unknown(kind, name, names(kind)))
 
 
 def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
     """Return the error message for an unknown name, with the `known` names and hints about local files."""
-    if not _is_name(name):
-        word = Path(name).stem
-        can_be = re.sub(r"\W", "_", word, flags=re.ASCII)
-        is_here = re.fullmatch(r"[\w-]{1,64}", name) and _is_name(can_be) and Path(f"{name}.py").is_file()
-        near = f"{name}.py needs a name that Python can import, such as {can_be}.py; " if is_here else ""
-        return f"{name!r} is unknown; {near}{accepted_are(word, known)}"
+    if not _is_valid_name(name):
+        stem = Path(name).stem
+        fixed = re.sub(r"\W", "_", stem, flags=re.ASCII)
+        can_rename = re.fullmatch(r"[\w-]{1,64}", name) and _is_valid_name(fixed) and Path(f"{name}.py").is_file()
+        hint = f"{name}.py needs a name that Python can import, such as {fixed}.py; " if can_rename else ""
+        return f"{name!r} is unknown; {hint}{accepted_are(stem, known)}"
     file = next(_files(name), None)
     if file is not None:
         return (
@@ -120,13 +127,16 @@ def place_of(module: ModuleType) -> Path | None:
 
 
 def place_as_named(module: ModuleType, name: str) -> Path | None:
-    """Return `place_of` the extension `name`, or else the symbolic link by which it is found."""
+    """Return the place of the extension `name` as the search finds it: like `place_of`, but keeping symbolic links."""
     place = place_of(module)
     return next((_place(file.absolute()) for file in _files(name) if _place(file.resolve()) == place), place)
 
 
 def second_copy_of(module: ModuleType, name: str) -> ModuleType | None:
-    """Return another module from the file of the extension `name`: an import by that name runs the file again."""
+    """Return another loaded module that was made from the same file as the extension `module`, or None.
+
+    Extensions are loaded under a prefixed name, so a later `import NAME` by the program runs the file again.
+    """
     for other in map(sys.modules.get, (name, _PREFIX + name)):
         file = getattr(other, "__file__", None)
         if other is not module and file and _place(Path(file).resolve()) == place_of(module):
@@ -135,7 +145,11 @@ def second_copy_of(module: ModuleType, name: str) -> ModuleType | None:
 
 
 def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
-    """Raise ConfigError if the extension at `place` uses a helper that the load of another folder has left behind."""
+    """Raise ConfigError if the extension at `place` uses a helper module from the folder of an earlier extension.
+
+    `sources` are the extension's files and those that it imports. Such an import works only because the earlier load
+    changed `sys.path` or `sys.modules`, so a new process would not run the same code.
+    """
     searched = {place.parent.resolve(), place.resolve().parent, *map(Path.resolve, _folders())}
     for source in sources:
         folder = source.place.parent.resolve()
@@ -150,19 +164,19 @@ def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
             )
 
 
-def _is_name(name: str) -> bool:
+def _is_valid_name(name: str) -> bool:
     """Return whether `name` can be an extension. Test files are excluded, since they import the factory."""
     return name.isascii() and name.isidentifier() and not name.startswith(("_", "test_"))
 
 
 @cache
 def _installed(kind: Kind) -> tuple["EntryPoint", ...]:
-    from importlib.metadata import entry_points  # brings half of Python's mail library
+    from importlib.metadata import entry_points  # slow, since it imports much of the `email` package
 
     return tuple(entry_points(group=f"raclette.{kind.word}s"))
 
 
-def _of_package(entry: "EntryPoint", kind: Kind) -> ModuleType:
+def _load_entry_point(entry: "EntryPoint", kind: Kind) -> ModuleType:
     before = set(sys.modules)
     try:
         with user_imports.loading():
@@ -193,28 +207,28 @@ def _modules(folder: Path) -> list[str]:
         found = sorted({path.stem for path in folder.iterdir() if path.suffix == ".py" or path.is_dir()})
     except OSError:
         return []
-    return [name for name in found if _is_name(name)][:LISTED_MAX]
+    return [name for name in found if _is_valid_name(name)][:LISTED_MAX]
 
 
-def _looks_like(file: Path, kind: Kind) -> bool:
+def _has_factory(file: Path, kind: Kind) -> bool:
     try:
-        return kind.maker in _made_by(file)
+        return kind.maker in _top_level_names(file)
     except (ConfigError, OSError):  # reported when it is requested by name
         return False
 
 
-def _made_by(file: Path) -> set[str]:
+def _top_level_names(file: Path) -> set[str]:
     """Return the module's top-level names without running it. Raises ConfigError."""
-    made: set[str] = set()
+    defined: set[str] = set()
     for node in _parsed(file).body:
         match node:
             case ast.FunctionDef(name=name) | ast.ClassDef(name=name):
-                made.add(name)
+                defined.add(name)
             case ast.Assign(targets=targets):
-                made.update(target.id for target in targets if isinstance(target, ast.Name))
+                defined.update(target.id for target in targets if isinstance(target, ast.Name))
             case ast.Import(names=aliases) | ast.ImportFrom(names=aliases):
-                made.update(alias.asname or alias.name for alias in aliases)
-    return made
+                defined.update(alias.asname or alias.name for alias in aliases)
+    return defined
 
 
 def _parsed(file: Path) -> ast.Module:
@@ -228,7 +242,7 @@ def _parsed(file: Path) -> ast.Module:
     except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
         if b"\0" in source or not _is_utf8(source):
             raise ConfigError(f"{file} is not UTF-8 text: save it as UTF-8") from None
-        raise ConfigError(_said(file, error)) from None
+        raise ConfigError(_describe_error(file, error)) from None
 
 
 def _is_utf8(source: bytes) -> bool:
@@ -239,12 +253,13 @@ def _is_utf8(source: bytes) -> bool:
     return True
 
 
-def _of_program(kind: Kind, file: Path, name: str) -> ModuleType | None:
+def _imported_by_program(kind: Kind, file: Path, name: str) -> ModuleType | None:
     """Return the module if the program has imported this file itself, so that Raclette runs no second copy."""
     module = sys.modules.get(name)
     if module is None or not hasattr(module, kind.maker):
         return None
-    # The program's own module gets this loader by a reload.
+    # `FromSource` marks an import by Raclette. A module that the program imported also gets this loader if it is
+    # reloaded later, but is then in `_places` already.
     if isinstance(module.__loader__, FromSource) and module not in _places:
         return None
     if Path(getattr(module, "__file__", None) or "").resolve() != file:
@@ -256,7 +271,7 @@ def _of_program(kind: Kind, file: Path, name: str) -> ModuleType | None:
 @cache
 def _read(kind: Kind, file: Path, name: str) -> ModuleType | None:
     """Load the module if it defines the factory function, else return None. Raises ConfigError."""
-    return _run(file, name) if kind.maker in _made_by(file) else None
+    return _run(file, name) if kind.maker in _top_level_names(file) else None
 
 
 @cache
@@ -264,13 +279,13 @@ def _run(file: Path, name: str) -> ModuleType:
     """Execute the module once. Its siblings become importable, after installed packages. Raises ConfigError."""
     from raclette.store.sources import imported_by, refuse_shadowed
 
-    called, place = _PREFIX + name, _place(file)
-    loader = FromSource(called, str(file))
-    spec = spec_from_file_location(called, file, loader=loader)
+    module_name, place = _PREFIX + name, _place(file)
+    loader = FromSource(module_name, str(file))
+    spec = spec_from_file_location(module_name, file, loader=loader)
     assert spec is not None
     module = module_from_spec(spec)
     _make_current(module)
-    before = set(sys.modules) - {called}
+    modules_before = set(sys.modules) - {module_name}
     if str(place.parent) not in sys.path:
         sys.path.append(str(place.parent))
         _appended.add(place.parent)
@@ -278,23 +293,23 @@ def _run(file: Path, name: str) -> ModuleType:
         with user_imports.loading():
             loader.exec_module(module)
     except (Exception, SystemExit) as error:
-        del sys.modules[called]
+        del sys.modules[module_name]
         if isinstance(error, ImportError | AttributeError):
             refuse_shadowed(place, imported_by(file))
-        raise ConfigError(_said(file, error)) from error
+        raise ConfigError(_describe_error(file, error)) from error
     _places[module] = place
-    return _note_loaded(module, before)
+    return _note_loaded(module, modules_before)
 
 
 def _make_current(module: ModuleType) -> None:
     """Put an extension into `sys.modules` in place of its namesake, so that relative imports find its own files."""
-    called = module.__name__
-    if sys.modules.get(called) is module:
+    name = module.__name__
+    if sys.modules.get(name) is module:
         return
-    former = {known: sys.modules.pop(known) for known in list(sys.modules) if known.partition(".")[0] == called}
-    if called in former:
-        _displaced[former[called]] = former
-    sys.modules.update(_displaced.pop(module, {called: module}))
+    removed = {key: sys.modules.pop(key) for key in list(sys.modules) if key.partition(".")[0] == name}
+    if name in removed:
+        _displaced[removed[name]] = removed
+    sys.modules.update(_displaced.pop(module, {name: module}))
 
 
 @cache
@@ -307,7 +322,11 @@ def _note_sources(module: ModuleType) -> ModuleType:
 
 
 def _note_loaded(module: ModuleType, before: Container[str]) -> ModuleType:
-    """Remember the objects of an extension's new modules again, since one import may have changed an earlier one."""
+    """Record the state of the modules that an extension's load has added, to detect later changes; return `module`.
+
+    `before` has the names in `sys.modules` before the load. Each module was recorded at its own import, but a later
+    import of the same load may have changed it.
+    """
     from raclette.store.module_objects import note_imported
     from raclette.store.sources import sources_of
 
@@ -321,13 +340,13 @@ def _place(file: Path) -> Path:
     return file.parent if file.name == "__init__.py" else file
 
 
-def _said(file: Path, error: BaseException) -> str:
+def _describe_error(file: Path, error: BaseException) -> str:
     """Format file, line and cause of an error as one line."""
     if isinstance(error, SyntaxError):
         return f"{error.filename or file}:{error.lineno or 1}: {error.msg}"
     lines = [frame.lineno for frame in extract_tb(error.__traceback__) if frame.filename == str(file)]
-    place = f"{file}:{lines[-1]}" if lines else str(file)
-    return f"{place}: {type(error).__name__}: {' '.join(str(error).split())}"
+    location = f"{file}:{lines[-1]}" if lines else str(file)
+    return f"{location}: {type(error).__name__}: {' '.join(str(error).split())}"
 
 
 __all__ = ["LEDGER", "PATH_VARIABLE", "PROTOCOL", "Kind", "find", "names", "place_and_summary", "place_of", "unknown"]
@@ -340,7 +359,10 @@ def packages_beside(file: str, first: Sequence[str]) -> list[str]:
 
 
 def lab_module(home: ModuleType, part: str) -> ModuleType | None:
-    """Import `lab.PART` below the package of a protocol or ledger; return None if there is no such module."""
+    """Import `lab.PART` below the package of a protocol or ledger; return None if there is no such module.
+
+    A `lab` subpackage holds the code for simulations, such as attacks and planted bugs.
+    """
     name = f"{home.__name__}.lab.{part}"
     try:
         return import_module(name) if hasattr(home, "__path__") else None

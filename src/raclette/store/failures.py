@@ -3,6 +3,8 @@
 RocksDB gives Python only message texts. "Corruption" and a missing file mean damage. An "IO error" ends with the
 system's message and may be nested in a "Corruption"; then nothing is known to be damaged, and the database opens once
 the cause is gone.
+
+A *refusal* is a failure without damage, such as a full disk. `StoreRefused.may_pass` says that a retry can succeed.
 """
 
 import errno
@@ -11,7 +13,7 @@ from pathlib import Path
 
 from raclette.primitives.errors import RacletteError, StoreDamaged, StoreRefused
 
-# Error texts of the operating system, and the operator's remedy.
+# By errno: the cause and its remedy, as shown to the operator.
 _REFUSALS = {
     errno.ENOSPC: "the disk is full: free some space",
     errno.EDQUOT: "the disk quota is used up: raise it, or free some space",
@@ -33,7 +35,7 @@ def store_failure(where: str, error: Exception | str) -> RacletteError:
     if refusal is not None:
         return StoreRefused(f"{where}: {refusal}. {_UNHARMED}", may_pass=True)
     text = str(error)
-    if text.startswith("Corruption") or _says(text, errno.ENOENT):
+    if text.startswith("Corruption") or _mentions_errno(text, errno.ENOENT):
         return StoreDamaged(f"{where}: {text}")
     return StoreRefused(f"{where}: {text}. {_UNHARMED}", may_pass=True)
 
@@ -47,10 +49,10 @@ def refused_opening(database: Path, error: OSError) -> StoreRefused:
 def refusal_in(error: Exception | str) -> str | None:
     """Return the operating-system cause of an error with advice, or None if it has none."""
     text = str(error)
-    return next((helps for number, helps in _REFUSALS.items() if _says(text, number)), None)
+    return next((advice for number, advice in _REFUSALS.items() if _mentions_errno(text, number)), None)
 
 
-def _says(text: str, number: int) -> bool:
+def _mentions_errno(text: str, number: int) -> bool:
     """Return whether the errno's message follows a colon or "[Errno N]" in `text`, unlike in a file name."""
-    words = os.strerror(number)
-    return f": {words}" in text or f"] {words}" in text
+    message = os.strerror(number)
+    return f": {message}" in text or f"] {message}" in text

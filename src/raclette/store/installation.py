@@ -1,4 +1,8 @@
-"""The command that adds an extra to this installation, for messages about a missing package."""
+"""The shell command that adds an extra (a group of optional dependencies) to this installation of Raclette.
+
+Messages about a missing package show the command. Raclette is on no package index, so the command may need the URL that
+it was installed from. If that is unknown, the command has the placeholder SOURCE for the user to fill in.
+"""
 
 import json
 import re
@@ -8,9 +12,9 @@ from pathlib import Path
 from raclette.system.interpreters import python_program
 from raclette.system.shell import program, quote
 
-# For each extra, a package that only it brings.
+# For each extra, a package that only this extra installs, and whose presence therefore reveals it.
 _EXTRAS = {"lab": "distributed", "testing": "eth_tester"}
-# The file by which a tool marks its environments, and its command that installs again.
+# For uv tool and pipx: the file that marks the tool's environments, and its command that reinstalls a package.
 _TOOLS = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
 
 
@@ -22,20 +26,20 @@ def install_command(extra: str) -> str:
             # These tools rebuild the environment, and would drop an extra that is not named.
             extras = ",".join(name for name, package in _EXTRAS.items() if name == extra or _origins(package))
             if re.search(r"\[[^\]]*\blocked\b", Path(sys.prefix, marker).read_text("utf-8")):
-                extras += ",locked"  # it brings no package, so only the tool's own record shows it
+                extras += ",locked"  # this extra only pins versions, so only the marker file reveals it
             return f"{command} " + quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
     python = python_program()
     command = f"{program(python)} -m pip install" if _origins("pip") else f"uv pip install --python {quote(python)}"
-    # Both satisfy the bare name with the installed package. Without one they would ask an index, which has no Raclette.
+    # pip and uv pip resolve the bare name to the installed Raclette. They need a URL only if it is not installed.
     return f"{command} 'raclette[{extra}]{' @ SOURCE' if source is None else ''}'"
 
 
 def _source() -> str | None:
     """Return the URL that Raclette was installed from (PEP 610); "" if it is unknown, None if it is not installed."""
-    found = _origins("raclette")
-    if not any(found):
-        return "" if found else None
-    origin = json.loads(next(filter(None, found)))
+    origins = _origins("raclette")
+    if not any(origins):
+        return "" if origins else None
+    origin = json.loads(next(filter(None, origins)))
     if (vcs := origin.get("vcs_info")) is None:
         return str(origin["url"])
     revision = f"@{vcs['requested_revision']}" if "requested_revision" in vcs else ""
@@ -46,4 +50,4 @@ def _origins(package: str) -> list[str | None]:
     """Return `direct_url.json` of each installed copy of a package; None for a copy from an index."""
     from importlib.metadata import distributions  # slow to import
 
-    return [one.read_text("direct_url.json") for one in distributions(name=package)]
+    return [distribution.read_text("direct_url.json") for distribution in distributions(name=package)]

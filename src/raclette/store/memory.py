@@ -15,6 +15,7 @@ from raclette.primitives.errors import Misuse, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Reader, Table
 
+# For each operation of a batch: (table, key, value before the batch, or None if the key was absent).
 _Undo = list[tuple[Table, bytes, bytes | None]]
 _TABLES = tuple(Table)
 
@@ -24,7 +25,7 @@ class MemoryStore:
 
     def __init__(self, *, crash_model: bool = False) -> None:
         self._rows: dict[Table, dict[bytes, bytes]] = {table: {} for table in _TABLES}
-        # Sorted keys of the tables that have been scanned, and the keys added since.
+        # A cache of the sorted keys of each scanned table, and the keys added since. A deletion drops a table's cache.
         self._order: dict[Table, list[bytes]] = {}
         self._added: dict[Table, list[bytes]] = {}
         self._lock = Lock()  # snapshots are read in other threads
@@ -33,7 +34,7 @@ class MemoryStore:
         self._unsynced: list[_Undo] = []
         self._crash_model = crash_model
         self._closed = False
-        # Refuse every write, as a disk without room does.
+        # Set this to simulate a full disk: every write is then refused.
         self.full = False
 
     def get(self, table: Table, key: bytes) -> bytes | None:
@@ -71,6 +72,7 @@ class MemoryStore:
                     del order[table]
 
     def _keep_for_snapshots(self, undo: _Undo) -> None:
+        """Give each live snapshot the values about to be overwritten, unless it has an older value of the key."""
         for reference in self._snapshots.copy():
             if (snapshot := reference()) is not None:
                 for table, key, before in undo:
@@ -99,12 +101,12 @@ class MemoryStore:
         """
         if not self._crash_model:
             raise Misuse("crash() needs MemoryStore(crash_model=True)")
-        kept = keep if isinstance(keep, int) else keep.below(len(self._unsynced) + 1)
-        if kept < 0:
-            raise Misuse(f"keep must be at least 0, not {kept}")
+        keep_count = keep if isinstance(keep, int) else keep.below(len(self._unsynced) + 1)
+        if keep_count < 0:
+            raise Misuse(f"keep must be at least 0, not {keep_count}")
         survivor = MemoryStore(crash_model=True)
         survivor._rows = {table: dict(rows) for table, rows in self._rows.items()}
-        for undo in reversed(self._unsynced[kept:]):
+        for undo in reversed(self._unsynced[keep_count:]):
             for table, key, before in reversed(undo):
                 if before is None:
                     survivor._rows[table].pop(key, None)
@@ -118,22 +120,26 @@ class MemoryStore:
         with self._lock:
             order = self._order.get(table)
             if order is None or self._added[table]:
-                # Python's sort sees what is in order already.
+                # Python's sort is fast on a list that is mostly sorted already.
                 order = self._order[table] = sorted(self._rows[table] if order is None else order + self._added[table])
                 self._added[table] = []
             return order
 
 
 class _Snapshot:
-    """The live store, seen through `before`: what each key written since then held (None: nothing)."""
+    """A read-only view of the store at one moment.
+
+    `before` has the original value of each key that was written since (None: absent). Other keys are read live.
+    """
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
         self.before: dict[Table, dict[bytes, bytes | None]] = {table: {} for table in _TABLES}
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        before, now = self.before[table], self._store.get(table, key)  # saved before the store changes it
-        return before.get(key, now)
+        before, live_value = self.before[table], self._store.get(table, key)
+        # Look in `before` last: a concurrent writer saves the old value there before it changes the store.
+        return before.get(key, live_value)
 
     def get_many(self, table: Table, keys: list[bytes]) -> list[bytes | None]:
         return [self.get(table, key) for key in keys]
@@ -141,14 +147,17 @@ class _Snapshot:
     def scan(
         self, table: Table, start: bytes = b"", stop: bytes | None = None, *, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        now = self._store.sorted_keys(table)
-        low = bisect_left(now, start)
-        high = len(now) if stop is None else bisect_left(now, stop)
-        keys: Iterable[bytes] = map(now.__getitem__, range(high - 1, low - 1, -1) if reverse else range(low, high))
+        live = self._store.sorted_keys(table)
+        low = bisect_left(live, start)
+        high = len(live) if stop is None else bisect_left(live, stop)
+        keys: Iterable[bytes] = map(live.__getitem__, range(high - 1, low - 1, -1) if reverse else range(low, high))
         before = self.before[table].copy()  # others may write meanwhile
-        gone = (key for key, old in before.items() if old is not None and key >= start and (stop is None or key < stop))
-        if missing := sorted(gone, reverse=reverse):
-            keys = (key for key, _ in groupby(merge(keys, missing, reverse=reverse)))
+        changed = (
+            key for key, old in before.items() if old is not None and key >= start and (stop is None or key < stop)
+        )
+        # Merge in the changed keys, since the live store lacks the deleted ones. `groupby` removes duplicates.
+        if changed_keys := sorted(changed, reverse=reverse):
+            keys = (key for key, _ in groupby(merge(keys, changed_keys, reverse=reverse)))
         return self._pairs(table, keys)
 
     def _pairs(self, table: Table, keys: Iterable[bytes]) -> Iterator[tuple[bytes, bytes]]:

@@ -2,6 +2,9 @@
 
 `~`, `$HOME` and `file://` are expanded. Taken literally they would create new folders, and a node would silently start
 with a new key.
+
+Each helper is one step of the expansion. Where a helper takes `path` and `text`, it expands the first and quotes the
+second, the user's input, in errors.
 """
 
 import os
@@ -16,8 +19,10 @@ from raclette.system import IS_WINDOWS
 _HERE = Path()
 # Linux's limit.
 PATH_MAX = 4_096
+# Characters of an overlong path that its error shows.
 SHOWN_MAX = 40
 _QUOTES = ('""', "''", "“”", "„“", "‘’", "``")
+# $NAME, ${NAME} or %NAME%. A shell's $(command) matches too, and is rejected as an unknown variable.
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{([^}]*)\}|(\([^)]*\)))|%([A-Za-z_]\w*)%")
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:/")
 _DRIVE = re.compile(r"[A-Za-z]:(?=[\\/]|$)")
@@ -32,23 +37,25 @@ def parse_path(text: str, base: Path = _HERE) -> Path:
     """
     if len(text) > PATH_MAX:
         raise ConfigError(f"{text[:SHOWN_MAX]!r}…: {len(text):,} characters; accepted: a path of at most {PATH_MAX:,}")
+    # `bare` strips white space and invisible characters.
     if bare(text) and text[:1] not in ("~", "$") and _exists(base / text):
         return Path(text)
-    written, text = text, text.strip()
+    original, text = text, text.strip()
     if len(text) > 1 and text[0] + text[-1] in _QUOTES:
         text = text[1:-1].strip()
     if not bare(_without_scheme(text)):
-        raise ConfigError(f"the path {written!r} is empty; accepted: a file or folder (. is the current one)")
+        raise ConfigError(f"the path {original!r} is empty; accepted: a file or folder (. is the current one)")
     if any(character < " " for character in text):
         cause = "holds a control character: within double quotes, TOML reads \\n and \\t so; write / instead of \\"
         raise ConfigError(f"{text!r} {cause}")
-    as_written = Path(text)
-    is_there = _exists(base / as_written)
-    if is_there and text[:1] not in ("~", "$"):
-        return as_written
+    literal = Path(text)
+    literal_exists = _exists(base / literal)
+    if literal_exists and text[:1] not in ("~", "$"):
+        return literal
     path = _with_home(_with_variables(_without_backslashes(_without_scheme(text), text), text), text)
-    if is_there and not _exists(base / path):
-        raise ConfigError(f"{text!r} is {path}, but there is {(base / as_written).absolute()}: move that one there")
+    # The data lies under a literal name such as "~/node". Using the expanded path would silently abandon it.
+    if literal_exists and not _exists(base / path):
+        raise ConfigError(f"{text!r} is {path}, but there is {(base / literal).absolute()}: move that one there")
     if "~" in Path(path).parts:
         raise ConfigError(f"{text!r}: ~ is the home folder only where a path begins with it")
     return Path(path)
@@ -62,6 +69,7 @@ def _exists(path: Path) -> bool:
 
 
 def _without_scheme(text: str) -> str:
+    """Convert a `file:` URL to a path, and return a plain path unchanged. Raises ConfigError for a remote URL."""
     if not text.lower().startswith("file:"):
         if _SCHEME.match(text):
             raise ConfigError(f"{text!r} is an address on a network; accepted: a path on this machine")
@@ -90,10 +98,10 @@ def _without_backslashes(path: str, text: str) -> str:
 
 
 def _with_variables(path: str, text: str) -> str:
-    def value(found: re.Match[str]) -> str:
-        name = next(group for group in found.groups() if group is not None)
+    def value(match: re.Match[str]) -> str:
+        name = next(group for group in match.groups() if group is not None)
         if not os.environ.get(name):
-            raise ConfigError(f"{text!r}: there is no variable {found[0]} here; accepted: the path itself")
+            raise ConfigError(f"{text!r}: there is no variable {match[0]} here; accepted: the path itself")
         return os.environ[name]
 
     return _VARIABLE.sub(value, path)

@@ -5,6 +5,10 @@
 - `items()` stops silently at a damaged block, so scans use the raw iterator and check its status.
 - Snapshot iterators show later writes, so a snapshot creates its iterators up front.
 - Any reference to the database keeps it locked, so `close` releases every scan and snapshot.
+
+The interface is `store.contract.Store`. The *note* (`store.synced`) is a file that records how far the log is synced,
+for recovery after a power loss. A read-only store opens a *view* (`store.view`), a scratch folder of links to the
+database's files. Variables named `native` hold objects of rocksdict.
 """
 
 from collections.abc import Iterator
@@ -27,7 +31,7 @@ from raclette.store.synced import SyncedNote
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.view import View
 
-# Held from the check that this process does not have a database open until its note says so.
+# Keeps two threads from opening one database: `open_to_write` detects an earlier opening only once its note exists.
 _OPENING = Lock()
 
 
@@ -54,7 +58,8 @@ class RocksStore:
         self._db = self._open_to_read() if read_only else self._open_to_write()
         self._tables = {table: self._db.get_column_family(table.value) for table in Table}
         self._handles = {table: self._db.get_column_family_handle(table.value) for table in Table}
-        self._held: WeakSet[_Cursor | _Snapshot] = WeakSet()
+        # The cursors and snapshots that `close` must release.
+        self._readers: WeakSet[_Cursor | _Snapshot] = WeakSet()
         self._closed = False
         # Set once a failure has been raised; `close` then suppresses its own errors.
         self._failed = False
@@ -82,7 +87,7 @@ class RocksStore:
             value: bytes | None = self._tables[table].get(key)
         except Exception as error:
             raise self.wrong(error, table, key) from error
-        # As `count_read`, whose call would cost a twentieth of the lookup.
+        # `TableCounts.count_read` is inlined here, since the call would add 5 % to a lookup.
         counts = self.counts[table]
         counts.reads += 1
         if value is None:
@@ -111,13 +116,14 @@ class RocksStore:
             cursor = _Cursor(self, table, self._tables[table].iter())
         except Exception as error:
             raise self.wrong(error, table) from error
-        self._held.add(cursor)
+        self._readers.add(cursor)
         return cursor
 
     def write(self, batch: Batch) -> None:
         native = WriteBatch(raw_mode=True)
+        # (table, puts, deletes, bytes) of each run of operations on one table; counted once the write has succeeded.
         runs: list[tuple[Table, int, int, int]] = []
-        before, size = 0, native.size_in_bytes()
+        count, size = 0, native.size_in_bytes()
         try:
             for table, run in groupby(batch.operations, itemgetter(0)):
                 native.set_default_column_family(self._handles[table])
@@ -128,9 +134,9 @@ class RocksStore:
                         deletes += 1
                     else:
                         native[key] = value
-                after, grown = len(native), native.size_in_bytes()
-                runs.append((table, after - before - deletes, deletes, grown - size))
-                before, size = after, grown
+                new_count, new_size = len(native), native.size_in_bytes()
+                runs.append((table, new_count - count - deletes, deletes, new_size - size))
+                count, size = new_count, new_size
         except KeyError as error:
             raise Misuse(f"no such table, or not bytes, in a batch: {error}") from error
         try:
@@ -152,12 +158,12 @@ class RocksStore:
             self.save_counts()
 
     def key_ranges(self, files: int) -> list[tuple[bytes | None, bytes | None]]:
-        """Return ranges that cover all keys, in each of which about so many `files` begin. None is an open end."""
+        """Split all keys into (start, stop) ranges of about `files` data files each. None is an open end."""
         starts = sorted({file["start_key"] for file in self._db.live_files()})
         return list(pairwise([None, *starts[files::files], None]))
 
     def compact(self, table: Table, start: bytes | None, stop: bytes | None) -> None:
-        """Rewrite the files of a range without their deleted rows. May run in another thread, but not in `close`."""
+        """Rewrite the files of a key range without deleted rows. May run in another thread, until `close`."""
         try:
             self._tables[table].compact_range(start, stop)
         except Exception as error:
@@ -186,17 +192,17 @@ class RocksStore:
         except Exception as error:
             raise self.wrong(error) from error
         snapshot = _Snapshot(self, sources, {table: self.cursor(table) for table in Table})
-        self._held.add(snapshot)
+        self._readers.add(snapshot)
         return snapshot
 
     def close(self) -> None:
         """Flush and release everything. Raises the first StoreRefused or StoreDamaged, unless one came earlier."""
         if self._closed:
             return
-        for held in list(self._held):
-            held.release()
+        for reader in list(self._readers):
+            reader.release()
         self._handles.clear()
-        errors, was_told = [], self._failed
+        errors, failed_earlier = [], self._failed
         for database in (*self._tables.values(), self._db):
             try:
                 database.close()
@@ -209,10 +215,10 @@ class RocksStore:
         if self._counts_file is not None:
             self._counts_file.save()
             self._counts_file.close()
-        first = self.wrong(errors[0]) if errors else None
+        first_error = self.wrong(errors[0]) if errors else None
         self._closed = True
-        if first is not None and not was_told:
-            raise first from errors[0]
+        if first_error is not None and not failed_earlier:
+            raise first_error from errors[0]
 
     def property(self, table: Table, name: str) -> str:
         """Return a table's RocksDB property, or an empty string."""
@@ -252,7 +258,8 @@ class _Scan:
     def __init__(self, cursor: _Cursor, start: bytes, stop: bytes | None, reverse: bool) -> None:
         self._cursor, self._start, self._stop, self._reverse = cursor, start, stop, reverse
         self._done = False
-        # Not the scan itself: a cycle would keep the iterator, and with it obsolete files, until a collection.
+        # Identifies this scan in `cursor.user`. Storing the scan itself there would form a reference cycle, which keeps
+        # the iterator, and with it obsolete files, alive until the garbage collector runs.
         self._token = object()
 
     def __iter__(self) -> Self:
@@ -270,7 +277,7 @@ class _Scan:
             raise StopIteration
         if self._cursor.user is not self._token:
             self._cursor.user = self._token
-            self._place(native)
+            self._seek(native)
         if not native.valid():
             self._check_status(native)
             self._done = True
@@ -281,6 +288,7 @@ class _Scan:
             raise StopIteration
         value: bytes = native.value()
         self._cursor.counts.count_row(key, value)
+        # Shrink the remaining range, so that `_seek` can resume after another scan has moved the shared cursor.
         if self._reverse:
             self._stop = key
             native.prev()
@@ -289,7 +297,7 @@ class _Scan:
             native.next()
         return key, value
 
-    def _place(self, native: Any) -> None:
+    def _seek(self, native: Any) -> None:
         """Seek to the first remaining pair."""
         if not self._reverse:
             native.seek(self._start)

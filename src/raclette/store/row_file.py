@@ -42,6 +42,7 @@ def write_rows(file: BinaryIO, manifest: Mapping[str, Any], rows: Iterable[Row])
     for frame in _frames(manifest, rows):
         packed = zlib.compress(frame, 1)
         if len(frame) > RATIO_MAX * len(packed):
+            # Readers would reject this ratio, so compress less well.
             packer = zlib.compressobj(strategy=zlib.Z_HUFFMAN_ONLY)  # at least one bit per byte
             packed = packer.compress(frame) + packer.flush()
         if (size := max(len(frame), len(packed))) > FRAME_BYTES_MAX:
@@ -51,6 +52,7 @@ def write_rows(file: BinaryIO, manifest: Mapping[str, Any], rows: Iterable[Row])
 
 
 def _frames(manifest: Mapping[str, Any], rows: Iterable[Row]) -> Iterator[bytes]:
+    """Yield the uncompressed frames: the manifest, the rows (one table per frame), and the empty last frame."""
     frame, current = bytearray(json.dumps(manifest).encode()), None
     for table, key, value in rows:
         if table is not current or len(frame) >= FRAME_BYTES:
@@ -78,15 +80,19 @@ def manifest_of(file: BinaryIO, name: str) -> dict[str, Any] | None:
 
 
 class RowReader:
-    """The `manifest` and, by iteration, the rows of a file of this `kind` ("": any). Raises StoreRefused, OSError."""
+    """A reader of a row file: `manifest` is read at once, and iteration yields (table, key, value).
+
+    `name` is the file's name in errors. The manifest must have this `kind`, unless that is empty. `offset` counts the
+    bytes read so far. Raises StoreRefused, also for a damaged file, and OSError.
+    """
 
     def __init__(self, file: BinaryIO, name: str, kind: str) -> None:
         self._file, self._name, self._digest = file, name, sha256(MAGIC)
         self.offset = len(MAGIC)
         if file.read(len(MAGIC)) != MAGIC:
             raise StoreRefused(f"{name}: not a Raclette {kind}")
-        if (found := int.from_bytes(self._read(4))) != FORMAT:
-            raise StoreRefused(f"{name}: has format {found}; this version reads {FORMAT}: install a newer one")
+        if (version := int.from_bytes(self._read(4))) != FORMAT:
+            raise StoreRefused(f"{name}: has format {version}; this version reads {FORMAT}: install a newer one")
         try:
             self.manifest: dict[str, Any] = json.loads(self._frame(MANIFEST_BYTES_MAX))
             found_kind = self.manifest["kind"]
@@ -98,20 +104,21 @@ class RowReader:
     def __iter__(self) -> Iterator[Row]:
         while frame := self._frame(FRAME_BYTES_MAX):
             try:
-                at = frame.index(0)
-                table, at = Table(frame[:at].decode()), at + 1
-                while at < len(frame):
-                    key_size, value_size = _SIZES.unpack_from(frame, at)
-                    middle = at + _SIZES.size + key_size
-                    if (at := middle + value_size) > len(frame):
+                position = frame.index(0)
+                table, position = Table(frame[:position].decode()), position + 1
+                while position < len(frame):
+                    key_size, value_size = _SIZES.unpack_from(frame, position)
+                    key_end = position + _SIZES.size + key_size
+                    if (position := key_end + value_size) > len(frame):
                         raise self._damaged("a row is longer than its frame")
-                    yield table, frame[middle - key_size : middle], frame[middle:at]
+                    yield table, frame[key_end - key_size : key_end], frame[key_end:position]
             except (ValueError, struct.error):
                 raise self._damaged("a frame has no rows of a known table") from None
         if self._file.read(1):
             raise self._damaged("data follows its end")
 
     def _frame(self, size_max: int) -> bytes:
+        """Read, verify and decompress the next frame, which may have `size_max` bytes before and after that."""
         if (size := int.from_bytes(self._read(4))) > size_max:
             raise self._damaged(f"a frame has {size:,} bytes, at most {size_max:,} are accepted")
         packed, expected = self._read(size), self._digest.digest()

@@ -70,7 +70,10 @@ class SharedFolder:
 
 
 def served_folder() -> SharedFolder | None:
-    """Return the default folder, or None without a home folder. Raises ConfigError if the variable is invalid."""
+    """Return the default folder, whose files a node serves over HTTP; None if the user has no home folder.
+
+    Raises ConfigError if $RACLETTE_FILES is set to an invalid path.
+    """
     try:
         return SharedFolder()
     except ConfigError:

@@ -8,6 +8,7 @@ from threading import Event, Timer
 # Seconds before the notice appears.
 NOTICED_S = 0.5
 
+# Set once the notice has been printed or disabled.
 _said = Event()
 
 
@@ -19,7 +20,7 @@ def disable_notice() -> None:
 @contextmanager
 def explained(why: str) -> Iterator[None]:
     """Print `why` to standard error if the block is slow, at most once per process."""
-    timer = Timer(NOTICED_S, _say, [why])
+    timer = Timer(NOTICED_S, _print_once, [why])
     timer.daemon = True
     timer.start()
     try:
@@ -28,7 +29,7 @@ def explained(why: str) -> Iterator[None]:
         timer.cancel()
 
 
-def _say(why: str) -> None:
+def _print_once(why: str) -> None:
     if not _said.is_set():
         _said.set()
         with suppress(OSError, ValueError):  # closed, or a broken pipe

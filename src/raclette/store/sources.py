@@ -2,6 +2,11 @@
 
 Imports are read from the text, so that one inside a function counts before it has run, and all processes find the same
 files. A package counts as a whole, without its tests. Raclette, Python's library and installed libraries do not count.
+
+Such a user-written module is an *extension* (`store.extensions`). The simulator uses the hashes to identify the code
+that it measures, and to notice edits. A module's *place* is its file, or its folder if it is a package; its *siblings*
+are the modules beside that place. The import hook `user_imports` records the hashes at import time. Its `is_given`
+recognises Raclette, the standard library and the main script, and `is_library` recognises installed packages.
 """
 
 import ast
@@ -24,7 +29,7 @@ class Source(NamedTuple):
     """A file and its hash when it was loaded. `name`, such as "agora/votes.py", is the same on every machine.
 
     `module` is its key in `sys.modules`, and `imports` are the top-level names of its absolute imports.
-    `is_miscompiled` says that the program imported it from the cached bytecode of another text.
+    `is_miscompiled` says that the user's script imported it from stale cached bytecode, which differs from the file.
     """
 
     name: str
@@ -48,23 +53,23 @@ class Source(NamedTuple):
 def sources_of(module: ModuleType) -> tuple[Source, ...]:
     """Return the files of a module and of the user's modules that it imports."""
     # An entry point may name a class in place of a module.
-    home = (getattr(module, "__module__", None) or module.__name__).partition(".")[0]
-    waiting, seen = [home], {home}
-    found: list[Source] = []
-    while waiting:
-        top = waiting.pop()
-        for place in () if user_imports.is_given(top) else _places(top):
-            if top == home or not user_imports.is_library(place):
-                sources = [_source(top, place, file) for file in _files_at(place)]
+    root = (getattr(module, "__module__", None) or module.__name__).partition(".")[0]
+    pending, seen = [root], {root}
+    all_sources: list[Source] = []
+    while pending:
+        top_name = pending.pop()
+        for place in () if user_imports.is_given(top_name) else _places(top_name):
+            if top_name == root or not user_imports.is_library(place):
+                sources = [_source(top_name, place, file) for file in _files_at(place)]
                 imported = {name for source in sources for name in source.imports}
-                waiting += imported - seen
+                pending += imported - seen
                 seen |= imported
-                found += sources
-    return tuple(sorted(found))
+                all_sources += sources
+    return tuple(sorted(all_sources))
 
 
 def latest_sources_of(module: ModuleType) -> Iterator[Source]:
-    """Yield the imported ones of `sources_of`, with the hashes at their latest import or reload."""
+    """Yield those of `sources_of(module)` that are imported by now, each with its hash at the last import or reload."""
     for source in sources_of(module):
         if file := getattr(sys.modules.get(source.module), "__file__", None):
             yield source._replace(digest=user_imports.digests.get((source.module, file), source.digest))
@@ -73,19 +78,19 @@ def latest_sources_of(module: ModuleType) -> Iterator[Source]:
 def refuse_shadowed(place: Path, imports: Iterable[str], loaded: Iterable[Source] = ()) -> None:
     """Raise ConfigError if one of these imports names a sibling of the extension at `place`, but resolves elsewhere.
 
-    The siblings of a symbolic link come before those of its target. `loaded` are the extension's sources, which it
-    keeps using when an import resolves differently later.
+    If `place` is a symbolic link, siblings are sought beside the link first, then beside its target. `loaded` are the
+    extension's sources. They are checked too, since it keeps using them even if the import would now resolve correctly.
     """
-    bound = {source.module: source.place for source in loaded}
+    bound = {source.module: source.place for source in loaded}  # where each module was actually loaded from
     folders = [str(place.parent), str(place.resolve().parent)]
     for name in sorted({*imports} - {"raclette", "__main__"}):
         siblings = _places_of(PathFinder.find_spec(name, folders))
         if not siblings or not _files_at(siblings[0]):
             continue
-        used = _places(name)
-        if used and _is_shadowed(siblings[0], used[0], place):
+        actual = _places(name)
+        if actual and _is_shadowed(siblings[0], actual[0], place):
             raise ConfigError(
-                f"{place.name}: `import {name}` gives {used[0]}, not its sibling {siblings[0]}; rename the sibling, "
+                f"{place.name}: `import {name}` gives {actual[0]}, not its sibling {siblings[0]}; rename the sibling, "
                 "or move it into a package with relative imports"
             )
         if name in bound and _is_shadowed(siblings[0], bound[name], place):
@@ -100,7 +105,8 @@ def _is_shadowed(sibling: Path, used: Path, place: Path) -> bool:
     if used.resolve().is_relative_to(sibling.resolve()):
         return False
     is_installed = user_imports.is_given(sibling.stem) or user_imports.is_library(used)
-    # A ledger `queue.py` may import Python's `queue`, and Python prefers any library to a plain folder.
+    # An installed module rightly wins in two cases: an extension such as `queue.py` imports Python's own `queue`, or
+    # the sibling is a folder without `__init__.py`, to which Python prefers any library.
     is_plain_folder = sibling.is_dir() and not (sibling / "__init__.py").is_file()
     return not (is_installed and (is_plain_folder or sibling.stem == place.stem))
 
@@ -131,7 +137,7 @@ def _source(top: str, place: Path, file: Path) -> Source:
 
 
 def _is_miscompiled(module: ModuleType | None) -> bool:
-    """Return whether Python's own loader takes cached bytecode for the module that its file does not compile to."""
+    """Return whether Python's standard loader uses cached bytecode for the module that differs from its source."""
     loader = getattr(getattr(module, "__spec__", None), "loader", None)
     if type(loader) is not SourceFileLoader:
         return False

@@ -1,4 +1,12 @@
-"""CSV files that are safe to open in a spreadsheet, and the exports in that form."""
+"""CSV files that are safe to open in a spreadsheet, and the exports of election results and account histories.
+
+A spreadsheet evaluates cells that look like formulas, and converts text that looks like a number or date. A leading
+apostrophe prevents both.
+
+The exports take a node's JSON responses: the query `tally` for an ordinary poll, the query `secret_election` for an
+election with encrypted ballots, and the RPC method `raclette_history` for an account's transactions. An election's
+`results` has one entry per question, whose fields `ledgers.poll.results.Result` defines.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -15,7 +23,8 @@ from raclette.store.times import WITHOUT_ZONE, format_time
 # locales. The signs are "=+-@" and their full-width forms.
 _BEFORE_SIGN = r"""(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])"""
 _FORMULA = re.compile(f"(^|;){_BEFORE_SIGN}")
-# What an English or German spreadsheet may read as a number, date, time or truth value. `lib/csv.js` has the same rule.
+# `_VALUE` matches what an English or German spreadsheet may read as a number, date, time or truth value.
+# `webapp/static/lib/csv.js` has the same rule.
 _MONTH = (
     "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?"
     "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?"
@@ -23,14 +32,18 @@ _MONTH = (
 _FIGURES = r"[\d\s.,:/%()$€£+-]*"
 _NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
 _VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
+# The label of the blank votes among a question's answers.
 BLANK = "(blank)"
+# The fields of a question's result that are repeated in each of its rows.
 _TOTALS = ("unit", "ballots", "counted", "decided", "abstaining", "empty", "replaced")
+# The fields of a history entry that are exported unchanged.
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
+# `coins` is the amount as a number; `exact` is text, in wei (10**-18 coins) or in a token's smallest units.
 HISTORY_COLUMNS = ("time_utc", *_PLAIN, "coins", "exact", "token", "token_id", "note")
 
 
 class Amount(str):
-    """A number with a decimal point, which `to_csv` turns into a comma between semicolons."""
+    """A decimal number as text. `to_csv` writes it with a decimal comma if the separator is a semicolon."""
 
     __slots__ = ()
 
@@ -55,7 +68,7 @@ def as_text(text: str | None) -> str | None:
 def to_csv(rows: Iterable[Sequence[object]], separator: str = ",", notes: Sequence[str] = ()) -> bytes:
     """Encode rows by RFC 4180, in UTF-8 with the byte order mark that Excel needs.
 
-    Each of the `notes` says what the table lacks. It gets a last row, in which only the first cell is filled.
+    `notes` are warnings about data that the table lacks. Each is appended as a row with only its first cell filled.
     """
     lines = (separator.join(_field(value, separator) for value in row) + "\r\n" for row in _with_notes(rows, notes))
     return "".join(lines).encode("utf-8-sig")
@@ -77,13 +90,17 @@ def _field(value: object, separator: str) -> str:
     return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
-def _result_cells(found: Mapping[str, Any], place: int, answer: str, *, is_blank: bool = False) -> dict[str, object]:
-    """Return the cells that a question's entry in `results` gives an answer; all are empty without that entry."""
-    if not found.get("results"):
+def _result_cells(query: Mapping[str, Any], index: int, answer: str, *, is_blank: bool = False) -> dict[str, object]:
+    """Return the result columns of one answer to question `index`; all are empty if the response has no `results`.
+
+    `winner` is True, False or "tie". `share` is the answer's part of all counted ballots, and `decided_share` its part
+    of those that are neither empty nor abstentions.
+    """
+    if not query.get("results"):
         return dict.fromkeys(("winner", "share", "decided_share", *_TOTALS))
-    result = found["results"][place]
-    # An answer can have the text of the blank votes, whose line is the last.
-    line = result["lines"][-1] if is_blank else next(one for one in result["lines"] if one["answer"] == answer)
+    result = query["results"][index]
+    # Find the blank votes by their position, the last, since a real answer could also be named "(blank)".
+    line = result["lines"][-1] if is_blank else next(row for row in result["lines"] if row["answer"] == answer)
     winner = not is_blank and ("tie" if answer in result["tied"] else answer in result["winners"])
     shares = {name: line[name] for name in ("share", "decided_share")}
     return {"winner": winner, **shares, **{name: result[name] for name in _TOTALS}}
@@ -95,45 +112,47 @@ def _table_of(rows: Sequence[Mapping[str, object]], notes: Sequence[str]) -> byt
 
 def tally_csv(tally: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
     """Encode the answer to the query `tally` with its `results`, one row per choice."""
-    about = {name: tally.get(name) for name in ("phase", "final", "height", "enrolled", "cast", "unrevealed")}
+    poll_cells = {name: tally.get(name) for name in ("phase", "final", "height", "enrolled", "cast", "unrevealed")}
     titles = {"election": as_text(tally["id"]), "question": as_text(tally["question"])}
     rows = []
     for choice in tally["choices"]:
         cells = _result_cells(tally, 0, choice)
         del cells["winner"]
         winner = choice in tally["winners"] and ("tie" if len(tally["winners"]) > 1 else True)
-        own = {"choice": as_text(choice), "votes": tally["counts"][choice], "winner": winner}
-        rows.append({**titles, **own, **about, **cells})
+        choice_cells = {"choice": as_text(choice), "votes": tally["counts"][choice], "winner": winner}
+        rows.append({**titles, **choice_cells, **poll_cells, **cells})
     return _table_of(rows, notes)
 
 
 def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[str, int | None]]]]:
     """Yield each question of the query `secret_election` with its answers and counts, None before the result."""
-    for place, question in enumerate(status["questions"]):
+    for index, question in enumerate(status["questions"]):
         has_blank = question.get("blank", False)
         answers = [BLANK] * has_blank + question["answers"]
-        counts = status["result"][place] if status["result"] else [None] * len(answers)
+        counts = status["result"][index] if status["result"] else [None] * len(answers)
         rows = list(zip(answers, counts, strict=True))
+        # The node counts blank votes first; move them to the end.
         yield question["question"], rows[has_blank:] + rows[:has_blank]
 
 
 def secret_tally_csv(status: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
     """Encode the answer to the query `secret_election` with its `electorate` and `results`, one row per answer."""
-    about = {name: status.get(name) for name in ("phase", "voters", "voted", "weight", "voted_weight")}
+    shared = {name: status.get(name) for name in ("phase", "voters", "voted", "weight", "voted_weight")}
     electorate = status.get("electorate")
+    # The voter list as it was when the election opened, and the corrections since.
     for part in ("opening", "added", "removed"):
-        about |= {f"{part}_{unit}": electorate and electorate[part][unit] for unit in ("voters", "weight")}
+        shared |= {f"{part}_{unit}": electorate and electorate[part][unit] for unit in ("voters", "weight")}
     rows = []
-    for place, (question, counts) in enumerate(secret_counts(status)):
+    for index, (question, counts) in enumerate(secret_counts(status)):
         for number, (answer, votes) in enumerate(counts):
             texts = {"election": as_text(status["id"]), "question": as_text(question), "choice": as_text(answer)}
-            is_blank = number == len(status["questions"][place]["answers"])
-            rows.append({**texts, "votes": votes, **about, **_result_cells(status, place, answer, is_blank=is_blank)})
+            is_blank = number == len(status["questions"][index]["answers"])
+            rows.append({**texts, "votes": votes, **shared, **_result_cells(status, index, answer, is_blank=is_blank)})
     return _table_of(rows, notes)
 
 
 def note_entry(note: str, block: int, time: int) -> dict[str, Any]:
-    """Return a history's entry that only says what the history lacks. No script can take it for a payment."""
+    """Return a history entry that only carries a warning about missing data, and cannot be mistaken for a payment."""
     empty = dict.fromkeys(("transaction", "succeeded", "direction", "from", "to", "token", "tokenId"))
     return {"time": time, "block": block, "final": True, "kind": "note", "amount": "0", **empty, "note": note}
 
@@ -141,9 +160,9 @@ def note_entry(note: str, block: int, time: int) -> dict[str, Any]:
 def history_csv(
     entries: Sequence[Mapping[str, Any]], currency: Currency | None = None, zone: tzinfo = UTC, separator: str = ","
 ) -> bytes:
-    """Encode entries of `raclette_history`, which come newest first, oldest first.
+    """Encode entries of `raclette_history` in chronological order. `entries` come newest first.
 
-    A currency adds a column, and so does a zone other than UTC.
+    `currency`, the chain's own name for its coin, adds a column, and so does a zone other than UTC.
     """
     titles = ["amount" if currency and title == "coins" else title for title in HISTORY_COLUMNS]
     if currency:

@@ -1,4 +1,8 @@
-"""Per-table statistics and readability checks of a database."""
+"""Per-table statistics and readability checks of a database.
+
+A table is a RocksDB column family. Most figures are parsed from RocksDB's text properties, for `raclette db` and a
+running node's reports.
+"""
 
 import re
 from dataclasses import asdict, dataclass, fields
@@ -12,7 +16,7 @@ from raclette.store.counts import TableCounts
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import Compression, compression_in
 
-# Rows read where RocksDB has no estimate of their number.
+# The most rows that are counted by a scan when RocksDB has no estimate of their number.
 KEYS_COUNTED_MAX = 1_000
 # The most that `live_share` reads of a table.
 SAMPLE_ROWS, SAMPLE_BYTES = 50_000, 64 * MEBIBYTE
@@ -46,9 +50,9 @@ class TableStats:
 
     def as_json(self) -> dict[str, Any]:
         """Return JSON data, with the ratio rounded to two decimals."""
-        found, ratio = asdict(self), self.compression_ratio
-        counts = found.pop("counts") or dict.fromkeys(field.name for field in fields(TableCounts))
-        return found | counts | {"compression_ratio": None if ratio is None else round(ratio, 2)}
+        data, ratio = asdict(self), self.compression_ratio
+        counts = data.pop("counts") or dict.fromkeys(field.name for field in fields(TableCounts))
+        return data | counts | {"compression_ratio": None if ratio is None else round(ratio, 2)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,35 +81,36 @@ def bytes_on_disk(store: RocksStore, table: Table) -> int:
 
 
 def live_share(store: RocksStore, table: Table, *, has_hashed_keys: bool = True) -> float:
-    """Estimate which part of a table's files holds rows that are not deleted, by their bytes: 0 to 1.
+    """Estimate the fraction (0 to 1) of the bytes in a table's files that belong to rows that are not deleted.
 
-    A small table is read whole. Of a large one the first rows are a sample if its keys are mostly hashes. Otherwise
-    they are not typical, and each row counts with the mean size of the files' entries. Raises StoreDamaged.
+    A small table is read whole. For a large one, the number of live rows comes from RocksDB's counters. With
+    `has_hashed_keys` the first rows are a random sample, which gives their mean size. Otherwise a live row is assumed
+    to be as large as the files' mean entry. Raises StoreDamaged.
     """
-    contents = store.property(table, "rocksdb.aggregated-table-properties")
+    properties = store.property(table, "rocksdb.aggregated-table-properties")
     rows = size = 0
     for key, value in store.scan(table):
         rows, size = rows + 1, size + len(key) + _KEY_SUFFIX_BYTES + len(value)
         if rows >= SAMPLE_ROWS or size >= SAMPLE_BYTES:
-            entries = _field(contents, r"# entries=(\d+)")
+            entries = _field(properties, r"# entries=(\d+)")
             # A deletion in a file is an entry itself, and hides another.
-            kept = entries - 2 * _field(contents, r"# deletions=(\d+)")
-            kept -= _number(store.property(table, "rocksdb.num-deletes-active-mem-table"))
-            kept = max(kept, rows)
+            live_rows = entries - 2 * _field(properties, r"# deletions=(\d+)")
+            live_rows -= _number(store.property(table, "rocksdb.num-deletes-active-mem-table"))
+            live_rows = max(live_rows, rows)
             if not has_hashed_keys:
-                return kept / max(entries, kept)
-            size = size * kept // rows
+                return live_rows / max(entries, live_rows)
+            size = size * live_rows // rows
             break
-    stored = _raw_bytes(contents)
-    return size / stored if size < stored else 1.0
+    stored_bytes = _raw_bytes(properties)
+    return size / stored_bytes if size < stored_bytes else 1.0
 
 
-def _raw_bytes(contents: str) -> int:
-    return _field(contents, r"raw key size=(\d+)") + _field(contents, r"raw value size=(\d+)")
+def _raw_bytes(properties: str) -> int:
+    return _field(properties, r"raw key size=(\d+)") + _field(properties, r"raw value size=(\d+)")
 
 
 def describe_storage(store: Store) -> dict[str, Any]:
-    """Return the engine, the counters' start (Unix seconds) and quick table statistics as JSON data."""
+    """Return the storage engine, the counters' start (Unix seconds) and quick table statistics as JSON data."""
     if not isinstance(store, RocksStore):
         return {"engine": "memory", "counted_since": None, "tables": []}
     rows = [row.as_json() for row in table_stats(store, quick=True)]
@@ -128,19 +133,19 @@ def _stats_of(
     store: RocksStore, table: Table, compression: Compression | None, counts: TableCounts | None, quick: bool
 ) -> TableStats:
     disk_bytes = bytes_on_disk(store, table)
-    contents = "" if quick else store.property(table, "rocksdb.aggregated-table-properties")
-    events = "" if store.is_read_only else store.property(table, "rocksdb.cfstats-no-file-histogram")
+    properties = "" if quick else store.property(table, "rocksdb.aggregated-table-properties")
+    cf_stats = "" if store.is_read_only else store.property(table, "rocksdb.cfstats-no-file-histogram")
     return TableStats(
         table=table.value,
         keys=_keys_of(store, table, disk_bytes, quick),
         disk_bytes=disk_bytes,
-        raw_bytes=None if quick else _raw_bytes(contents),
+        raw_bytes=None if quick else _raw_bytes(properties),
         memory_bytes=None
         if store.is_read_only and not _has_buffered(store, table)
         else _number(store.property(table, "rocksdb.cur-size-all-mem-tables")),
         compression=None if compression is None else compression.value,
         counts=counts,
-        stalls=_field(events, r"total-delays: (\d+)") + _field(events, r"total-stops: (\d+)") if events else None,
+        stalls=_field(cf_stats, r"total-delays: (\d+)") + _field(cf_stats, r"total-stops: (\d+)") if cf_stats else None,
     )
 
 
@@ -169,5 +174,5 @@ def _number(text: str) -> int:
 
 
 def _field(text: str, pattern: str) -> int:
-    found = re.search(pattern, text)
-    return int(found.group(1)) if found else 0
+    match = re.search(pattern, text)
+    return int(match.group(1)) if match else 0

@@ -1,4 +1,8 @@
-"""Reading of a table's file: text, or a workbook (.xlsx), which is converted to CSV with one line for each row."""
+"""Reading of a table that a user supplies, such as a list of voters, from a text file or a workbook (.xlsx).
+
+A workbook is converted to CSV, so that the same parser reads both. A parser returns a `Reading`: the parsed items, and
+a `summary` of lines that the command prints.
+"""
 
 import csv
 import io
@@ -21,11 +25,11 @@ def read_table(path: Path, parse: Callable[[str], Reading[T]]) -> Reading[T]:
     try:
         data = read_bytes(path)
         text, notes = _workbook_as_csv(data) if is_workbook(data) else (decode(data), [])
-        found = parse(text)
+        reading = parse(text)
     except TextError as error:
         raise error.within(str(path)) from None
-    first, *others = found.summary + notes
-    return replace(found, summary=[f"{path}: {first}", *(f"  {line}" for line in others)])
+    first, *others = reading.summary + notes
+    return replace(reading, summary=[f"{path}: {first}", *(f"  {line}" for line in others)])
 
 
 def _workbook_as_csv(data: bytes) -> tuple[str, list[str]]:
@@ -34,14 +38,16 @@ def _workbook_as_csv(data: bytes) -> tuple[str, list[str]]:
     if len(sheets) > 1:
         names = listing(quoted(sheet.name) for sheet in sheets)
         raise TextError(f"has the sheets {names}; accepted: one sheet with values, or CSV")
+    # Skip comments: rows with a single cell that begins with "# ".
     rows = [row for sheet in sheets for row in sheet.rows if len(row.cells) > 1 or not row.cells[0].startswith("# ")]
     text, line = io.StringIO(), 0
     writer = csv.writer(text, quoting=csv.QUOTE_ALL, lineterminator="\n")
     for row in rows:
         if NO_RESULT in row.cells:
             raise TextError("a formula has no stored result; save the workbook in a spreadsheet program", row.line)
+        # Pad with empty lines, so that line numbers in errors equal the sheet's row numbers.
         text.write("\n" * (row.line - line - 1))
         writer.writerow(row.cells)
         line = row.line
-    absent = [row.line for row in rows if row.look]
-    return text.getvalue(), [f"warning: hidden or struck-out rows are read too: {listing(absent)}"] if absent else []
+    hidden = [row.line for row in rows if row.look]  # `look` is empty unless a row is hidden or struck out
+    return text.getvalue(), [f"warning: hidden or struck-out rows are read too: {listing(hidden)}"] if hidden else []

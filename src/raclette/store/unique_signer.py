@@ -1,6 +1,7 @@
 """Signatures that differ at each signing, so that two equal payments are never one transaction.
 
-Wallet and faucet both need them, and `primitives` may not use the system's randomness.
+`AccountKey` signs deterministically, so equal payments would have the same hash. This subclass is in `store` because
+both the wallet and the faucet need it, and `primitives` may not use the system's randomness.
 """
 
 import secrets
@@ -11,7 +12,7 @@ _ENTROPY_BYTES = 32
 
 
 class UniqueSigner(AccountKey):
-    """An account's key that adds fresh entropy to each signature (RFC 6979, section 3.6). Use it for all that pays."""
+    """An account's key that adds fresh entropy to each signature (RFC 6979, section 3.6). Use it for every payment."""
 
     __slots__ = ()
 

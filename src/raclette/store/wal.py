@@ -4,6 +4,10 @@ After a power loss, any unsynced pages may be missing. RocksDB detects wrong che
 treats a zeroed page as padding and a short log as complete, and applies what follows. Each record has its first
 sequence number and its operation count, which reveal such gaps.
 
+A *record* is one write batch, and an *operation* is one of its puts or deletes, identified by its sequence number. A
+log file consists of blocks of BLOCK_BYTES. A block's tail that is too short for a header is padding. This module
+verifies no checksums; `store.recovery` leaves that to RocksDB.
+
 Source: RocksDB 9.8, `db/log_format.h`, and the batch header in `db/write_batch.cc`.
 """
 
@@ -16,8 +20,9 @@ from raclette.store.files import visible
 from raclette.system.files import sync_file
 
 BLOCK_BYTES = 32_768
-# A piece of a record: checksum, length, kind. A record that crosses blocks has several.
+# The header of a piece (fragment) of a record: checksum, length, kind. A record that crosses blocks has several pieces.
 PIECE = struct.Struct("<IHB")
+# The kinds of pieces: zero padding, a whole record, and the first, a middle or the last piece of a record.
 _NOTHING, _FULL, _FIRST, _MIDDLE, _LAST = range(5)
 # A record begins with the number of its first operation and their count.
 _BATCH = struct.Struct("<QI")
@@ -25,7 +30,11 @@ _BATCH = struct.Struct("<QI")
 
 @dataclass(frozen=True, slots=True)
 class LogEnd:
-    """The end of the gapless logs: operation `last` (or None) ends at `offset` of `log`; `whole` if nothing follows."""
+    """The point up to which the logs have no gap: byte `offset` of the file `log`.
+
+    `last` is the sequence number of the last operation before that point, or None if it is unknown. `whole` means that
+    nothing follows, so the logs need no truncation.
+    """
 
     last: int | None
     log: Path
@@ -45,7 +54,11 @@ def number_of(log: Path) -> int:
 
 
 def follow(logs: Sequence[Path], before: int | None = None, until: int | None = None) -> LogEnd:
-    """Read `logs` (at least one) up to the first gap or operation `until`. `before` is the preceding operation."""
+    """Return where the consecutive records of `logs` (at least one file, oldest first) end.
+
+    `before` is the sequence number that precedes the first record, if known. Reading also stops at a record that begins
+    after the sequence number `until`.
+    """
     last, ending = before, LogEnd(before, logs[0], 0, True)
     for log in logs:
         data = log.read_bytes()
@@ -55,30 +68,33 @@ def follow(logs: Sequence[Path], before: int | None = None, until: int | None = 
                 return LogEnd(last, ending.log, ending.offset, False)
             last, offset = first + count - 1, end
             ending = LogEnd(last, log, end, True)
+        # Only a few bytes of zero padding may follow a file's last complete record.
         if len(data) - offset >= PIECE.size or any(data[offset:]):
             return LogEnd(last, ending.log, ending.offset, False)
     return ending
 
 
 def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
-    """Yield (end, first operation, count) of each record, up to the first incomplete one."""
-    position, size, head, inside = 0, len(data), b"", False
+    """Yield (end offset, first sequence number, operation count) of each record, up to the first incomplete one."""
+    # `head` collects the record's `_BATCH` header, which may span pieces. `in_record`: more pieces must follow.
+    position, size, head, in_record = 0, len(data), b"", False
     while position + PIECE.size <= size:
         left = BLOCK_BYTES - position % BLOCK_BYTES
         if left < PIECE.size:
             position += left
             continue
         _, length, kind = PIECE.unpack_from(data, position)
-        if kind == _NOTHING and length == 0 and not inside:
+        if kind == _NOTHING and length == 0 and not in_record:
             position += left
             continue
         start, end = position + PIECE.size, position + PIECE.size + length
-        if end > size or end - position > left or not _FULL <= kind <= _LAST or inside != (kind in (_MIDDLE, _LAST)):
+        # Stop at a piece that overruns the file or its block, has an unknown kind, or is out of order.
+        if end > size or end - position > left or not _FULL <= kind <= _LAST or in_record != (kind in (_MIDDLE, _LAST)):
             return
         if len(head) < _BATCH.size:
             head += data[start : min(end, start + _BATCH.size - len(head))]
-        inside = kind in (_FIRST, _MIDDLE)
-        if not inside:
+        in_record = kind in (_FIRST, _MIDDLE)
+        if not in_record:
             if len(head) < _BATCH.size:
                 return
             yield end, *_BATCH.unpack(head)
@@ -99,16 +115,19 @@ def torn(data: bytes) -> bytes:
 
 
 def cut(logs: Sequence[Path], ending: LogEnd) -> int:
-    """Truncate the logs at `ending` and return the dropped bytes. Later logs go first, so a crash leaves no gap."""
-    kept, lost = kept_parts(logs, ending), 0
+    """Truncate the logs at `ending`, and return the number of dropped bytes.
+
+    The newest logs are deleted first, so that a crash in between leaves no gap.
+    """
+    kept, dropped_bytes = kept_parts(logs, ending), 0
     for log in reversed(logs):
         size = log.stat().st_size
         if log not in kept:
             log.unlink()
-            lost += size
+            dropped_bytes += size
         elif log == ending.log:
             with log.open("r+b") as file:
                 file.truncate(ending.offset)
                 sync_file(file.fileno())
-            lost += size - ending.offset
-    return lost
+            dropped_bytes += size - ending.offset
+    return dropped_bytes

@@ -1,4 +1,8 @@
-"""The sheets of a workbook (.xlsx) as text, with what makes a row look absent."""
+"""Reading of an Excel workbook (.xlsx) as rows of text, for tables that users supply, such as lists of voters.
+
+A user may hide or strike out a row and consider it deleted. Each row therefore has a *look* (HIDDEN, STRUCK or empty),
+so that callers can warn of such rows. A row's *line* is its number in the sheet, from 1.
+"""
 
 import io
 import posixpath
@@ -18,20 +22,21 @@ CELLS_MAX = 2_000_000
 # The text of a formula without a stored result, in the style of a spreadsheet's errors.
 NO_RESULT = "#FORMULA!"
 HIDDEN, STRUCK = "hidden", "struck"
-_ZIP, _OLD_OFFICE = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
+_ZIP_MAGIC, _OLD_OFFICE_MAGIC = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 # Spreadsheets round numbers to 15 digits.
 _EXACT_END = 10**15
-# No text is legible in a row of fewer points.
+# A row that is lower than this many points is illegible, and counts as hidden.
 _HEIGHT_MIN = 3
 _TRUE = ("1", "true")
 _STRICT = re.compile(rb"purl\.oclc\.org/ooxml/(spreadsheetml|officeDocument)")
-_SAVE = "save it as CSV"
+_ADVICE = "save it as CSV"
 
 
 class SheetRow(NamedTuple):
     """A row with values, without the empty cells at its end. `look` is HIDDEN, STRUCK or empty.
 
-    In a text file, `width` counts those empty cells too.
+    The reader of voter lists uses this class for text files too, and sets `width` to the number of cells including
+    those empty ones. For a workbook, `width` is 0.
     """
 
     line: int
@@ -54,9 +59,9 @@ class Sheet(NamedTuple):
 
 def is_workbook(data: bytes) -> bool:
     """Return whether a file is an archive, as .xlsx is. Raises TextError for the formats of older programs."""
-    if data.startswith(_OLD_OFFICE):
-        raise TextError(f"is an .xls or an encrypted workbook; {_SAVE} or .xlsx")
-    return data.startswith(_ZIP)
+    if data.startswith(_OLD_OFFICE_MAGIC):
+        raise TextError(f"is an .xls or an encrypted workbook; {_ADVICE} or .xlsx")
+    return data.startswith(_ZIP_MAGIC)
 
 
 def read_workbook(data: bytes) -> list[Sheet]:
@@ -64,7 +69,7 @@ def read_workbook(data: bytes) -> list[Sheet]:
     try:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:  # it unpacks no more than the declared sizes
             if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
-                raise TextError(f"is a workbook of more than {UNPACKED_BYTES_MAX} bytes when unpacked; {_SAVE}")
+                raise TextError(f"is a workbook of more than {UNPACKED_BYTES_MAX} bytes when unpacked; {_ADVICE}")
             looks = _looks(archive)
             if _STRICT.search(archive.read("xl/workbook.xml")):
                 data = _transitional(archive)
@@ -73,7 +78,7 @@ def read_workbook(data: bytes) -> list[Sheet]:
     except TextError:
         raise
     except Exception as error:  # openpyxl passes on whatever its parsers raise
-        raise TextError(f"is not a readable .xlsx workbook ({type(error).__name__}); {_SAVE}") from None
+        raise TextError(f"is not a readable .xlsx workbook ({type(error).__name__}); {_ADVICE}") from None
 
 
 def _transitional(archive: zipfile.ZipFile) -> bytes:
@@ -85,19 +90,25 @@ def _transitional(archive: zipfile.ZipFile) -> bytes:
 
 
 def _looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
-    """Return by sheet and line what openpyxl omits in the mode that bounds its memory: hidden rows, inline formats."""
-    targets = {one["Id"]: one["Target"] for _, one in _tags(archive, "xl/_rels/workbook.xml.rels", "Relationship")}
-    found: dict[str, dict[int, str]] = {}
+    """Return the look of each row, by sheet name and line, from the workbook's XML.
+
+    openpyxl's read-only mode, which bounds its memory, omits hidden rows' flags and the formats of inline strings.
+    """
+    targets = {
+        attrs["Id"]: attrs["Target"] for _, attrs in _tags(archive, "xl/_rels/workbook.xml.rels", "Relationship")
+    }
+    looks: dict[str, dict[int, str]] = {}
     for _, sheet in _tags(archive, "xl/workbook.xml", "sheet"):
-        line, look, found[sheet["name"]] = 0, "", {}
-        for tag, one in _tags(archive, posixpath.join("/xl", targets.pop(sheet["id"]))[1:], "row", "strike"):
+        line, look, looks[sheet["name"]] = 0, "", {}
+        for tag, attrs in _tags(archive, posixpath.join("/xl", targets.pop(sheet["id"]))[1:], "row", "strike"):
+            # Elements arrive at their end tags, so a `strike` comes before the `row` that contains it.
             if tag == "row":
-                line = int(one.get("r", line + 1))
-                is_hidden = one.get("hidden") in _TRUE or float(one.get("ht", _HEIGHT_MIN)) < _HEIGHT_MIN
-                found[sheet["name"]][line], look = HIDDEN if is_hidden else look, ""
-            elif one.get("val", "1") in _TRUE:
+                line = int(attrs.get("r", line + 1))
+                is_hidden = attrs.get("hidden") in _TRUE or float(attrs.get("ht", _HEIGHT_MIN)) < _HEIGHT_MIN
+                looks[sheet["name"]][line], look = HIDDEN if is_hidden else look, ""
+            elif attrs.get("val", "1") in _TRUE:
                 look = STRUCK
-    return found
+    return looks
 
 
 def _tags(archive: zipfile.ZipFile, path: str, *names: str) -> Iterator[tuple[str, dict[str, str]]]:
@@ -114,18 +125,19 @@ def _tags(archive: zipfile.ZipFile, path: str, *names: str) -> Iterator[tuple[st
 def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
     from openpyxl import load_workbook
 
+    # openpyxl gives either the formulas or their stored results. Finding a formula without a result needs both.
     values, formulas = (
         load_workbook(io.BytesIO(data), read_only=True, data_only=data_only, keep_links=False, rich_text=True)
         for data_only in (True, False)
     )
-    count = 0
-    for sheet, written in zip(values.worksheets, formulas.worksheets, strict=True):
+    cell_count = 0
+    for sheet, formula_sheet in zip(values.worksheets, formulas.worksheets, strict=True):
         rows = []
-        for line, (row, written_row) in enumerate(zip(_rows(sheet), _rows(written), strict=True), 1):
-            count += len(row) + 1
-            if count > CELLS_MAX:
-                raise TextError(f"is a workbook of more than {CELLS_MAX} cells; {_SAVE}")
-            texts = list(map(_text_of, row, written_row))
+        for line, (row, formula_row) in enumerate(zip(_rows(sheet), _rows(formula_sheet), strict=True), 1):
+            cell_count += len(row) + 1
+            if cell_count > CELLS_MAX:
+                raise TextError(f"is a workbook of more than {CELLS_MAX} cells; {_ADVICE}")
+            texts = list(map(_text_of, row, formula_row))
             is_struck = any(text and _is_struck(cell) for text, cell in zip(texts, row, strict=True))
             while texts and not texts[-1]:
                 texts.pop()
@@ -146,17 +158,20 @@ def _is_struck(cell: Any) -> bool:
     return any(part.font.strike for part in (cell, *runs))
 
 
-def _text_of(cell: Any, source: Any) -> str:
-    """Format a cell on one line. A number that may have been rounded gets an exponent, which amounts refuse."""
+def _text_of(cell: Any, formula_cell: Any) -> str:
+    """Format a cell on one line. `formula_cell` is the same cell, loaded with its formula in place of the result.
+
+    A number that the spreadsheet may have rounded gets an exponent, so that the parser of amounts rejects it.
+    """
     from openpyxl.utils.escape import unescape
 
     value = cell.value
     if value is None:
-        return NO_RESULT if source.data_type == "f" and cell.data_type == "n" else ""
+        return NO_RESULT if formula_cell.data_type == "f" and cell.data_type == "n" else ""
     if isinstance(value, datetime):
         return value.isoformat(" ", "seconds").removesuffix(" 00:00:00")
     if isinstance(value, (int, float)) and not isinstance(value, bool):
         text = format(Decimal(f"{value:.15g}"), "f") if abs(value) < _EXACT_END else f"{value:.14e}"
-        # A number cell has one reading, but its three decimals would look like thousands.
+        # Write 1.234 as "1.2340", so that its point cannot be mistaken for a thousands separator.
         return f"{text}0" if abs(value) >= 1 and len(text.partition(".")[2]) == 3 else text
     return " ".join(unescape(str(value)).split())
