@@ -1,7 +1,8 @@
 """Kernels over byte strings, exposed as Python built-in functions with 0.05 us of call overhead.
 
-A kernel function receives the address and length of each string, then the result's address. It returns the result's
-size.
+A *kernel* is a function in the subset of Python that `primitives.kernel` defines, compiled to machine code by LLVM.
+Here it receives the address and length of each argument, then the address of a buffer for its result, and returns the
+result's size. This module writes the wrappers, in LLVM IR, that convert from and to `bytes`.
 """
 
 import ctypes
@@ -14,7 +15,7 @@ from raclette.compiler.machine_code import MachineCode, load_llvm
 
 BytesFunction: TypeAlias = Callable[..., bytes]
 
-# An answer without a largest size has at most so many bytes more than all that was given.
+# Without a fixed maximum size, the result's buffer is this much larger than all arguments together.
 ROOM_BYTES = 32
 # The functions of Python's C API that the wrappers call.
 _DECLARED = {
@@ -29,7 +30,10 @@ _DECLARED = {
 
 
 class Wanted(NamedTuple):
-    """An exported kernel function, its number of arguments, and its largest result size (`most`; 0 if variable)."""
+    """A kernel function to wrap: its name, its number of byte strings, and its maximum result size.
+
+    `most` is that size in bytes. If it is 0, the result may be ROOM_BYTES longer than all arguments together.
+    """
 
     name: str
     arguments: int
@@ -38,42 +42,49 @@ class Wanted(NamedTuple):
 
 def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[Wanted]) -> list[BytesFunction]:
     """Return the wanted functions, compiled once per machine and cached as `name`. Raises CodeUnavailable."""
-    llvm, declared = load_llvm(), []
-    for function, kind in _DECLARED.items():
-        result, _, parameters = kind.partition(" ")
-        declared.append(f"declare {result} @{function}{parameters}")
+    llvm, declarations = load_llvm(), []
+    for function, signature in _DECLARED.items():
+        result, _, parameters = signature.partition(" ")
+        declarations.append(f"declare {result} @{function}{parameters}")
         llvm.add_symbol(function, ctypes.cast(getattr(ctypes.pythonapi, function), ctypes.c_void_p).value)
-    entries = "\n".join([*declared, *map(_entry, wanted)])
-    source = "\n".join([entries, identity(kernels)])
-    code = MachineCode(name, source, lambda: translate(kernels) + entries)
-    return [code.builtin(f"enter.{one.name}") for one in wanted]
+    wrappers = "\n".join([*declarations, *map(_wrapper_ir, wanted)])
+    cache_key = "\n".join([wrappers, identity(kernels)])
+    code = MachineCode(name, cache_key, lambda: translate(kernels) + wrappers)
+    return [code.builtin(f"enter.{export.name}") for export in wanted]
 
 
-def _entry(wanted: Wanted) -> str:
-    """Return the IR of a `METH_FASTCALL` wrapper that unpacks the arguments and builds the result."""
-    places = range(wanted.arguments)
-    lines = [f"%held.{place} = alloca ptr" for place in (*places, "answer")]
-    lines += [f"store ptr null, ptr %held.{place}" for place in (*places, "answer")]
+def _wrapper_ir(wanted: Wanted) -> str:
+    """Return the IR of a `METH_FASTCALL` wrapper that unpacks the arguments and builds the result.
+
+    In the IR, `%given` is the array of the `%count` Python arguments, and `%answer` is the result object. The stack
+    slots `%held.*` own the references, and stay null until their object exists, so that every path can leave through
+    `end`.
+    """
+    indexes = range(wanted.arguments)
+    lines = [f"%held.{index} = alloca ptr" for index in (*indexes, "answer")]
+    lines += [f"store ptr null, ptr %held.{index}" for index in (*indexes, "answer")]
     lines += [f"%fits = icmp eq i64 %count, {wanted.arguments}", "br i1 %fits, label %take.0, label %refuse"]
-    for place in places:
+    # Convert each argument to `bytes`, and take its address and size.
+    for index in indexes:
         lines += [
-            f"br label %take.{place}" if place else "",
-            f"take.{place}:",
-            f"%from.{place} = getelementptr ptr, ptr %given, i64 {place}",
-            f"%given.{place} = load ptr, ptr %from.{place}",
-            f"%data.{place} = call ptr @PyBytes_FromObject(ptr %given.{place})",
-            f"store ptr %data.{place}, ptr %held.{place}",
-            f"%wrong.{place} = icmp eq ptr %data.{place}, null",
-            f"br i1 %wrong.{place}, label %end, label %measure.{place}",
-            f"measure.{place}:",
-            f"%size.{place} = call i64 @PyBytes_Size(ptr %data.{place})",
-            f"%text.{place} = call ptr @PyBytes_AsString(ptr %data.{place})",
-            f"%address.{place} = ptrtoint ptr %text.{place} to i64",
+            f"br label %take.{index}" if index else "",
+            f"take.{index}:",
+            f"%from.{index} = getelementptr ptr, ptr %given, i64 {index}",
+            f"%given.{index} = load ptr, ptr %from.{index}",
+            f"%data.{index} = call ptr @PyBytes_FromObject(ptr %given.{index})",
+            f"store ptr %data.{index}, ptr %held.{index}",
+            f"%wrong.{index} = icmp eq ptr %data.{index}, null",
+            f"br i1 %wrong.{index}, label %end, label %measure.{index}",
+            f"measure.{index}:",
+            f"%size.{index} = call i64 @PyBytes_Size(ptr %data.{index})",
+            f"%text.{index} = call ptr @PyBytes_AsString(ptr %data.{index})",
+            f"%address.{index} = ptrtoint ptr %text.{index} to i64",
         ]
+    # Sum up the buffer's size, allocate it, call the kernel, and shrink the buffer to the result.
     lines.append(f"%most.0 = add i64 {wanted.most or ROOM_BYTES}, 0")
-    for place in places:
-        lines.append(f"%most.{place + 1} = add i64 %most.{place}, {0 if wanted.most else f'%size.{place}'}")
-    parts = ", ".join(f"i64 %address.{place}, i64 %size.{place}" for place in places)
+    for index in indexes:
+        lines.append(f"%most.{index + 1} = add i64 %most.{index}, {0 if wanted.most else f'%size.{index}'}")
+    arguments = ", ".join(f"i64 %address.{index}, i64 %size.{index}" for index in indexes)
     lines += [
         f"%answer = call ptr @PyBytes_FromStringAndSize(ptr null, i64 %most.{wanted.arguments})",
         "store ptr %answer, ptr %held.answer",
@@ -82,7 +93,7 @@ def _entry(wanted: Wanted) -> str:
         "work:",
         "%room = call ptr @PyBytes_AsString(ptr %answer)",
         "%to = ptrtoint ptr %room to i64",
-        f"%size = call i64 @{wanted.name}({parts}, i64 %to)",
+        f"%size = call i64 @{wanted.name}({arguments}, i64 %to)",
         "%cut = call i32 @_PyBytes_Resize(ptr %held.answer, i64 %size)",
         "br label %end",
         "refuse:",
@@ -90,8 +101,9 @@ def _entry(wanted: Wanted) -> str:
         "br label %end",
         "end:",
     ]
-    for place in places:
-        lines += [f"%old.{place} = load ptr, ptr %held.{place}", f"call void @Py_DecRef(ptr %old.{place})"]
+    # Release the arguments. After a failure the result is null, and Python raises the exception that was set.
+    for index in indexes:
+        lines += [f"%old.{index} = load ptr, ptr %held.{index}", f"call void @Py_DecRef(ptr %old.{index})"]
     lines += ["%made = load ptr, ptr %held.answer", "ret ptr %made"]
     head = f"define ptr @enter.{wanted.name}(ptr %self, ptr %given, i64 %count) {{"
     return "\n".join([head, *lines, "}"])

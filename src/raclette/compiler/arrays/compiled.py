@@ -1,14 +1,17 @@
 """The `@compiled` decorator: LLVM compiles a function over numpy arrays on its first call, once per machine.
 
     @compiled
-    def total(rows: Words) -> Number:
-        found = 0
-        for place in range(len(rows)):
-            found += rows[place]
-        return found
+    def total(values: np.ndarray) -> Number:
+        result = 0
+        for index in range(len(values)):
+            result += values[index]
+        return result
 
-`translate` defines the language. Such functions may call each other and ordinary functions that follow the same rules;
-only those called from Python need the decorator. They release the GIL.
+The simulator and the experiments use it for their inner loops. `compiler.arrays.translate` defines the supported subset
+of Python. A function is compiled once for each combination of argument types (*kinds*).
+
+Such functions may call each other and ordinary functions that follow the same rules. Only those called from Python
+need the decorator. They release the GIL.
 
 Pass numbers as `int` or `np.uint64`. A `bool` or another numpy integer works, but each such call derives and converts
 all argument types again, which takes many times as long as the call.
@@ -33,37 +36,38 @@ from raclette.compiler.machine_code import MachineCode, load_llvm
 from raclette.primitives.errors import Misuse
 
 F = TypeVar("F", bound=Callable[..., Any])
-# A signed or unsigned integer of 64 bits in compiled code, where numpy's and Python's are one.
+# The annotation for a 64-bit integer in compiled code, signed or unsigned, whether it came from numpy or from Python.
 Number: TypeAlias = Any
-# How many attributes deep a constant may stand, as in `module.Limits.MOST`.
+# The cache key follows at most this many attribute accesses to a constant; `module.Limits.MAX` has two.
 _ATTRIBUTES_MAX = 3
 
 
 def compiled(function: F) -> F:
     """Compile `function` when it is first called, for the kinds of arguments that it gets."""
-    # Returns the arguments if their types differ from those it was compiled for; initially always.
-    enter: Callable[[Any, Any], Any] = lambda arguments, _: arguments  # noqa: E731
+    # The compiled wrapper (`arrays.entry`) for the latest argument types. It signals a type mismatch by returning the
+    # argument tuple itself. This placeholder always does so, which makes the first call compile.
+    wrapper: Callable[[Any, Any], Any] = lambda arguments, _: arguments  # noqa: E731
     ndarray = np.ndarray
 
     @wraps(function)
     def call(*arguments: Any) -> Any:
-        nonlocal enter
-        answer = enter(arguments, ndarray)
-        if answer is arguments:
-            enter = _make(function, tuple(map(kind_of, arguments)))
-            given = tuple(map(_plain, arguments))
-            answer = enter(given, ndarray)
-            if answer is given:
+        nonlocal wrapper
+        result = wrapper(arguments, ndarray)
+        if result is arguments:
+            wrapper = _make(function, tuple(map(kind_of, arguments)))
+            converted = tuple(map(_convert_integers, arguments))
+            result = wrapper(converted, ndarray)
+            if result is converted:  # the types match now, so only the check for writable arrays can have failed
                 raise Misuse(f"{function.__name__} writes to arrays, and one of them is read-only: give a copy")
-        return answer
+        return result
 
     return cast(F, call)
 
 
-def _plain(value: Any) -> Any:
+def _convert_integers(value: Any) -> Any:
     """Convert integers, also within named tuples, to the types that compiled code accepts."""
     if isinstance(value, tuple):
-        return value._make(map(_plain, value)) if hasattr(value, "_make") else value
+        return value._make(map(_convert_integers, value)) if hasattr(value, "_make") else value
     if isinstance(value, np.unsignedinteger):
         return np.uint64(value)
     return int(value) if isinstance(value, (int, np.integer)) else value
@@ -71,8 +75,8 @@ def _plain(value: Any) -> Any:
 
 def kind_of(value: Any) -> Kind:
     """Return the compiled type of an argument. Raises Misuse."""
-    is_known = isinstance(value, np.ndarray) and (value.dtype.kind in "iub" or value.dtype == np.float64)
-    if is_known and value.dtype.isnative and _is_row(value):
+    is_supported = isinstance(value, np.ndarray) and (value.dtype.kind in "iub" or value.dtype == np.float64)
+    if is_supported and value.dtype.isnative and _has_contiguous_rows(value):
         item = "double" if value.dtype.kind == "f" else f"i{8 * value.itemsize}"
         return Array(item, value.dtype.kind == "i", value.data.format, value.ndim)
     if isinstance(value, tuple) and hasattr(value, "_fields"):
@@ -84,7 +88,7 @@ def kind_of(value: Any) -> Kind:
     raise Misuse(f"compiled code knows no {type(value).__name__} like {value!r}")
 
 
-def _is_row(array: np.ndarray[Any, Any]) -> bool:
+def _has_contiguous_rows(array: np.ndarray[Any, Any]) -> bool:
     """Return whether the last dimension is contiguous."""
     return bool(array.ndim) and (array.strides[-1] == array.itemsize or array.shape[-1] < 2)
 
@@ -102,34 +106,32 @@ def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[An
         llvm.add_symbol(name, ctypes.cast(getattr(ctypes.pythonapi, name), ctypes.c_void_p).value)
     for name, type_ in entry.TYPES.items():
         llvm.add_symbol(name, id(type_))
-    code = MachineCode(f"sim-{function.__name__}", _identity(function, kinds), write_ir)
+    code = MachineCode(f"sim-{function.__name__}", _cache_key(function, kinds), write_ir)
     return code.builtin(entry.ENTRY)
 
 
-def _numbers(known: Mapping[str, Any], names: Sequence[str], depth: int = 0) -> Iterator[tuple[str, str]]:
-    """Yield global constants by name, also those that a function may read from a class or module."""
-    for name, value in known.items():
+def _constants(namespace: Mapping[str, Any], names: Sequence[str], depth: int = 0) -> Iterator[tuple[str, str]]:
+    """Yield (name, repr) of the numbers in `namespace`, and in the attributes `names` of its classes and modules."""
+    for name, value in namespace.items():
         if isinstance(value, (int, float, np.integer)):
             yield name, repr(value)
         elif isinstance(value, (type, ModuleType)) and depth < _ATTRIBUTES_MAX:
-            inner = {f"{name}.{other}": getattr(value, other, None) for other in names}
-            yield from _numbers(inner, names, depth + 1)
+            inner = {f"{name}.{attribute}": getattr(value, attribute, None) for attribute in names}
+            yield from _constants(inner, names, depth + 1)
 
 
-def _identity(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> str:
+def _cache_key(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> str:
     """Return the cache key: argument types, all called functions, their constants and the translator."""
-    found: dict[Callable[..., Any], str] = {}
-    waiting = [function]
-    while waiting:
-        one = waiting.pop()
-        if one in found:
+    keys: dict[Callable[..., Any], str] = {}
+    pending = [function]
+    while pending:
+        current = pending.pop()
+        if current in keys:
             continue
-        code = one.__code__
-        known = {name: one.__globals__.get(name) for name in code.co_names}
-        numbers = dict(_numbers(known, code.co_names))
-        found[one] = repr((code.co_code, code.co_consts, code.co_names, code.co_varnames, numbers))
-        functions = (getattr(value, "__wrapped__", value) for value in known.values())
-        waiting += [value for value in functions if inspect.isfunction(value)]
-    return "\n".join(
-        [sys.version, repr(kinds), *found.values(), *map(source_of, (flow, expressions, translate, entry))]
-    )
+        code = current.__code__
+        used_globals = {name: current.__globals__.get(name) for name in code.co_names}
+        numbers = dict(_constants(used_globals, code.co_names))
+        keys[current] = repr((code.co_code, code.co_consts, code.co_names, code.co_varnames, numbers))
+        functions = (getattr(value, "__wrapped__", value) for value in used_globals.values())
+        pending += [value for value in functions if inspect.isfunction(value)]
+    return "\n".join([sys.version, repr(kinds), *keys.values(), *map(source_of, (flow, expressions, translate, entry))])

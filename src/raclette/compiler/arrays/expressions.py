@@ -1,4 +1,9 @@
-"""Types of compiled array functions, and the translation of their expressions to LLVM IR."""
+"""Types of compiled array functions, and the translation of their expressions to LLVM IR.
+
+These are the Python functions over numpy arrays that have the `@compiled` decorator. `arrays.translate` describes the
+supported subset of Python, and adds the statements. A *kind* is a type in that subset. An IR operand is text: a name
+that begins with `%`, or a constant.
+"""
 
 import ast
 import builtins
@@ -16,13 +21,16 @@ from raclette.compiler.kernels.writer import KernelError
 
 
 class Scalar(Enum):
-    """A scalar type. NUMBER is a constant that takes the type of the other operand."""
+    """A scalar type. TRUTH is a Boolean. NUMBER is an integer constant that takes the type of the other operand."""
 
     NUMBER, SIGNED, UNSIGNED, TRUTH, FLOAT = range(5)
 
 
 class Array(NamedTuple):
-    """An array type. `format` is that of its buffer. Rows are contiguous, but may be slices of longer ones."""
+    """An array type. `format` is that of its buffer. Rows are contiguous, but may be slices of longer ones.
+
+    `item` is the LLVM type of an element, such as "i32" or "double".
+    """
 
     item: str
     is_signed: bool
@@ -54,14 +62,14 @@ class Value(NamedTuple):
 
 
 class Made(NamedTuple):
-    """A translated IR function."""
+    """A function that has been translated: its name in the IR, and the types of its results."""
 
     name: str
     results: tuple[Scalar, ...]
 
 
-_FLOATING = {ast.Add: "fadd", ast.Sub: "fsub", ast.Mult: "fmul", ast.Div: "fdiv"}
-_COMPARED = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "gt", ast.GtE: "ge"}
+_FLOAT_OPCODES = {ast.Add: "fadd", ast.Sub: "fsub", ast.Mult: "fmul", ast.Div: "fdiv"}
+_PREDICATES = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "gt", ast.GtE: "ge"}
 
 
 def types_of(kind: Kind) -> list[str]:
@@ -80,7 +88,7 @@ def result_type(results: tuple[Scalar, ...]) -> str:
 
 
 # The format of a buffer of Booleans.
-_TRUTHS = "?"
+_BOOL_FORMAT = "?"
 
 
 class Functions(Protocol):
@@ -94,7 +102,11 @@ class Functions(Protocol):
 
 
 class Expressions(Flow[Value]):
-    """The expression translator. Each `_get_…` handles one kind of AST node."""
+    """The expression translator. Each `_get_…` handles one kind of AST node.
+
+    From the base classes: `_do` emits an instruction, `_named` also returns its result's name, and `_get` dispatches on
+    the node's type. Part `i` of a variable `x` is in the stack slot `%x.at<i>`.
+    """
 
     def __init__(self, program: Functions, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> None:
         (node,) = ast.parse(textwrap.dedent(inspect.getsource(function))).body
@@ -107,19 +119,19 @@ class Expressions(Flow[Value]):
         self._parameters = [argument.arg for argument in node.args.args]
         self._kinds = kinds
         self._variables: dict[str, Kind] = {}
-        # The first `return` decides what the function gives.
+        # The result types, fixed by the first `return`; None until then.
         self.results: tuple[Scalar, ...] | None = None
 
-    def _wrong(self, what: str) -> NoReturn:
+    def _fail(self, message: str) -> NoReturn:
         line = getattr(self._node, "lineno", 0)
-        raise KernelError(f"{self._function.__module__}, line {line}, in {self._function.__name__}: {what}")
+        raise KernelError(f"{self._function.__module__}, line {line}, in {self._function.__name__}: {message}")
 
     # Values
 
-    def _settled(self, value: Value) -> Scalar:
+    def _variable_type(self, value: Value) -> Scalar:
         """Return the type of a variable that is initialised with this value."""
         if not isinstance(value.kind, Scalar):
-            self._wrong("a number belongs here")
+            self._fail("a number belongs here")
         return value.kind if value.kind in (Scalar.UNSIGNED, Scalar.FLOAT) else Scalar.SIGNED
 
     def _as(self, value: Value, kind: Kind) -> str:
@@ -129,17 +141,17 @@ class Expressions(Flow[Value]):
             return text
         if kind is Scalar.TRUTH:
             return self._is_true(value)
-        if self._side(value, Value(kind, ())) is not kind:
-            self._wrong("a float where an integer belongs")
+        if self._common_type(value, Value(kind, ())) is not kind:
+            self._fail("a float where an integer belongs")
         if value.kind is Scalar.TRUTH:
             text = self._named(f"zext i1 {text} to i64")
         return self._named(f"sitofp i64 {text} to double") if kind is Scalar.FLOAT else text
 
-    def _side(self, *values: Value) -> Scalar:
+    def _common_type(self, *values: Value) -> Scalar:
         """Return the common type of the operands."""
-        kinds = {self._settled(value) for value in values if value.kind not in (Scalar.NUMBER, Scalar.TRUTH)}
+        kinds = {self._variable_type(value) for value in values if value.kind not in (Scalar.NUMBER, Scalar.TRUTH)}
         if Scalar.UNSIGNED in kinds and len(kinds) > 1:
-            self._wrong("signed and unsigned numbers never mix: say which by np.int64(…) or np.uint64(…)")
+            self._fail("signed and unsigned numbers never mix: say which by np.int64(…) or np.uint64(…)")
         return Scalar.FLOAT if Scalar.FLOAT in kinds else kinds.pop() if kinds else Scalar.SIGNED
 
     def _values(self, node: ast.expr) -> list[Value]:
@@ -149,16 +161,17 @@ class Expressions(Flow[Value]):
         return self._call(node) if isinstance(node, ast.Call) else [self._value(node)]
 
     def _value(self, node: ast.expr) -> Value:
-        known = self._static(node)
-        if isinstance(known, float):
-            return Value(Scalar.FLOAT, (f"0x{struct.pack('>d', known).hex()}",))
-        if isinstance(known, (int, np.integer)):
-            if not -(1 << 63) <= known < 1 << 64:
-                self._wrong(f"{known} has more than 64 bits")
-            word = (int(known) + (1 << 63)) % (1 << 64) - (1 << 63)
-            is_unsigned = isinstance(known, np.unsignedinteger) or known >= 1 << 63
+        constant = self._static(node)
+        if isinstance(constant, float):
+            # The IR takes an exact double as its bit pattern in hexadecimal.
+            return Value(Scalar.FLOAT, (f"0x{struct.pack('>d', constant).hex()}",))
+        if isinstance(constant, (int, np.integer)):
+            if not -(1 << 63) <= constant < 1 << 64:
+                self._fail(f"{constant} has more than 64 bits")
+            as_signed = (int(constant) + (1 << 63)) % (1 << 64) - (1 << 63)
+            is_unsigned = isinstance(constant, np.unsignedinteger) or constant >= 1 << 63
             kind = Scalar.UNSIGNED if is_unsigned else Scalar.NUMBER
-            return Value(kind, (str(word),))
+            return Value(kind, (str(as_signed),))
         return self._get(node)
 
     def _static(self, node: ast.expr) -> Any:
@@ -173,7 +186,7 @@ class Expressions(Flow[Value]):
 
     def _get_name(self, node: ast.Name) -> Value:
         if node.id not in self._variables:
-            self._wrong(f"{node.id} has no value yet")
+            self._fail(f"{node.id} has no value yet")
         kind = self._variables[node.id]
         parts = [self._named(f"load {type_}, ptr %{node.id}.at{index}") for index, type_ in enumerate(types_of(kind))]
         return Value(kind, tuple(parts))
@@ -184,15 +197,16 @@ class Expressions(Flow[Value]):
         fields = owner.kind.fields if isinstance(owner.kind, Record) else ()
         names = [name for name, _ in fields]
         if node.attr not in names:
-            self._wrong(f"{ast.unparse(node)!r} is no field")
-        which = names.index(node.attr)
+            self._fail(f"{ast.unparse(node)!r} is no field")
+        position = names.index(node.attr)
         parts = []
+        # `index` counts the record's 8-byte slots, starting after the parts of all earlier fields.
         for index, type_ in enumerate(
-            types_of(fields[which][1]), sum(len(types_of(kind)) for _, kind in fields[:which])
+            types_of(fields[position][1]), sum(len(types_of(kind)) for _, kind in fields[:position])
         ):
             address = self._named(f"getelementptr inbounds i64, ptr {owner.parts[0]}, i64 {index}")
             parts.append(self._named(f"load {type_}, ptr {address}, align 8, !invariant.load !0"))
-        return Value(fields[which][1], tuple(parts))
+        return Value(fields[position][1], tuple(parts))
 
     def _get_subscript(self, node: ast.Subscript) -> Value:
         if isinstance(node.value, ast.Attribute) and node.value.attr == "shape":
@@ -205,77 +219,79 @@ class Expressions(Flow[Value]):
         array = self._value(node.value)
         indexes = node.slice.elts if isinstance(node.slice, ast.Tuple) else [node.slice]
         if not isinstance(array.kind, Array) or len(indexes) > array.kind.dimensions:
-            self._wrong(f"{ast.unparse(node)!r} has no such item")
-        count, last = array.kind.dimensions, len(indexes)
-        start, lengths, steps = array.parts[0], array.parts[1 : count + 1], array.parts[count + 1 :]
-        for part, step in zip(indexes, (*steps, str(array.kind.item_bytes)), strict=False):
+            self._fail(f"{ast.unparse(node)!r} has no such item")
+        rank, indexed = array.kind.dimensions, len(indexes)
+        address, lengths, strides = array.parts[0], array.parts[1 : rank + 1], array.parts[rank + 1 :]
+        for part, stride in zip(indexes, (*strides, str(array.kind.item_bytes)), strict=False):
             index = self._value(part)
-            offset = self._named(f"mul nsw i64 {self._as(index, self._side(index))}, {step}")
-            start = self._named(f"getelementptr inbounds i8, ptr {start}, i64 {offset}")
-        left = array.kind._replace(dimensions=count - last)
-        return Value(left, (start, *lengths[last:], *steps[last:]))
+            offset = self._named(f"mul nsw i64 {self._as(index, self._common_type(index))}, {stride}")
+            address = self._named(f"getelementptr inbounds i8, ptr {address}, i64 {offset}")
+        remaining = array.kind._replace(dimensions=rank - indexed)
+        return Value(remaining, (address, *lengths[indexed:], *strides[indexed:]))
 
     def _load(self, item: Value) -> Value:
+        """Load the element that `_item` has addressed, widened to 64 bits. A row is returned as it is."""
         kind = item.kind
         if not isinstance(kind, Array) or kind.dimensions:
             return item
-        word = self._named(f"load {kind.item}, ptr {item.parts[0]}")
+        loaded = self._named(f"load {kind.item}, ptr {item.parts[0]}")
         if kind.item == "double":
-            return Value(Scalar.FLOAT, (word,))
+            return Value(Scalar.FLOAT, (loaded,))
         if kind.item != "i64":
-            word = self._named(f"{'sext' if kind.is_signed else 'zext'} {kind.item} {word} to i64")
+            loaded = self._named(f"{'sext' if kind.is_signed else 'zext'} {kind.item} {loaded} to i64")
         is_unsigned = kind.item == "i64" and not kind.is_signed
-        return Value(Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED, (word,))
+        return Value(Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED, (loaded,))
 
     def _store(self, item: Value, value: Value) -> None:
         if not isinstance(item.kind, Array) or item.kind.dimensions:
-            self._wrong("a single item can be assigned to, not a row")
-        kind = item.kind.item
+            self._fail("a single item can be assigned to, not a row")
+        item_type = item.kind.item
         is_unsigned = value.kind is Scalar.UNSIGNED
-        side = Scalar.FLOAT if kind == "double" else Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED
-        word = self._as(value, side)
+        scalar = Scalar.FLOAT if item_type == "double" else Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED
+        operand = self._as(value, scalar)
         self._program.writes = True
-        if item.kind.format == _TRUTHS:
-            word = self._named(f"zext i1 {self._named(f'icmp ne i64 {word}, 0')} to i8")
-        elif kind not in ("i64", "double"):
-            word = self._named(f"trunc i64 {word} to {kind}")
-        self._do(f"store {kind} {word}, ptr {item.parts[0]}")
+        if item.kind.format == _BOOL_FORMAT:
+            operand = self._named(f"zext i1 {self._named(f'icmp ne i64 {operand}, 0')} to i8")
+        elif item_type not in ("i64", "double"):
+            operand = self._named(f"trunc i64 {operand} to {item_type}")
+        self._do(f"store {item_type} {operand}, ptr {item.parts[0]}")
 
     def _get_binop(self, node: ast.BinOp) -> Value:
         return self._binary(node.op, self._value(node.left), self._value(node.right))
 
     def _binary(self, operator: ast.operator, left: Value, right: Value) -> Value:
-        side = Scalar.FLOAT if isinstance(operator, ast.Div) else self._side(left, right)
+        kind = Scalar.FLOAT if isinstance(operator, ast.Div) else self._common_type(left, right)
         if isinstance(operator, ast.Div) and Scalar.FLOAT not in (left.kind, right.kind):
-            self._wrong("integers are divided by //; / is for floats, since it would round large integers first")
-        a, b = self._as(left, side), self._as(right, side)
-        if side is Scalar.FLOAT and type(operator) in _FLOATING:
-            return Value(side, (self._named(f"{_FLOATING[type(operator)]} double {a}, {b}"),))
-        if side is not Scalar.FLOAT and isinstance(operator, (ast.FloorDiv, ast.Mod)):
-            return Value(side, (self._divide(a, b, side, is_rest=isinstance(operator, ast.Mod)),))
-        what = ARITHMETIC.get(type(operator))
+            self._fail("integers are divided by //; / is for floats, since it would round large integers first")
+        a, b = self._as(left, kind), self._as(right, kind)
+        if kind is Scalar.FLOAT and type(operator) in _FLOAT_OPCODES:
+            return Value(kind, (self._named(f"{_FLOAT_OPCODES[type(operator)]} double {a}, {b}"),))
+        if kind is not Scalar.FLOAT and isinstance(operator, (ast.FloorDiv, ast.Mod)):
+            return Value(kind, (self._divide(a, b, kind, is_modulo=isinstance(operator, ast.Mod)),))
+        opcode = ARITHMETIC.get(type(operator))
         if isinstance(operator, ast.RShift):
-            what = "lshr" if side is Scalar.UNSIGNED else "ashr"
-        if what is None or side is Scalar.FLOAT:
-            self._wrong(f"{type(operator).__name__} is not supported")
-        return Value(side, (self._named(f"{what} i64 {a}, {b}"),))
+            opcode = "lshr" if kind is Scalar.UNSIGNED else "ashr"
+        if opcode is None or kind is Scalar.FLOAT:
+            self._fail(f"{type(operator).__name__} is not supported")
+        return Value(kind, (self._named(f"{opcode} i64 {a}, {b}"),))
 
-    def _divide(self, a: str, b: str, side: Scalar, *, is_rest: bool) -> str:
+    def _divide(self, a: str, b: str, kind: Scalar, *, is_modulo: bool) -> str:
         """Emit floor division or modulo as in Python; processors truncate towards 0."""
-        if side is Scalar.UNSIGNED:
-            return self._named(f"{'urem' if is_rest else 'udiv'} i64 {a}, {b}")
+        if kind is Scalar.UNSIGNED:
+            return self._named(f"{'urem' if is_modulo else 'udiv'} i64 {a}, {b}")
         if b.startswith("%"):
             # The minimum divided by -1 overflows, which traps on some processors.
-            is_minus = self._named(f"icmp eq i64 {b}, -1")
-            b = self._named(f"select i1 {is_minus}, i64 1, i64 {b}")
-            if not is_rest:
-                a = self._named(f"select i1 {is_minus}, i64 {self._named(f'sub i64 0, {a}')}, i64 {a}")
-        rest = self._named(f"srem i64 {a}, {b}")
-        differ = self._named(f"icmp slt i64 {self._named(f'xor i64 {rest}, {b}')}, 0")
-        below = self._named(f"and i1 {differ}, {self._named(f'icmp ne i64 {rest}, 0')}")
-        if is_rest:
-            return self._named(f"add i64 {rest}, {self._named(f'select i1 {below}, i64 {b}, i64 0')}")
-        return self._named(f"sub i64 {self._named(f'sdiv i64 {a}, {b}')}, {self._named(f'zext i1 {below} to i64')}")
+            is_minus_one = self._named(f"icmp eq i64 {b}, -1")
+            b = self._named(f"select i1 {is_minus_one}, i64 1, i64 {b}")
+            if not is_modulo:
+                a = self._named(f"select i1 {is_minus_one}, i64 {self._named(f'sub i64 0, {a}')}, i64 {a}")
+        remainder = self._named(f"srem i64 {a}, {b}")
+        # The truncated quotient is one too high if the remainder is not zero and its sign differs from the divisor's.
+        signs_differ = self._named(f"icmp slt i64 {self._named(f'xor i64 {remainder}, {b}')}, 0")
+        adjust = self._named(f"and i1 {signs_differ}, {self._named(f'icmp ne i64 {remainder}, 0')}")
+        if is_modulo:
+            return self._named(f"add i64 {remainder}, {self._named(f'select i1 {adjust}, i64 {b}, i64 0')}")
+        return self._named(f"sub i64 {self._named(f'sdiv i64 {a}, {b}')}, {self._named(f'zext i1 {adjust} to i64')}")
 
     def _get_unaryop(self, node: ast.UnaryOp) -> Value:
         if isinstance(node.op, ast.Not):
@@ -292,7 +308,7 @@ class Expressions(Flow[Value]):
 
     def _truth(self, node: ast.expr) -> str:
         if isinstance(node, ast.BoolOp):
-            return self._decide(map(self._truth, node.values), stop_at=isinstance(node.op, ast.Or))
+            return self._short_circuit(map(self._truth, node.values), stop_at=isinstance(node.op, ast.Or))
         return self._is_true(self._value(node))
 
     def _is_true(self, value: Value) -> str:
@@ -305,13 +321,14 @@ class Expressions(Flow[Value]):
     def _get_boolop(self, node: ast.BoolOp) -> Value:
         """Translate `and` or `or` as a value. Operands must be booleans, since Python returns one of them."""
         return Value(
-            Scalar.TRUTH, (self._decide(map(self._strictly, node.values), stop_at=isinstance(node.op, ast.Or)),)
+            Scalar.TRUTH,
+            (self._short_circuit(map(self._require_bool, node.values), stop_at=isinstance(node.op, ast.Or)),),
         )
 
-    def _strictly(self, node: ast.expr) -> str:
+    def _require_bool(self, node: ast.expr) -> str:
         value = self._value(node)
         if value.kind is not Scalar.TRUTH:
-            self._wrong(f"{ast.unparse(node)!r} is a number between and, or: say bool(…)")
+            self._fail(f"{ast.unparse(node)!r} is a number between and, or: say bool(…)")
         return value.parts[0]
 
     def _get_compare(self, node: ast.Compare) -> Value:
@@ -321,35 +338,35 @@ class Expressions(Flow[Value]):
         left = self._value(node.left)
         for operator, comparator in zip(node.ops, node.comparators, strict=True):
             right = self._value(comparator)
-            yield self._compare(_COMPARED[type(operator)], left, right)
+            yield self._compare(_PREDICATES[type(operator)], left, right)
             left = right
 
-    def _compare(self, how: str, left: Value, right: Value) -> str:
-        side = self._side(left, right)
-        if side is Scalar.FLOAT:
-            what = f"fcmp {'une' if how == 'ne' else 'o' + how} double"
-        elif how in ("eq", "ne"):
-            what = f"icmp {how} i64"
+    def _compare(self, predicate: str, left: Value, right: Value) -> str:
+        kind = self._common_type(left, right)
+        if kind is Scalar.FLOAT:
+            instruction = f"fcmp {'une' if predicate == 'ne' else 'o' + predicate} double"
+        elif predicate in ("eq", "ne"):
+            instruction = f"icmp {predicate} i64"
         else:
-            what = f"icmp {'u' if side is Scalar.UNSIGNED else 's'}{how} i64"
-        return self._named(f"{what} {self._as(left, side)}, {self._as(right, side)}")
+            instruction = f"icmp {'u' if kind is Scalar.UNSIGNED else 's'}{predicate} i64"
+        return self._named(f"{instruction} {self._as(left, kind)}, {self._as(right, kind)}")
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
         """Evaluate only the chosen side, since the other may read invalid memory."""
-        place, after = self._place(64), self._fresh("chosen")
-        then, otherwise = self._fresh("then"), self._fresh("else")
+        slot, after = self._stack_slot(64), self._new_name("chosen")
+        then, otherwise = self._new_name("then"), self._new_name("else")
         self._branch_if(self._truth(node.test), then, otherwise)
         values: list[Value] = []
         for label, side in ((then, node.body), (otherwise, node.orelse)):
-            self._begin(label)
+            self._begin_block(label)
             values.append(self._value(side))
-            kind = self._side(*values)
+            kind = self._common_type(*values)
             if kind is Scalar.FLOAT and values[0].kind is not kind:
-                self._wrong("one branch is an integer, the other a float")
-            self._do(f"store {types_of(kind)[0]} {self._as(values[-1], kind)}, ptr {place}")
+                self._fail("one branch is an integer, the other a float")
+            self._do(f"store {types_of(kind)[0]} {self._as(values[-1], kind)}, ptr {slot}")
             self._branch(after)
-        self._begin(after)
-        return Value(kind, (self._named(f"load {types_of(kind)[0]}, ptr {place}"),))
+        self._begin_block(after)
+        return Value(kind, (self._named(f"load {types_of(kind)[0]}, ptr {slot}"),))
 
     # Calls
 
@@ -365,40 +382,40 @@ class Expressions(Flow[Value]):
         if target is len:
             return [Value(Scalar.SIGNED, (arguments[0].parts[1],))]
         if target in (min, max):
-            return [self._extreme("lt" if target is min else "gt", arguments)]
+            return [self._min_or_max("lt" if target is min else "gt", arguments)]
         function = getattr(target, "__wrapped__", target)
         if not inspect.isfunction(function) or node.keywords:
-            self._wrong(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
+            self._fail(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
         return self._call_function(function, arguments)
 
-    def _extreme(self, how: str, values: list[Value]) -> Value:
-        side = self._side(*values)
-        best = Value(side, (self._as(values[0], side),))
+    def _min_or_max(self, predicate: str, values: list[Value]) -> Value:
+        kind = self._common_type(*values)
+        best = Value(kind, (self._as(values[0], kind),))
         for value in values[1:]:
-            word = self._as(value, side)
-            better = self._compare(how, Value(side, (word,)), best)
-            type_ = types_of(side)[0]
-            best = Value(side, (self._named(f"select i1 {better}, {type_} {word}, {type_} {best.parts[0]}"),))
+            operand = self._as(value, kind)
+            better = self._compare(predicate, Value(kind, (operand,)), best)
+            type_ = types_of(kind)[0]
+            best = Value(kind, (self._named(f"select i1 {better}, {type_} {operand}, {type_} {best.parts[0]}"),))
         return best
 
     def _call_function(self, function: Callable[..., Any], arguments: list[Value]) -> list[Value]:
         kinds: list[Kind] = []
-        given: list[str] = []
+        operands: list[str] = []
         for value in arguments:
-            kind = value.kind if isinstance(value.kind, (Array, Record)) else self._settled(value)
+            kind = value.kind if isinstance(value.kind, (Array, Record)) else self._variable_type(value)
             parts = (self._as(value, kind),) if isinstance(kind, Scalar) else value.parts
             kinds.append(kind)
-            given += [f"{type_} {part}" for type_, part in zip(types_of(kind), parts, strict=True)]
-        made = self._program.add(function, tuple(kinds))
-        whole = result_type(made.results)
-        call = f"call {whole} @{made.name}({', '.join(given)})"
-        if not made.results:
+            operands += [f"{type_} {part}" for type_, part in zip(types_of(kind), parts, strict=True)]
+        callee = self._program.add(function, tuple(kinds))
+        return_type = result_type(callee.results)
+        call = f"call {return_type} @{callee.name}({', '.join(operands)})"
+        if not callee.results:
             self._do(call)
             return []
-        answer = self._named(call)
-        if len(made.results) == 1:
-            return [Value(made.results[0], (answer,))]
+        returned = self._named(call)
+        if len(callee.results) == 1:
+            return [Value(callee.results[0], (returned,))]
         return [
-            Value(kind, (self._named(f"extractvalue {whole} {answer}, {index}"),))
-            for index, kind in enumerate(made.results)
+            Value(kind, (self._named(f"extractvalue {return_type} {returned}, {index}"),))
+            for index, kind in enumerate(callee.results)
         ]

@@ -1,4 +1,15 @@
-"""Translation of kernel expressions to LLVM IR."""
+"""Translation of kernel expressions to LLVM IR.
+
+A *kernel* is a function in the subset of Python that `primitives.kernel` defines. Its integers are unsigned and have
+fixed widths. A *record* is a struct at an address, and a *table* is a module-level tuple of integers.
+
+An expression becomes a `Value`: its `text` is an IR name (`%…`) or a literal, and `bits` is its width. `bits == 0`
+marks an untyped constant, which is folded here or takes the other operand's width. A variable `x` is in the slot
+`%x.at`.
+
+From the base classes: `_do` emits an instruction, and `_emit` also returns its result; `_as` requires a width, and
+`_cast` converts to one; `_static` resolves a name at compile time; `_fail` raises KernelError.
+"""
 
 import ast
 import inspect
@@ -24,8 +35,8 @@ _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {
     ast.Mod: lambda a, b: a % b,
     ast.Pow: lambda a, b: a**b,
 }
-_COMPARED = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "ult", ast.LtE: "ule", ast.Gt: "ugt", ast.GtE: "uge"}
-_DECIDED: dict[type[ast.cmpop], Callable[[int, int], bool]] = {
+_PREDICATES = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "ult", ast.LtE: "ule", ast.Gt: "ugt", ast.GtE: "uge"}
+_FOLDED_COMPARISONS: dict[type[ast.cmpop], Callable[[int, int], bool]] = {
     ast.Eq: lambda a, b: a == b,
     ast.NotEq: lambda a, b: a != b,
     ast.Lt: lambda a, b: a < b,
@@ -35,7 +46,7 @@ _DECIDED: dict[type[ast.cmpop], Callable[[int, int], bool]] = {
 }
 # Widest division that LLVM has an instruction for on every processor.
 _DIVIDED_BITS_MAX = 64
-_DECLARED = {
+_DECLARATIONS = {
     "memmove": "declare void @llvm.memmove.p0.p0.i64(ptr, ptr, i64, i1)",
     "memset": "declare void @llvm.memset.p0.i64(ptr, i8, i64, i1)",
 }
@@ -48,6 +59,7 @@ class Expressions(Writer):
         return self._condition(node).text
 
     def _condition(self, node: ast.expr) -> Value:
+        """Translate an expression into its truth value: one bit, or an untyped constant."""
         value = self._value(node)
         if value.bits <= 1:
             return value
@@ -61,12 +73,12 @@ class Expressions(Writer):
 
     def _get_constant(self, node: ast.Constant) -> Value:
         if not isinstance(node.value, int):
-            self._wrong(f"{node.value!r} is no integer")
+            self._fail(f"{node.value!r} is no integer")
         return Value(str(int(node.value)), 0)
 
     def _get_name(self, node: ast.Name) -> Value:
         if node.id not in self._variables:
-            self._wrong(f"{node.id} has no value yet")
+            self._fail(f"{node.id} has no value yet")
         kind = self._variables[node.id]
         return self._emit(f"load i{kind.bits}, ptr %{node.id}.at", kind.bits, kind.record)
 
@@ -75,9 +87,10 @@ class Expressions(Writer):
         return self._emit(f"load i{bits}, ptr {address}, align 8", bits, record)
 
     def _field(self, node: ast.Attribute) -> tuple[str, int, type[Record] | None]:
+        """Return a record field's pointer, its width in bits, and the record type that it points to, if any."""
         owner = self._value(node.value)
         if owner.record is None or node.attr not in owner.record.fields:
-            self._wrong(f"{ast.unparse(node)!r} is no field of a record")
+            self._fail(f"{ast.unparse(node)!r} is no field of a record")
         field = owner.record.fields[node.attr]
         target = None if field.target is None else getattr(inspect.getmodule(owner.record), field.target, None)
         address = self._emit(f"add i64 {owner.text}, {field.offset}", 64)
@@ -90,49 +103,50 @@ class Expressions(Writer):
         if not left.bits and not right.bits:
             return Value(str(_FOLDED[type(operator)](int(left.text), int(right.text))), 0)
         if type(operator) not in _ARITHMETIC:
-            self._wrong(f"{type(operator).__name__} is for constants")
-        what = _ARITHMETIC[type(operator)]
+            self._fail(f"{type(operator).__name__} is for constants")
+        opcode = _ARITHMETIC[type(operator)]
         bits = left.bits or right.bits
-        if bits == 1 and what not in ("and", "or", "xor"):
-            self._wrong("arithmetic on a bool: convert it with u64(…)")
-        if what in ("shl", "lshr"):
-            return self._shift(what, left, right)
+        if bits == 1 and opcode not in ("and", "or", "xor"):
+            self._fail("arithmetic on a bool: convert it with u64(…)")
+        if opcode in ("shl", "lshr"):
+            return self._shift(opcode, left, right)
         left, right = self._as(left, bits), self._as(right, bits)
-        if what in ("udiv", "urem"):
-            return self._divide(what, left, right)
-        return self._emit(f"{what} i{bits} {left.text}, {right.text}", bits)
+        if opcode in ("udiv", "urem"):
+            return self._divide(opcode, left, right)
+        return self._emit(f"{opcode} i{bits} {left.text}, {right.text}", bits)
 
-    def _divide(self, what: str, left: Value, right: Value) -> Value:
+    def _divide(self, opcode: str, left: Value, right: Value) -> Value:
+        """Emit a division or remainder. A divisor of zero, undefined in IR, gives 0."""
         bits = left.bits
         if bits > _DIVIDED_BITS_MAX:
-            self._wrong(f"cannot divide {bits} bits; at most {_DIVIDED_BITS_MAX}")
+            self._fail(f"cannot divide {bits} bits; at most {_DIVIDED_BITS_MAX}")
         if not right.text.startswith("%") and int(right.text):
-            return self._emit(f"{what} i{bits} {left.text}, {right.text}", bits)
-        none = self._emit(f"icmp eq i{bits} {right.text}, 0", 1)
-        safe = self._emit(f"select i1 {none.text}, i{bits} 1, i{bits} {right.text}", bits)
-        result = self._emit(f"{what} i{bits} {left.text}, {safe.text}", bits)
-        return self._emit(f"select i1 {none.text}, i{bits} 0, i{bits} {result.text}", bits)
+            return self._emit(f"{opcode} i{bits} {left.text}, {right.text}", bits)
+        is_zero = self._emit(f"icmp eq i{bits} {right.text}, 0", 1)
+        divisor = self._emit(f"select i1 {is_zero.text}, i{bits} 1, i{bits} {right.text}", bits)
+        result = self._emit(f"{opcode} i{bits} {left.text}, {divisor.text}", bits)
+        return self._emit(f"select i1 {is_zero.text}, i{bits} 0, i{bits} {result.text}", bits)
 
-    def _shift(self, what: str, left: Value, right: Value) -> Value:
+    def _shift(self, opcode: str, left: Value, right: Value) -> Value:
         """Emit a shift. A count of the width or more, undefined in IR, gives 0 or the sign (`ashr`)."""
         if not left.bits:
-            self._wrong("a shifted constant needs a width, such as u64(1)")
+            self._fail("a shifted constant needs a width, such as u64(1)")
         bits = left.bits
         if not right.bits:
             count = int(right.text)
             if count < 0:
-                self._wrong(f"a shift by {count}")
+                self._fail(f"a shift by {count}")
             if count < bits:
-                return self._emit(f"{what} i{bits} {left.text}, {count}", bits)
-            return self._emit(f"ashr i{bits} {left.text}, {bits - 1}", bits) if what == "ashr" else Value("0", bits)
+                return self._emit(f"{opcode} i{bits} {left.text}, {count}", bits)
+            return self._emit(f"ashr i{bits} {left.text}, {bits - 1}", bits) if opcode == "ashr" else Value("0", bits)
         right = self._cast(right, max(right.bits, 64))
-        inside = self._emit(f"icmp ult i{right.bits} {right.text}, {bits}", 1)
-        last = f"i{right.bits} {bits - 1 if what == 'ashr' else 0}"
-        chosen = self._emit(f"select i1 {inside.text}, i{right.bits} {right.text}, {last}", right.bits)
-        result = self._emit(f"{what} i{bits} {left.text}, {self._cast(chosen, bits).text}", bits)
-        if what == "ashr":
+        in_range = self._emit(f"icmp ult i{right.bits} {right.text}, {bits}", 1)
+        fallback = f"i{right.bits} {bits - 1 if opcode == 'ashr' else 0}"
+        safe_count = self._emit(f"select i1 {in_range.text}, i{right.bits} {right.text}, {fallback}", right.bits)
+        result = self._emit(f"{opcode} i{bits} {left.text}, {self._cast(safe_count, bits).text}", bits)
+        if opcode == "ashr":
             return result
-        return self._emit(f"select i1 {inside.text}, i{bits} {result.text}, i{bits} 0", bits)
+        return self._emit(f"select i1 {in_range.text}, i{bits} {result.text}, i{bits} 0", bits)
 
     def _get_unaryop(self, node: ast.UnaryOp) -> Value:
         if isinstance(node.op, ast.Not):
@@ -145,7 +159,7 @@ class Expressions(Writer):
             return self._binary(ast.Sub(), Value("0", 0), value)
         if isinstance(node.op, ast.Invert):
             if value.bits == 1:
-                self._wrong("~ on a bool: use `not`")
+                self._fail("~ on a bool: use `not`")
             return self._binary(ast.BitXor(), value, Value("-1", 0))
         return value
 
@@ -165,27 +179,27 @@ class Expressions(Writer):
     def _is_one_of(self, value: Value, among: ast.expr, negated: bool) -> Value:
         """Translate `x in (A, B)` over constants."""
         if not isinstance(among, ast.Tuple):
-            self._wrong("`in` needs a literal tuple of constants")
-        found = Value("0", 1)
+            self._fail("`in` needs a literal tuple of constants")
+        any_equal = Value("0", 1)
         for part in among.elts:
-            same = self._compare(ast.Eq(), value, self._value(part))
-            found = self._emit(f"or i1 {found.text}, {same.text}", 1)
-        return self._emit(f"xor i1 {found.text}, {int(negated)}", 1)
+            is_equal = self._compare(ast.Eq(), value, self._value(part))
+            any_equal = self._emit(f"or i1 {any_equal.text}, {is_equal.text}", 1)
+        return self._emit(f"xor i1 {any_equal.text}, {int(negated)}", 1)
 
     def _compare(self, operator: ast.cmpop, left: Value, right: Value) -> Value:
-        if type(operator) not in _COMPARED:
-            self._wrong(f"{type(operator).__name__} is not supported")
+        if type(operator) not in _PREDICATES:
+            self._fail(f"{type(operator).__name__} is not supported")
         bits = left.bits or right.bits
         if not bits:
-            return Value(str(int(_DECIDED[type(operator)](int(left.text), int(right.text)))), 0)
+            return Value(str(int(_FOLDED_COMPARISONS[type(operator)](int(left.text), int(right.text)))), 0)
         if any(not side.bits and int(side.text) < 0 for side in (left, right)):
-            self._wrong("unsigned comparison with a negative constant: use less_signed")
+            self._fail("unsigned comparison with a negative constant: use less_signed")
         left, right = self._as(left, bits), self._as(right, bits)
-        return self._emit(f"icmp {_COMPARED[type(operator)]} i{bits} {left.text}, {right.text}", 1)
+        return self._emit(f"icmp {_PREDICATES[type(operator)]} i{bits} {left.text}, {right.text}", 1)
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
-        steps = (self._as(self._condition(value), 1).text for value in node.values)
-        return Value(self._decide(steps, stop_at=isinstance(node.op, ast.Or)), 1)
+        conditions = (self._as(self._condition(value), 1).text for value in node.values)
+        return Value(self._short_circuit(conditions, stop_at=isinstance(node.op, ast.Or)), 1)
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
         """Evaluate only the chosen side, since the other may read invalid memory."""
@@ -194,54 +208,55 @@ class Expressions(Writer):
             return self._value(node.body if int(condition.text) else node.orelse)
         kinds = [self._kind_of_value(side) for side in (node.body, node.orelse)]
         bits, record = kinds[0].bits or kinds[1].bits or 64, kinds[0].record
-        place, after = self._place(bits), self._fresh("chosen")
-        then, otherwise = self._fresh("then"), self._fresh("else")
+        slot, after = self._stack_slot(bits), self._new_name("chosen")
+        then, otherwise = self._new_name("then"), self._new_name("else")
         self._branch_if(condition.text, then, otherwise)
         for label, side in ((then, node.body), (otherwise, node.orelse)):
-            self._begin(label)
-            self._do(f"store i{bits} {self._as(self._value(side), bits).text}, ptr {place}")
+            self._begin_block(label)
+            self._do(f"store i{bits} {self._as(self._value(side), bits).text}, ptr {slot}")
             self._branch(after)
-        self._begin(after)
-        return self._emit(f"load i{bits}, ptr {place}", bits, record)
+        self._begin_block(after)
+        return self._emit(f"load i{bits}, ptr {slot}", bits, record)
 
     def _kind_of_value(self, node: ast.expr) -> Kind:
         """Return an expression's type, discarding the instructions emitted to find it."""
-        written = len(self._lines)
+        line_count = len(self._lines)
         value = self._value(node)
-        del self._lines[written:]
-        self._ended = False
+        del self._lines[line_count:]
+        self._terminated = False
         return Kind(value.bits, value.record)
 
-    def _entry(self, node: ast.Subscript) -> str:
+    def _list_variable(self, node: ast.Subscript) -> str:
         """Return the variable behind a list element with a constant index."""
         name = node.value.id if isinstance(node.value, ast.Name) else ""
-        index = self._number(self._value(node.slice))
+        index = self._constant_int(self._value(node.slice))
         if not 0 <= index < self._lists.get(name, 0):
-            self._wrong(f"{ast.unparse(node)!r} is no place in a list")
+            self._fail(f"{ast.unparse(node)!r} is no place in a list")
         return f"{name}.{index}"
 
     def _get_subscript(self, node: ast.Subscript) -> Value:
+        """Read an element of a list or table. A table index that is out of range at run time gives 0."""
         if isinstance(node.value, ast.Name) and node.value.id in self._lists:
-            return self._get_name(ast.Name(self._entry(node)))
+            return self._get_name(ast.Name(self._list_variable(node)))
         table = self._static(node.value)
         if not isinstance(table, tuple):
-            self._wrong(f"{ast.unparse(node.value)!r} is no table")
+            self._fail(f"{ast.unparse(node.value)!r} is no table")
         index = self._value(node.slice)
         if not index.bits:
             return Value(str(table[int(index.text)]), 0)
         index = self._cast(index, max(index.bits, 64))
-        inside = self._emit(f"icmp ult i{index.bits} {index.text}, {len(table)}", 1)
-        chosen = self._emit(f"select i1 {inside.text}, i{index.bits} {index.text}, i{index.bits} 0", index.bits)
-        place = f"ptr @{self._shared.table(table)}, i64 {self._cast(chosen, 64).text}"
-        found = self._emit(f"load i64, ptr {self._emit(f'getelementptr i64, {place}', 64).text}", 64)
-        return self._emit(f"select i1 {inside.text}, i64 {found.text}, i64 0", 64)
+        in_range = self._emit(f"icmp ult i{index.bits} {index.text}, {len(table)}", 1)
+        safe_index = self._emit(f"select i1 {in_range.text}, i{index.bits} {index.text}, i{index.bits} 0", index.bits)
+        operands = f"ptr @{self._shared.table(table)}, i64 {self._cast(safe_index, 64).text}"
+        entry = self._emit(f"load i64, ptr {self._emit(f'getelementptr i64, {operands}', 64).text}", 64)
+        return self._emit(f"select i1 {in_range.text}, i64 {entry.text}, i64 0", 64)
 
     # Calls
 
     def _call(self, node: ast.Call) -> list[Value]:
         function = node.func
         if node.keywords:
-            self._wrong("keyword arguments are not supported")
+            self._fail("keyword arguments are not supported")
         if isinstance(function, ast.Name) and function.id in WIDTHS:
             return [self._cast_call(node, function.id)]
         target = self._static(function)
@@ -249,7 +264,7 @@ class Expressions(Writer):
             return [self._cast(self._value(node.args[0]), 64, target)]
         if target is kernel.address_of:
             if not isinstance(node.args[0], ast.Attribute):
-                self._wrong("only a field has an address")
+                self._fail("only a field has an address")
             pointer, _, _ = self._field(node.args[0])
             return [self._emit(f"ptrtoint ptr {pointer} to i64", 64)]
         if target is kernel.table_address:
@@ -259,7 +274,7 @@ class Expressions(Writer):
             return _INTRINSICS[target](self, *arguments)
         signature = self._shared.signatures.get(target)
         if signature is None or len(arguments) != len(signature.parameters):
-            self._wrong(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
+            self._fail(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
         return self._call_kernel(signature, arguments)
 
     def _cast_call(self, node: ast.Call, name: str) -> Value:
@@ -268,19 +283,19 @@ class Expressions(Writer):
         return self._cast(self._value(node.args[0]), WIDTHS[name])
 
     def _call_kernel(self, signature: Signature, arguments: list[Value]) -> list[Value]:
-        given = ", ".join(
+        operands = ", ".join(
             f"i{kind.bits} {self._as(argument, kind.bits).text}"
             for argument, kind in zip(arguments, signature.parameters, strict=True)
         )
-        whole, results = result_type(signature), signature.results
+        return_type, results = result_type(signature), signature.results
         if not results:
-            self._do(f"call void @{signature.name}({given})")
+            self._do(f"call void @{signature.name}({operands})")
             return []
-        answer = self._emit(f"call {whole} @{signature.name}({given})", results[0].bits, results[0].record)
+        returned = self._emit(f"call {return_type} @{signature.name}({operands})", results[0].bits, results[0].record)
         if len(results) == 1:
-            return [answer]
+            return [returned]
         return [
-            self._emit(f"extractvalue {whole} {answer.text}, {index}", kind.bits, kind.record)
+            self._emit(f"extractvalue {return_type} {returned.text}, {index}", kind.bits, kind.record)
             for index, kind in enumerate(results)
         ]
 
@@ -296,30 +311,30 @@ class Expressions(Writer):
         return []
 
     def _copy(self, to: Value, source: Value, count: Value) -> list[Value]:
-        self._shared.declarations["memmove"] = _DECLARED["memmove"]
-        places = f"ptr {self._pointer(to)}, ptr {self._pointer(source)}"
-        self._do(f"call void @llvm.memmove.p0.p0.i64({places}, i64 {self._as(count, 64).text}, i1 0)")
+        self._shared.declarations["memmove"] = _DECLARATIONS["memmove"]
+        pointers = f"ptr {self._pointer(to)}, ptr {self._pointer(source)}"
+        self._do(f"call void @llvm.memmove.p0.p0.i64({pointers}, i64 {self._as(count, 64).text}, i1 0)")
         return []
 
     def _fill(self, to: Value, value: Value, count: Value) -> list[Value]:
-        self._shared.declarations["memset"] = _DECLARED["memset"]
-        what = f"ptr {self._pointer(to)}, i8 {self._cast(value, 8).text}"
-        self._do(f"call void @llvm.memset.p0.i64({what}, i64 {self._as(count, 64).text}, i1 0)")
+        self._shared.declarations["memset"] = _DECLARATIONS["memset"]
+        operands = f"ptr {self._pointer(to)}, i8 {self._cast(value, 8).text}"
+        self._do(f"call void @llvm.memset.p0.i64({operands}, i64 {self._as(count, 64).text}, i1 0)")
         return []
 
     def _swap_bytes(self, value: Value) -> list[Value]:
-        bits, name = value.bits, self._declared("bswap", value.bits, 1)
+        bits, name = value.bits, self._declare_intrinsic("bswap", value.bits, 1)
         return [self._emit(f"call i{bits} @{name}(i{bits} {value.text})", bits)]
 
     def _leading_zeros(self, value: Value) -> list[Value]:
-        name = self._declared("ctlz", value.bits, 1, ", i1")
+        name = self._declare_intrinsic("ctlz", value.bits, 1, ", i1")
         return [self._emit(f"call i{value.bits} @{name}(i{value.bits} {value.text}, i1 0)", value.bits)]
 
     def _rotate_left(self, value: Value, count: Value) -> list[Value]:
         bits = value.bits
-        name, count = self._declared("fshl", bits, 3), self._as(count, bits)
-        given = ", ".join(f"i{bits} {part.text}" for part in (value, value, count))
-        return [self._emit(f"call i{bits} @{name}({given})", bits)]
+        name, count = self._declare_intrinsic("fshl", bits, 3), self._as(count, bits)
+        operands = ", ".join(f"i{bits} {part.text}" for part in (value, value, count))
+        return [self._emit(f"call i{bits} @{name}({operands})", bits)]
 
     def _less_signed(self, left: Value, right: Value) -> list[Value]:
         bits = left.bits or right.bits
@@ -330,11 +345,12 @@ class Expressions(Writer):
         return [self._shift("ashr", value, count)]
 
     def _scratch(self, count: Value) -> list[Value]:
-        name = f"%{self._fresh('scratch')}"
-        self._places.append(f"  {name} = alloca [{self._number(count)} x i8], align 32")
+        name = f"%{self._new_name('scratch')}"
+        self._allocas.append(f"  {name} = alloca [{self._constant_int(count)} x i8], align 32")
         return [self._emit(f"ptrtoint ptr {name} to i64", 64)]
 
 
+# The translator of each built-in function of `primitives.kernel`, whose docstring there says what it does.
 _INTRINSICS: dict[Any, Callable[..., list[Value]]] = {
     kernel.load8: lambda self, address: self._load(address, 8),
     kernel.load32: lambda self, address: self._load(address, 32),

@@ -1,10 +1,15 @@
-"""Untyped control flow for generating LLVM IR: instructions, basic blocks, if, while, and, or."""
+"""Untyped control flow for generating LLVM IR: instructions, basic blocks, if, while, and, or.
+
+These are the base classes of both translators from Python's syntax tree to IR text: `compiler.kernels` for fixed-width
+integers and `compiler.arrays` for numpy arrays. The subclasses add types, expressions and assignments.
+"""
 
 import ast
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from typing import Generic, NoReturn, TypeVar
 
+# The subclass's representation of a translated expression.
 V = TypeVar("V")
 
 # LLVM's instructions for the operators that are the same for signed and unsigned integers of any width.
@@ -31,65 +36,72 @@ class Builder:
     """
 
     def __init__(self) -> None:
-        self._places: list[str] = []
+        # The stack allocations, which go to the start of the function, and the lines of its body.
+        self._allocas: list[str] = []
         self._lines: list[str] = []
-        self._count = 0
-        self._ended = False
+        self._count = 0  # makes the names of values and labels unique
+        self._terminated = False  # whether the current basic block has ended with a branch or return
         # Labels that a branch targets; code under any other label is dead and omitted.
         self._reached: set[str] = set()
 
-    def _fresh(self, name: str = "v") -> str:
+    def _new_name(self, name: str = "v") -> str:
         self._count += 1
         return f"{name}.{self._count}"
 
     def _do(self, instruction: str) -> None:
-        if not self._ended:
+        """Emit an instruction, unless it is unreachable."""
+        if not self._terminated:
             self._lines.append(f"  {instruction}")
 
     def _named(self, instruction: str) -> str:
         """Emit an instruction and return the name of its result."""
-        name = f"%{self._fresh()}"
+        name = f"%{self._new_name()}"
         self._do(f"{name} = {instruction}")
         return name
 
     def _branch(self, label: str) -> None:
-        self._leave(f"br label %{label}", label)
+        self._terminate(f"br label %{label}", label)
 
-    def _branch_if(self, truth: str, then: str, otherwise: str) -> None:
-        self._leave(f"br i1 {truth}, label %{then}, label %{otherwise}", then, otherwise)
+    def _branch_if(self, condition: str, then: str, otherwise: str) -> None:
+        self._terminate(f"br i1 {condition}, label %{then}, label %{otherwise}", then, otherwise)
 
-    def _leave(self, instruction: str, *labels: str) -> None:
-        if not self._ended:
+    def _terminate(self, instruction: str, *labels: str) -> None:
+        """End the current block with a terminator instruction that may jump to `labels`."""
+        if not self._terminated:
             self._do(instruction)
             self._reached.update(labels)
-            self._ended = True
+            self._terminated = True
 
-    def _begin(self, label: str) -> None:
+    def _begin_block(self, label: str) -> None:
+        """Start the block `label`, falling through from the current block if that has no terminator."""
         self._branch(label)
         if label in self._reached:
             self._lines.append(f"{label}:")
-            self._ended = False
+            self._terminated = False
 
-    def _place(self, bits: int) -> str:
+    def _stack_slot(self, bits: int) -> str:
         """Allocate a stack slot, which LLVM promotes to a register."""
-        name = f"%{self._fresh('place')}"
-        self._places.append(f"  {name} = alloca i{bits}, align {alignment(bits)}")
+        name = f"%{self._new_name('place')}"
+        self._allocas.append(f"  {name} = alloca i{bits}, align {alignment(bits)}")
         return name
 
-    def _decide(self, steps: Iterable[str], *, stop_at: bool) -> str:
-        """Evaluate conditions with short-circuiting: return the first that equals `stop_at`, or the last."""
-        place, after = self._place(1), self._fresh("known")
-        for truth in steps:
-            further = self._fresh("further")
-            self._do(f"store i1 {truth}, ptr {place}")
-            self._branch_if(truth, *((after, further) if stop_at else (further, after)))
-            self._begin(further)
-        self._begin(after)
-        return self._named(f"load i1, ptr {place}")
+    def _short_circuit(self, conditions: Iterable[str], *, stop_at: bool) -> str:
+        """Evaluate conditions with short-circuiting: return the first that equals `stop_at`, or the last.
 
-    def _all_of(self, steps: Iterator[str], count: int) -> str:
+        `conditions` must be lazy: producing an item emits its instructions, which belong after the previous branch.
+        """
+        slot, after = self._stack_slot(1), self._new_name("known")
+        for condition in conditions:
+            next_test = self._new_name("further")
+            self._do(f"store i1 {condition}, ptr {slot}")
+            self._branch_if(condition, *((after, next_test) if stop_at else (next_test, after)))
+            self._begin_block(next_test)
+        self._begin_block(after)
+        return self._named(f"load i1, ptr {slot}")
+
+    def _all_of(self, conditions: Iterator[str], count: int) -> str:
         """Combine the parts of a chained comparison such as `a < b < c`."""
-        return next(steps) if count == 1 else self._decide(steps, stop_at=False)
+        return next(conditions) if count == 1 else self._short_circuit(conditions, stop_at=False)
 
 
 class Flow(Builder, ABC, Generic[V]):
@@ -103,8 +115,8 @@ class Flow(Builder, ABC, Generic[V]):
         self._loops: list[tuple[str, str]] = []
 
     @abstractmethod
-    def _wrong(self, what: str) -> NoReturn:
-        """Raise KernelError."""
+    def _fail(self, message: str) -> NoReturn:
+        """Raise KernelError for source code that cannot be translated, with the line of the current statement."""
 
     @abstractmethod
     def _truth(self, node: ast.expr) -> str:
@@ -115,26 +127,27 @@ class Flow(Builder, ABC, Generic[V]):
         """Translate a call into its results."""
 
     def _get(self, node: ast.expr) -> V:
+        """Translate an expression with the method for its node type, such as `_get_binop` for `ast.BinOp`."""
         method = getattr(self, f"_get_{type(node).__name__.lower()}", None)
         if method is None:
-            self._wrong(f"{ast.unparse(node)!r} is not supported")
+            self._fail(f"{ast.unparse(node)!r} is not supported")
         value: V = method(node)
         return value
 
     def _get_call(self, node: ast.Call) -> V:
         results = self._call(node)
         if len(results) != 1:
-            self._wrong(f"{ast.unparse(node.func)} has {len(results)} results")
+            self._fail(f"{ast.unparse(node.func)} has {len(results)} results")
         return results[0]
 
-    def _run(self, body: Iterable[ast.stmt]) -> None:
+    def _translate_body(self, body: Iterable[ast.stmt]) -> None:
         for statement in body:
-            if self._ended:
+            if self._terminated:
                 return
             self._node = statement
             method = getattr(self, f"_do_{type(statement).__name__.lower()}", None)
             if method is None:
-                self._wrong(f"{type(statement).__name__} is not supported")
+                self._fail(f"{type(statement).__name__} is not supported")
             method(statement)
 
     def _do_pass(self, node: ast.Pass) -> None:
@@ -144,41 +157,42 @@ class Flow(Builder, ABC, Generic[V]):
         if isinstance(node.value, ast.Call):
             self._call(node.value)
         elif not isinstance(node.value, ast.Constant):
-            self._wrong("the result of this expression is unused")
+            self._fail("the result of this expression is unused")
 
     def _do_if(self, node: ast.If) -> None:
-        truth = self._truth(node.test)
-        if not truth.startswith("%"):
-            self._run(node.body if int(truth) else node.orelse)
+        condition = self._truth(node.test)
+        if not condition.startswith("%"):  # a constant: translate only the branch that it selects
+            self._translate_body(node.body if int(condition) else node.orelse)
             return
-        then, otherwise, after = self._fresh("then"), self._fresh("else"), self._fresh("after")
-        self._branch_if(truth, then, otherwise if node.orelse else after)
+        then, otherwise, after = self._new_name("then"), self._new_name("else"), self._new_name("after")
+        self._branch_if(condition, then, otherwise if node.orelse else after)
         for label, body in ((then, node.body), (otherwise, node.orelse)):
             if body:
-                self._begin(label)
-                self._run(body)
+                self._begin_block(label)
+                self._translate_body(body)
                 self._branch(after)
-        self._begin(after)
+        self._begin_block(after)
 
     def _do_while(self, node: ast.While) -> None:
         if node.orelse:
-            self._wrong("else on a loop is not supported")
-        test, body, after = self._fresh("while"), self._fresh("body"), self._fresh("after")
-        self._begin(test)
-        truth = self._truth(node.test)
-        if truth.startswith("%"):
-            self._branch_if(truth, body, after)
+            self._fail("else on a loop is not supported")
+        test, body, after = self._new_name("while"), self._new_name("body"), self._new_name("after")
+        self._begin_block(test)
+        condition = self._truth(node.test)
+        if condition.startswith("%"):
+            self._branch_if(condition, body, after)
         else:
-            self._branch(body if int(truth) else after)
+            self._branch(body if int(condition) else after)
         self._loop(node.body, body, test, after)
 
-    def _loop(self, body: list[ast.stmt], label: str, again: str, after: str) -> None:
-        self._begin(label)
-        self._loops.append((again, after))
-        self._run(body)
+    def _loop(self, body: list[ast.stmt], label: str, continue_label: str, break_label: str) -> None:
+        """Translate a loop's body as the block `label`, and start the block that follows the loop."""
+        self._begin_block(label)
+        self._loops.append((continue_label, break_label))
+        self._translate_body(body)
         self._loops.pop()
-        self._branch(again)
-        self._begin(after)
+        self._branch(continue_label)
+        self._begin_block(break_label)
 
     def _do_break(self, node: ast.Break) -> None:
         self._branch(self._loops[-1][1])

@@ -1,5 +1,8 @@
 """Translation of kernel modules to LLVM IR. `raclette.primitives.kernel` defines the language.
 
+A *kernel* is a function in a subset of Python with fixed-width unsigned integers. A *table* is a module-level tuple of
+integers. This module translates statements and assembles the IR text, which `compiler.machine_code` compiles.
+
 Each function becomes one IR function; its variables are stack slots that LLVM promotes to registers.
 """
 
@@ -47,7 +50,7 @@ def translate(modules: Sequence[ModuleType]) -> str:
     shared, sources = Shared(), list[tuple[ModuleType, ast.FunctionDef]]()
     for module in modules:
         for node in ast.parse(inspect.getsource(module)).body:
-            # Functions with other types are ordinary ones, which make the module's tables.
+            # A function without a kernel signature is ordinary Python, such as a helper that computes a table.
             if isinstance(node, ast.FunctionDef) and (signature := signature_of(module, node)) is not None:
                 sources.append((module, node))
                 shared.signatures[getattr(module, node.name)] = signature
@@ -62,32 +65,40 @@ def translate(modules: Sequence[ModuleType]) -> str:
 
 
 class _Function(Expressions):
-    """The statement translator. Each `_do_…` handles one kind of statement."""
+    """The statement translator. Each `_do_…` handles one kind of statement.
+
+    From the base classes: `_value` translates an expression into a `Value` (IR `text` and width in `bits`, which is 0
+    for an untyped constant); `_as` requires a width; `_static` resolves a name at compile time. `_do` emits an
+    instruction; `_named` also returns its result's name, and `_emit` its `Value`. The slot of a variable `x` is
+    `%x.at`.
+    """
 
     def text(self) -> str:
+        """Translate the function, and return its IR definition."""
         signature, node = self._signature, self._function
         for argument, kind in zip(node.args.args, signature.parameters, strict=True):
             self._declare(argument.arg, kind)
             self._lines.append(f"  store i{kind.bits} %{argument.arg}, ptr %{argument.arg}.at")
-        self._run(node.body)
-        if not self._ended:
+        self._translate_body(node.body)
+        if not self._terminated:
             if signature.results:
-                self._wrong("ends without a result")
+                self._fail("ends without a result")
             self._lines.append("  ret void")
         parameters = ", ".join(
             f"i{kind.bits} %{argument.arg}" for argument, kind in zip(node.args.args, signature.parameters, strict=True)
         )
+        # The decorators `exported`, `inline` and `apart` of `primitives.kernel` set these attributes.
         marks = getattr(self._module, node.name).__dict__
         linkage = "" if marks.get("exported") else "internal "
         attributes = " alwaysinline" if marks.get("inline") else " noinline" if marks.get("apart") else ""
         head = f"define {linkage}{result_type(signature)} @{signature.name}({parameters}) nounwind{attributes} {{"
-        return "\n".join([head, "begin.0:", *self._places, *self._firsts, *self._lines, "}"])
+        return "\n".join([head, "begin.0:", *self._allocas, *self._initialisers, *self._lines, "}"])
 
     def _do_return(self, node: ast.Return) -> None:
         results = self._signature.results
         if node.value is None:
             if results:
-                self._wrong(f"{len(results)} results belong here")
+                self._fail(f"{len(results)} results belong here")
             self._do("ret void")
         elif len(results) == 1:
             value = self._as(self._value(node.value), results[0].bits)
@@ -95,28 +106,29 @@ class _Function(Expressions):
         else:
             parts = node.value.elts if isinstance(node.value, ast.Tuple) else []
             if len(parts) != len(results):
-                self._wrong(f"{len(results)} results belong here")
-            whole, text = result_type(self._signature), "undef"
+                self._fail(f"{len(results)} results belong here")
+            struct_type, struct = result_type(self._signature), "undef"
             for index, (part, kind) in enumerate(zip(parts, results, strict=True)):
                 value = self._as(self._value(part), kind.bits)
-                text = self._emit(f"insertvalue {whole} {text}, i{value.bits} {value.text}, {index}", 0).text
-            self._do(f"ret {whole} {text}")
-        self._ended = True
+                struct = self._emit(f"insertvalue {struct_type} {struct}, i{value.bits} {value.text}, {index}", 0).text
+            self._do(f"ret {struct_type} {struct}")
+        self._terminated = True
 
     def _do_annassign(self, node: ast.AnnAssign) -> None:
         if not isinstance(node.target, ast.Name) or node.value is None:
-            self._wrong("a declaration names a variable and gives it a value")
+            self._fail("a declaration names a variable and gives it a value")
         kind = kind_of(self._module, node.annotation)
         if kind is None:
-            self._wrong(f"{ast.unparse(node.annotation)!r} is no kernel type")
+            self._fail(f"{ast.unparse(node.annotation)!r} is no kernel type")
         self._assign_name(node.target.id, self._value(node.value), kind)
 
     def _do_assign(self, node: ast.Assign) -> None:
         target, source = node.targets[0], node.value
         if len(node.targets) > 1:
-            self._wrong("one assignment at a time")
+            self._fail("one assignment at a time")
         if isinstance(target, ast.Name) and isinstance(source, ast.BinOp) and isinstance(source.left, ast.List):
-            self._lists[target.id] = self._number(self._value(source.right))
+            # `x = [value] * n` declares n separate variables: `x.0`, `x.1`, ...
+            self._lists[target.id] = self._constant_int(self._value(source.right))
             first = self._value(source.left.elts[0])
             for index in range(self._lists[target.id]):
                 self._assign_name(f"{target.id}.{index}", first, None)
@@ -139,10 +151,10 @@ class _Function(Expressions):
             values = [self._value(part) for part in source.elts]
         else:
             if not isinstance(source, ast.Call):
-                self._wrong("several variables take the results of a call")
+                self._fail("several variables take the results of a call")
             values = self._call(source)
         if len(values) != len(target.elts):
-            self._wrong(f"{len(values)} values for {len(target.elts)} variables")
+            self._fail(f"{len(values)} values for {len(target.elts)} variables")
         for part, value in zip(target.elts, values, strict=True):
             self._assign(part, value)
 
@@ -150,120 +162,123 @@ class _Function(Expressions):
         if isinstance(target, ast.Name):
             self._assign_name(target.id, value, None)
         elif isinstance(target, ast.Subscript):
-            self._assign_name(self._entry(target), value, None)
+            self._assign_name(self._list_variable(target), value, None)
         elif isinstance(target, ast.Attribute):
             address, bits, _ = self._field(target)
             value = self._as(value, bits)
             self._do(f"store i{bits} {value.text}, ptr {address}, align 8")
         else:
-            self._wrong("only variables and fields can be assigned to")
+            self._fail("only variables and fields can be assigned to")
 
     def _assign_name(self, name: str, value: Value, kind: Kind | None) -> None:
+        """Assign to a variable. Its first assignment fixes its type: `kind` if annotated, else the value's, or u64."""
         if name in self._constants:
-            self._wrong(f"{name} is a constant here")
+            self._fail(f"{name} is a constant here")
         if name not in self._variables:
             self._declare(name, kind or Kind(value.bits or 64, value.record))
-        known = self._variables[name]
-        if kind is not None and kind != known:
-            self._wrong(f"{name} has another type already")
-        value = self._as(value, known.bits)
-        self._do(f"store i{known.bits} {value.text}, ptr %{name}.at")
+        declared = self._variables[name]
+        if kind is not None and kind != declared:
+            self._fail(f"{name} has another type already")
+        value = self._as(value, declared.bits)
+        self._do(f"store i{declared.bits} {value.text}, ptr %{name}.at")
 
     def _do_for(self, node: ast.For) -> None:
         call = node.iter
         if node.orelse:
-            self._wrong("else on a loop is not supported")
+            self._fail("else on a loop is not supported")
         if not isinstance(node.target, ast.Name) or not isinstance(call, ast.Call) or len(call.args) not in (1, 2):
-            self._wrong("a for loop must iterate over range(…) or unrolled(…)")
-        name, counted = node.target.id, [self._value(argument) for argument in call.args]
+            self._fail("a for loop must iterate over range(…) or unrolled(…)")
+        name, bounds = node.target.id, [self._value(argument) for argument in call.args]
         if self._static(call.func) is kernel.unrolled:
-            self._unroll(node, name, self._number(counted[0]))
+            self._unroll(node, name, self._constant_int(bounds[0]))
             return
         if self._static(call.func) is not None or not isinstance(call.func, ast.Name) or call.func.id != "range":
-            self._wrong("a for loop must iterate over range(…) or unrolled(…)")
-        self._count_up(node, name, counted)
+            self._fail("a for loop must iterate over range(…) or unrolled(…)")
+        self._count_up(node, name, bounds)
 
     def _unroll(self, node: ast.For, name: str, count: int) -> None:
+        """Translate `for name in unrolled(count)`: repeat the body, each time with `name` as another constant."""
         if name != "_" and (name in self._variables or self._static(node.target) is not None):
-            self._wrong(f"{name} has a value already, and would have it again after the loop")
+            self._fail(f"{name} has a value already, and would have it again after the loop")
         if name in self._constants:
-            self._wrong(f"{name} is a constant here")
-        after = self._fresh("after")
+            self._fail(f"{name} is a constant here")
+        after = self._new_name("after")
         for number in range(count):
             self._constants[name] = number
-            step = self._fresh("step")
+            step = self._new_name("step")
             self._loops.append((step, after))
-            self._run(node.body)
+            self._translate_body(node.body)
             self._loops.pop()
-            self._begin(step)
+            self._begin_block(step)
         self._constants.pop(name, None)
-        self._begin(after)
+        self._begin_block(after)
 
-    def _count_up(self, node: ast.For, name: str, counted: list[Value]) -> None:
+    def _count_up(self, node: ast.For, name: str, bounds: list[Value]) -> None:
         """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
-        start, stop = counted if len(counted) == 2 else (Value("0", 0), counted[0])
+        start, stop = bounds if len(bounds) == 2 else (Value("0", 0), bounds[0])
         bits = stop.bits or start.bits or 64
-        place, stop = self._place(bits), self._as(stop, bits)
-        self._do(f"store i{bits} {self._as(start, bits).text}, ptr {place}")
-        test, body, after = (self._fresh(label) for label in ("for", "body", "after"))
-        self._begin(test)
-        now = self._emit(f"load i{bits}, ptr {place}", bits)
-        self._branch_if(self._named(f"icmp ult i{bits} {now.text}, {stop.text}"), body, after)
-        self._begin(body)
-        self._assign_name(name, now, None)
-        self._do(f"store i{bits} {self._emit(f'add i{bits} {now.text}, 1', bits).text}, ptr {place}")
-        self._loop(node.body, self._fresh("body"), test, after)
+        slot, stop = self._stack_slot(bits), self._as(stop, bits)
+        self._do(f"store i{bits} {self._as(start, bits).text}, ptr {slot}")
+        test, body, after = (self._new_name(label) for label in ("for", "body", "after"))
+        self._begin_block(test)
+        counter = self._emit(f"load i{bits}, ptr {slot}", bits)
+        self._branch_if(self._named(f"icmp ult i{bits} {counter.text}, {stop.text}"), body, after)
+        self._begin_block(body)
+        self._assign_name(name, counter, None)
+        self._do(f"store i{bits} {self._emit(f'add i{bits} {counter.text}, 1', bits).text}, ptr {slot}")
+        self._loop(node.body, self._new_name("body"), test, after)
 
     def _do_match(self, node: ast.Match) -> None:
+        """Translate a `match` over integer constants into a `switch`."""
         subject = self._value(node.subject)
         if not subject.bits:
-            self._wrong("match on a constant is not supported")
-        default, after = self._fresh("default"), self._fresh("after")
-        table: dict[int, str] = {}
+            self._fail("match on a constant is not supported")
+        default, after = self._new_name("default"), self._new_name("after")
+        targets: dict[int, str] = {}
         bodies: list[tuple[str, list[ast.stmt]]] = []
-        rest: list[ast.stmt] = []
+        default_body: list[ast.stmt] = []
         for case in node.cases:
             numbers = self._patterns(case.pattern)
             if case.guard is not None:
                 if numbers is not None or not isinstance(case.guard, ast.Compare):
-                    self._wrong("a guard must have the form `case _ if x in TABLE`")
+                    self._fail("a guard must have the form `case _ if x in TABLE`")
                 numbers = self._members(case.guard, node.subject)
             if numbers is None:
-                rest = case.body
+                default_body = case.body
                 continue
             if (number := max(numbers, default=0)) >> subject.bits or min(numbers, default=0) < 0:
-                self._wrong(f"a case for {number}, which no number of {subject.bits} bits is")
-            label = self._fresh("case")
-            table = dict.fromkeys(numbers, label) | table  # the first case that fits
+                self._fail(f"a case for {number}, which no number of {subject.bits} bits is")
+            label = self._new_name("case")
+            targets = dict.fromkeys(numbers, label) | targets  # an earlier case for the same number wins
             bodies.append((label, case.body))
         labels = [default, *(label for label, _ in bodies)]
-        ways = " ".join(f"i{subject.bits} {number}, label %{label}" for number, label in table.items())
-        self._leave(f"switch i{subject.bits} {subject.text}, label %{default} [{ways}]", *labels)
-        for label, body in [*bodies, (default, rest)]:
-            self._begin(label)
-            self._run(body)
+        cases = " ".join(f"i{subject.bits} {number}, label %{label}" for number, label in targets.items())
+        self._terminate(f"switch i{subject.bits} {subject.text}, label %{default} [{cases}]", *labels)
+        for label, body in [*bodies, (default, default_body)]:
+            self._begin_block(label)
+            self._translate_body(body)
             self._branch(after)
-        self._begin(after)
+        self._begin_block(after)
 
     def _patterns(self, pattern: ast.pattern) -> list[int] | None:
         """Return the numbers that a case matches; None for the default case."""
         if isinstance(pattern, ast.MatchOr):
             parts = [self._patterns(part) for part in pattern.patterns]
-            if None in parts:  # one of them fits all numbers
+            if None in parts:  # one alternative is the wildcard `_`
                 return None
             return [number for part in parts if part is not None for number in part]
         if isinstance(pattern, ast.MatchValue):
-            return [self._number(self._value(pattern.value))]
+            return [self._constant_int(self._value(pattern.value))]
         if not isinstance(pattern, ast.MatchAs) or pattern.pattern is not None or pattern.name is not None:
-            self._wrong("a case must be a constant")
+            self._fail("a case must be a constant")
         return None
 
     def _members(self, guard: ast.Compare, subject: ast.expr) -> list[int]:
         """Return the table entries of `case _ if x in TABLE`."""
         table = self._static(guard.comparators[0])
-        is_question = isinstance(guard.ops[0], ast.In) and ast.dump(guard.left) == ast.dump(subject)
-        if not isinstance(table, tuple) or not is_question:
-            self._wrong("a guard must have the form `case _ if x in TABLE`")
+        tests_subject = isinstance(guard.ops[0], ast.In) and ast.dump(guard.left) == ast.dump(subject)
+        if not isinstance(table, tuple) or not tests_subject:
+            self._fail("a guard must have the form `case _ if x in TABLE`")
         return [int(number) for number in table]
 
 

@@ -1,4 +1,11 @@
-"""LLVM IR builder for one function of a kernel (a compiled subset of Python), with its value and signature types."""
+"""LLVM IR builder for one function of a kernel (a compiled subset of Python), with its value and signature types.
+
+`primitives.kernel` defines the language. Its values are unsigned integers of fixed widths. A *record* is a struct,
+which is passed as its 64-bit address, and a *table* is a module-level tuple of integers.
+
+The translator is a chain of subclasses: `flow.Flow` (control flow and the emitting of lines), `Writer` (variables and
+conversions), `expressions.Expressions`, and the statements in `translate`.
+"""
 
 import ast
 from types import ModuleType
@@ -28,8 +35,9 @@ class Kind(NamedTuple):
     record: type[Record] | None = None
 
 
-# (result kinds, parameter kinds); a function may have several results, or none.
 class Signature(NamedTuple):
+    """A function's name in the IR, and its types. It may have several results, or none."""
+
     name: str
     results: tuple[Kind, ...]
     parameters: tuple[Kind, ...]
@@ -39,6 +47,7 @@ class Shared:
     """The declarations, tables and signatures that all functions of a translation share."""
 
     def __init__(self) -> None:
+        # The `declare` line of each LLVM intrinsic in use, by name; and the IR name of each table, by its entries.
         self.declarations: dict[str, str] = {}
         self.tables: dict[tuple[int, ...], str] = {}
         # By the function's Python object.
@@ -53,13 +62,15 @@ def signature_of(module: ModuleType, node: ast.FunctionDef) -> Signature | None:
     """Return the function's signature, or None if it has an unsupported type."""
     returns = node.returns
     if isinstance(returns, ast.Subscript) and isinstance(returns.slice, ast.Tuple):
-        answers = returns.slice.elts
+        outputs = returns.slice.elts
     else:
-        answers = [] if returns is None or (isinstance(returns, ast.Constant) and returns.value is None) else [returns]
-    results = [kind_of(module, answer) for answer in answers]
+        outputs = [] if returns is None or (isinstance(returns, ast.Constant) and returns.value is None) else [returns]
+    results = [kind_of(module, output) for output in outputs]
     parameters = [kind_of(module, argument.annotation) for argument in node.args.args]
     if None in results or None in parameters:
         return None
+    # `@kernel.exported` marks the functions that Python calls. They keep their name; the others get the module's
+    # prefix.
     exported = getattr(module, node.name).__dict__.get("exported")
     name = node.name if exported else f"{module.__name__.rpartition('.')[2]}.{node.name}"
     return Signature(name, tuple(filter(None, results)), tuple(filter(None, parameters)))
@@ -77,6 +88,7 @@ def kind_of(module: ModuleType, annotation: ast.expr | None) -> Kind | None:
 
 
 def result_type(signature: Signature) -> str:
+    """Return the function's LLVM return type; a struct if it has several results."""
     if not signature.results:
         return "void"
     parts = [f"i{kind.bits}" for kind in signature.results]
@@ -92,24 +104,28 @@ class Writer(Flow[Value]):
         self._module = module
         self._function = node
         self._signature = shared.signatures[getattr(module, node.name)]
-        self._firsts: list[str] = []
+        # The stores that zero the variables when the function begins.
+        self._initialisers: list[str] = []
+        # The type of each local variable. The stack slot of `x` is named `%x.at`.
         self._variables: dict[str, Kind] = {}
+        # The current value of the variable of each enclosing unrolled loop.
         self._constants: dict[str, int] = {}
-        # Lists of variables, `[0] * n`: how many each has.
+        # The length of each list `x = [0] * n`, whose elements are separate variables: `x.0`, `x.1`, ...
         self._lists: dict[str, int] = {}
 
-    def _wrong(self, what: str) -> NoReturn:
+    def _fail(self, message: str) -> NoReturn:
         line = getattr(self._node, "lineno", self._function.lineno)
-        raise KernelError(f"{self._module.__name__}, line {line}, in {self._function.name}: {what}")
+        raise KernelError(f"{self._module.__name__}, line {line}, in {self._function.name}: {message}")
 
     def _emit(self, instruction: str, bits: int, record: type[Record] | None = None) -> Value:
+        """Emit an instruction, and return its result as a value of this type."""
         return Value(self._named(instruction), bits, record)
 
     def _declare(self, name: str, kind: Kind) -> None:
         self._variables[name] = kind
-        self._places.append(f"  %{name}.at = alloca i{kind.bits}, align {alignment(kind.bits)}")
+        self._allocas.append(f"  %{name}.at = alloca i{kind.bits}, align {alignment(kind.bits)}")
         # Zero-initialise, so that a variable that a branch skips is never undefined.
-        self._firsts.append(f"  store i{kind.bits} 0, ptr %{name}.at")
+        self._initialisers.append(f"  store i{kind.bits} 0, ptr %{name}.at")
 
     def _static(self, node: ast.expr) -> Any:
         """Resolve a name to a module-level constant, record, function or table, or None."""
@@ -122,9 +138,9 @@ class Writer(Flow[Value]):
             return None if owner is None else getattr(owner, node.attr, None)
         return None
 
-    def _number(self, value: Value) -> int:
+    def _constant_int(self, value: Value) -> int:
         if value.bits:
-            self._wrong("a constant belongs here")
+            self._fail("a constant belongs here")
         return int(value.text)
 
     def _as(self, value: Value, bits: int) -> Value:
@@ -132,10 +148,10 @@ class Writer(Flow[Value]):
         if value.bits == bits:
             return value
         if value.bits:
-            self._wrong(f"{value.bits} bits where {bits} belong: convert it with u{bits}(…)")
+            self._fail(f"{value.bits} bits where {bits} belong: convert it with u{bits}(…)")
         number = int(value.text)
         if not -(1 << (bits - 1)) <= number < 1 << bits:
-            self._wrong(f"{number} does not fit {bits} bits")
+            self._fail(f"{number} does not fit {bits} bits")
         return Value(str(number) if bits > 1 else str(number & 1), bits)
 
     def _cast(self, value: Value, bits: int, record: type[Record] | None = None) -> Value:
@@ -144,15 +160,15 @@ class Writer(Flow[Value]):
             return Value(str(int(value.text) & ((1 << bits) - 1)), bits, record)
         if value.bits == bits:
             return Value(value.text, bits, record)
-        how = "zext" if value.bits < bits else "trunc"
-        return self._emit(f"{how} i{value.bits} {value.text} to i{bits}", bits, record)
+        opcode = "zext" if value.bits < bits else "trunc"
+        return self._emit(f"{opcode} i{value.bits} {value.text} to i{bits}", bits, record)
 
     def _pointer(self, address: Value) -> str:
         return self._emit(f"inttoptr i64 {self._as(address, 64).text} to ptr", 64).text
 
-    def _declared(self, name: str, bits: int, arguments: int, extra: str = "") -> str:
+    def _declare_intrinsic(self, name: str, bits: int, argument_count: int, extra_parameters: str = "") -> str:
         """Declare an LLVM intrinsic for this integer width and return its name."""
-        full = f"llvm.{name}.i{bits}"
-        parameters = ", ".join([f"i{bits}"] * arguments)
-        self._shared.declarations[full] = f"declare i{bits} @{full}({parameters}{extra})"
-        return full
+        full_name = f"llvm.{name}.i{bits}"
+        parameters = ", ".join([f"i{bits}"] * argument_count)
+        self._shared.declarations[full_name] = f"declare i{bits} @{full_name}({parameters}{extra_parameters})"
+        return full_name
