@@ -1,4 +1,8 @@
-"""Parsing of network addresses: `host:port`, `[::1]:port`, `<node id>@host:port`."""
+"""Parsing of network addresses: `host:port`, `[::1]:port`, `<node id>@host:port`.
+
+Configuration files and command lines use these forms. A node id is a node's public key. The module also groups IP
+addresses into *networks* (`network_of`), by which servers limit their clients and peers.
+"""
 
 import ipaddress
 
@@ -39,7 +43,7 @@ def parse_host_port(text: str) -> tuple[str, int]:
     if not colon or not host or not (port.isascii() and port.isdecimal()) or len(port) > 5 or int(port) > PORT_MAX:
         raise ConfigError(f"{text!r}: accepted: host:port with a port of 0 to {PORT_MAX}")
     try:
-        check_host(host, int(port) or 1)
+        check_host(host, int(port) or 1)  # `check_host` rejects port 0
     except DecodeError as error:
         raise ConfigError(f"{text!r}: {host!r} is not a host name or IP address; accepted: host:port") from error
     return host, int(port)
@@ -52,7 +56,7 @@ def host_and_port(host: str, port: int) -> str:
 
 def parse_peer(text: str) -> PeerAddress:
     """Parse `<node id in hex>@host:port`. Raises ConfigError."""
-    node_id, at, where = bare(text).partition("@")
+    node_id, at, host_port = bare(text).partition("@")
     digits = node_id.lower().removeprefix("0x")
     try:
         key = bytes.fromhex(digits)
@@ -60,7 +64,7 @@ def parse_peer(text: str) -> PeerAddress:
         key = b""
     if not at or len(key) != NODE_ID_BYTES or len(digits) != 2 * NODE_ID_BYTES:
         raise ConfigError(f"{text!r}: accepted: <node id, 64 hexadecimal digits>@host:port")
-    host, port = parse_host_port(where)
+    host, port = parse_host_port(host_port)
     return PeerAddress(key, host, port)
 
 
@@ -90,7 +94,7 @@ def is_local(client: str) -> bool:
 
 
 def network_of(ip: str) -> str:
-    """Return the IPv4 /24 or IPv6 /64 that shares limits with `ip`; loopback and non-IP text stand alone."""
+    """Return the IPv4 /24 or IPv6 /64 network of `ip`. A loopback address or other text is a network of its own."""
     try:
         address = ipaddress.ip_address(ip.partition("%")[0])
     except ValueError:

@@ -1,7 +1,10 @@
 """Backup of a node's chain into one file, and its restoration into a folder without a database.
 
-A backup has no key and no record of what its node has signed: an old voting record would look complete, and a copy of
-another node's would be wrong. A restore builds and verifies the database beside its place, then renames it.
+A backup is a *row file*: a manifest that describes the chain, and then (table, key, value) rows of the database.
+`belongs` selects the rows. A backup has neither the node's key nor its *voting record*, the stored votes that keep a
+validator from contradicting itself: an old record would look complete, and another node's would be wrong.
+
+A restore builds and verifies the database in a staging folder, and then renames that folder.
 """
 
 import os
@@ -43,24 +46,26 @@ from raclette.store.tables import StoreOptions
 from raclette.system.files import sync_file
 from raclette.system.locks import lock_holder, process_called
 
+# The manifest's `kind`, and the name of the staging folder.
 KIND, STAGING = "backup", "db.restoring"
-# Rows between two reports of progress, and most rows of one batch.
-_STEP = 10_000
+# Rows between two reports of progress, and the maximum of rows in one write batch.
+_STEP_ROWS = 10_000
 
 # Receives the work done and the estimated total.
 Progress = Callable[[int, int], None]
 
 
 def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, Any]:
-    """Write one moment of a database, whose node may run, and return the manifest with `kept`.
+    """Back up a consistent view of a database, whose node may be running. Raises StoreRefused, StoreDamaged.
 
-    Replaces a file as `write_row_file` does, whose result is `kept`. Raises StoreRefused, StoreDamaged.
+    Returns the manifest and the additional key `kept`: the path to which `write_row_file` has moved an earlier backup,
+    or None.
     """
     store, identity = open_existing(database)
     with closing(store), explained(file):
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{database}: has no chain; a tracker's database needs no backup")
-        if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):
+        if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):  # any key with the prefix `dev/`
             raise StoreRefused(f"{database}: is a development chain's; stop it and copy its folder")
         archive = Archive(store)
         head, final = (archive.need_header(archive.need_hash(Table.META, key)) for key in (HEAD_KEY, FINALIZED_KEY))
@@ -69,16 +74,16 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
             "chain_id": identity.chain_id,
             "genesis": f"0x{identity.genesis_hash.hex()}",
             "database_format": identity.format,
-            "first": read_kept(store).block,
+            "first": read_kept(store).block,  # earlier blocks are pruned
             "head": head.number,
             "final": final.number,
             "final_hash": f"0x{final.hash.hex()}",
-            # Backups of releases up to 0.22 lack this key, and the rows that it counts.
+            # The number of the faucet's payment records. Backups of releases up to 0.22 lack this key and those rows.
             "grants": sum(1 for _ in store.scan(Table.META, GRANTS, end_of(GRANTS))),
         }
-        kept = write_row_file(file, store, manifest, _rows(store, progress))
+        preserved = write_row_file(file, store, manifest, _rows(store, progress))
     note_backup(database)
-    return manifest | {"kept": kept and str(kept)}
+    return manifest | {"kept": preserved and str(preserved)}
 
 
 def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], rows: Iterable[Row]) -> Path | None:
@@ -98,29 +103,33 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
             write_rows(out, manifest, rows)
             out.flush()
             sync_file(out.fileno())
-        kept = check_replaced(file, target, manifest, hash_at)  # another backup may have ended meanwhile
-        if kept is not None:
-            move_file(target, kept, replaces=False)
+        preserved = check_replaced(file, target, manifest, hash_at)  # another backup may have ended meanwhile
+        if preserved is not None:
+            move_file(target, preserved, replaces=False)
         move_file(temporary, target)
     finally:
         temporary.unlink(missing_ok=True)
-    return kept
+    return preserved
 
 
 def _rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
     total = sum(table.keys or 0 for table in table_stats(store))
     rows = ((table, key, value) for table in Table for key, value in store.scan(table) if belongs(table, key))
-    if not read_kept(store).header:  # the headers prove the chain's weight
+    # If no header is pruned, the chain's total fork-choice weight follows from the headers, so its row is omitted.
+    if not read_kept(store).header:
         rows = (row for row in rows if row[:2] != (Table.META, WEIGHT_KEY))
     for count, row in enumerate(rows):
-        if not count % _STEP:
+        if not count % _STEP_ROWS:
             progress(count, max(count, total))
         yield row
 
 
 @contextmanager
 def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
-    """Yield an empty store, which becomes the folder's database unless the caller raises. Raises StoreRefused."""
+    """Yield an empty store, which becomes the folder's database unless the caller raises. Raises StoreRefused.
+
+    The new database's voting record is marked as lost, so a validator does not sign with it.
+    """
     database, staging = data_dir / "db", data_dir / STAGING
     with explained(data_dir):
         _check_free(database)
@@ -128,12 +137,12 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
         with folder_locked(data_dir, "another restore or `raclette up` is using this folder"):
             try:
                 with suppress(FileNotFoundError):
-                    shutil.rmtree(staging)  # of a restore that was killed
+                    shutil.rmtree(staging)  # left by a restore that was killed
                 with closing(RocksStore(staging, options=options)) as store:
                     yield store
                     mark_lost(store, os.urandom(RANDOM_BYTES))
                     store.sync()
-                begin_series(staging)
+                begin_series(staging)  # tells later backups apart from those before this restore
                 _check_free(database)
                 move_folder(staging, database)  # fails if a node has just put files there
             finally:
@@ -141,10 +150,11 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
 
 
 def _check_free(database: Path) -> None:
-    finish_swap(database.parent)
+    """Raise StoreRefused unless a restore may create the folder `database`."""
+    finish_swap(database.parent)  # an interrupted replacement must not look like a missing database
     if holder := lock_holder(database):
         raise StoreRefused(f"{database}: in use by a running node, {process_called(holder)}; nothing was changed")
-    if (database.parent / "CURRENT").exists():
+    if (database.parent / "CURRENT").exists():  # every RocksDB folder has this file
         raise StoreRefused(f"{database.parent}: is a database; expected a node's data_dir that has none")
     if database.is_symlink() or (database.exists() and visible(database)):
         raise StoreRefused(
@@ -155,25 +165,26 @@ def _check_free(database: Path) -> None:
 
 def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], None]) -> Counter[Table]:
     """Copy a backup's rows into `store`, reporting the bytes read, and count them. Raises StoreRefused, OSError."""
-    batch, size, rows = Batch(), 0, Counter[Table]()
+    batch, size, counts = Batch(), 0, Counter[Table]()
     for table, key, value in reader:
         if not belongs(table, key):
             raise StoreRefused(f"forged backup: table {table.value}, key {key[:64].hex()}: no backup has this row")
-        # With the genesis file's digest, a node would take its rules from this row instead of the file.
-        is_cache = table is Table.META and key == FILE_KEY
-        batch.put(table, key, bytes(HASH_BYTES) + value[HASH_BYTES:] if is_cache else value)
-        rows[table] += 1
+        # This row caches the genesis rules behind the genesis file's digest. Zero the digest, so that the node reads
+        # its own genesis file and does not trust the backup's copy.
+        is_genesis_cache = table is Table.META and key == FILE_KEY
+        batch.put(table, key, bytes(HASH_BYTES) + value[HASH_BYTES:] if is_genesis_cache else value)
+        counts[table] += 1
         size += len(key) + len(value)
-        if size >= FRAME_BYTES or len(batch) == _STEP:
+        if size >= FRAME_BYTES or len(batch) == _STEP_ROWS:
             store.write(batch)
             batch, size = Batch(), 0
             progress(reader.offset)
     store.write(batch)
-    if store.get(Table.META, FIRST_BLOCK_KEY) is None:
+    if store.get(Table.META, FIRST_BLOCK_KEY) is None:  # nothing is pruned, so the headers give the weight
         batch = Batch()
         batch.delete(Table.META, WEIGHT_KEY)
         store.write(batch)
-    return rows
+    return counts
 
 
 @contextmanager

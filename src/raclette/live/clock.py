@@ -7,7 +7,7 @@ jump forward is followed at once, since blocks are validated against the time of
 import time
 from collections.abc import Callable, Iterable
 
-# With only two clocks it is unknown which one is wrong.
+# Minimum of clocks, including ours, for an estimate of the offset. Of only two, either could be the wrong one.
 CLOCKS_MIN = 3
 
 
@@ -19,15 +19,15 @@ class NodeClock:
         self._wall = wall
         self._steady = steady
         self._now = wall()
-        self._at = steady()
+        self._last_steady = steady()
         self._ahead = 0
 
     def __call__(self) -> int:
-        at = self._steady()
+        steady = self._steady()
         wall = self._wall()
-        self._now = max(wall, self._now + (at - self._at) // 2)
+        self._now = max(wall, self._now + (steady - self._last_steady) // 2)
         self._ahead = self._now - wall
-        self._at = at
+        self._last_steady = steady
         return self._now
 
     @property
@@ -43,16 +43,19 @@ def make_steady_clock() -> Callable[[], int]:
 
 
 def measure_offset(asked: int, now: int, theirs: int) -> int:
-    """Return the smallest offset (ns) of our clock that fits a peer's time `theirs` between `asked` and `now`."""
+    """Return the smallest lead (ns) of our clock over a peer's that a ping proves; negative if ours is behind.
+
+    We sent the ping at `asked` and got the answer at `now`. In between, the peer's clock read `theirs`.
+    """
     return max(0, asked - theirs) or min(0, now - theirs)
 
 
 def agree_on_offset(offsets: Iterable[int]) -> int | None:
-    """Return the median of the offsets and our own 0 (of two middle values the smaller); None if too few.
+    """Return the median of the peers' offsets and our own offset of 0; None if there are too few clocks.
 
-    A single peer therefore never makes our clock look wrong.
+    Of two middle values, the one nearer to 0 counts. A single peer therefore never makes our clock look wrong.
     """
-    said = sorted((0, *offsets))
-    if len(said) < CLOCKS_MIN:
+    ordered = sorted((0, *offsets))
+    if len(ordered) < CLOCKS_MIN:
         return None
-    return min(said[(len(said) - 1) // 2], said[len(said) // 2], key=abs)
+    return min(ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2], key=abs)

@@ -1,7 +1,9 @@
 """Background task that gives the space of pruned blocks back to the disk.
 
-RocksDB drops deleted rows only when later writes make it compact their files, which a quiet chain never does. Keys are
-hashes, so a pass rewrites all rows that stay. Its gain is measured in the table itself, so a restart forgets none.
+RocksDB drops deleted rows only when later writes make it compact their files, which a quiet chain never does. So this
+task compacts a table in a *pass*, which has one *step* for each range of keys. Keys are hashes, so deleted rows are
+spread over all files, and a pass rewrites all *live* (not deleted) rows. Whether a pass is worthwhile is measured in
+the table itself, so the task needs no state that outlasts a restart.
 """
 
 import asyncio
@@ -20,14 +22,14 @@ if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
 TABLES = (Table.BODIES, Table.RECEIPTS, Table.INDEX, Table.CERTIFICATES, Table.HEADERS)
-LOOK_SECONDS = 5.0
-# A table is rewritten once at most this part of it stays: at most two bytes for each byte that was pruned.
+LOOK_SECONDS = 5.0  # polling interval
+# A table is compacted once at most this fraction is live. That rewrites at most two bytes for each pruned byte.
 LIVE_SHARE_MAX = 2 / 3
-# The tables are measured so often while pruning passes over as many blocks as the node keeps.
+# The tables are measured again once pruning has advanced by 1/MEASUREMENTS of the number of retained blocks.
 MEASUREMENTS = 16
-# A step covers so many files of up to 64 MiB, and those that RocksDB merges with them. A stopping node waits for it.
+# Files (of up to 64 MiB) in one step, besides those that RocksDB merges with them. A stopping node awaits the step.
 STEP_FILES = 8
-# A step needs room for a copy of the rows that stay: those of the whole table, but no more than RocksDB takes at once.
+# A step needs free space for a copy of the table's live rows, but at most this, which RocksDB takes at once.
 STEP_BYTES_MAX = 2048 * MEBIBYTE
 # Free space that is left for the node's own writes.
 RESERVE_BYTES = 32 * MEBIBYTE
@@ -56,34 +58,35 @@ class Compaction:
             await self._task
 
     async def _follow_pruning(self) -> None:
-        view, measured, kept_before = self._host.view, 0, None
-        # The tables to rewrite, with the bytes that stay of each.
+        # `view.first` is the lowest block that is not pruned; `measured_at` was its value at the last measurement.
+        view, measured_at, retained_before = self._host.view, 0, None
+        # The tables to compact, each with its live bytes. A table stays here until its pass is complete.
         due: dict[Table, int] = {}
-        while await self._rest(LOOK_SECONDS) and self._host.failure is None:
+        while await self._sleep(LOOK_SECONDS) and self._host.failure is None:
             first = view.first
-            kept = view.finalized.number - first
-            # While the number of kept blocks falls, pruning is catching up, and a pass would come too early.
-            is_steady, kept_before = kept_before is not None and kept >= kept_before, kept
+            retained = view.finalized.number - first
+            # While the number of retained blocks falls, pruning is catching up, and a pass would come too early.
+            is_steady, retained_before = retained_before is not None and retained >= retained_before, retained
             try:
-                if is_steady and first > (measured + kept // MEASUREMENTS if measured else 0):
-                    due, measured = await asyncio.to_thread(self._measure), first
-                due = {table: staying for table, staying in due.items() if not await self._compact(table, staying)}
+                if is_steady and first > (measured_at + retained // MEASUREMENTS if measured_at else 0):
+                    due, measured_at = await asyncio.to_thread(self._measure), first
+                due = {table: live for table, live in due.items() if not await self._compact(table, live)}
             except (RacletteError, OSError) as error:
                 _log.error("compaction-stopped", error=str(error))
                 return
 
     def _measure(self) -> dict[Table, int]:
-        """Return the tables that are worth a pass, with the bytes on disk that stay of each."""
-        # The index also has the shorter rows of the address index, all under one prefix.
+        """Return the tables that are worth a pass, each with its estimated live bytes on disk."""
+        # The first rows of INDEX are no fair sample: it also has the address index's shorter rows, under one prefix.
         shares = {table: live_share(self._store, table, has_hashed_keys=table is not Table.INDEX) for table in TABLES}
         worth = (table for table, share in shares.items() if share <= LIVE_SHARE_MAX)
         return {table: int(shares[table] * bytes_on_disk(self._store, table)) for table in worth}
 
-    async def _compact(self, table: Table, staying: int) -> bool:
+    async def _compact(self, table: Table, live_bytes: int) -> bool:
         """Rewrite a table; return False if the disk lacks room or the task is to stop."""
         before = bytes_on_disk(self._store, table)
         for start, stop in self._store.key_ranges(STEP_FILES):
-            if self._stopping.is_set() or not self._has_room(table, staying):
+            if self._stopping.is_set() or not self._has_room(table, live_bytes):
                 return False
             await asyncio.to_thread(self._store.compact, table, start, stop)
         # RocksDB's C interface discards the error of a compaction, so only the size shows it.
@@ -94,8 +97,8 @@ class Compaction:
             _log.warning("compaction-freed-nothing", table=table.value, kept_bytes=after)
         return True
 
-    def _has_room(self, table: Table, staying: int) -> bool:
-        needed = min(staying, STEP_BYTES_MAX) + RESERVE_BYTES
+    def _has_room(self, table: Table, live_bytes: int) -> bool:
+        needed = min(live_bytes, STEP_BYTES_MAX) + RESERVE_BYTES
         free = shutil.disk_usage(self._store.path).free
         if free >= needed:
             self._waiting.discard(table)
@@ -104,7 +107,7 @@ class Compaction:
             _log.warning("compaction-waits", table=table.value, needed_bytes=needed, free_bytes=free)
         return free >= needed
 
-    async def _rest(self, seconds: float) -> bool:
+    async def _sleep(self, seconds: float) -> bool:
         """Wait; return False if the task is to stop."""
         with suppress(TimeoutError):
             await asyncio.wait_for(self._stopping.wait(), seconds)

@@ -3,6 +3,10 @@
 Every wrong key or value is reported by its full path with what is accepted there. `settings.md` is generated from
 these models. An environment variable `RACLETTE_<SECTION>__<KEY>` overrides a key. Paths in a file are relative to the
 file.
+
+A *tracker* is a server that gives nodes the addresses of peers. A *node id* is a node's public key. Each `Section`
+class is one table of a file; its docstring and its fields' descriptions are the operator's documentation. `load_config`
+is the entry point.
 """
 
 import re
@@ -39,9 +43,9 @@ from raclette.store.text_files import read_toml
 
 _DEFAULTS = TransportLimits()
 _FAUCET = FaucetLimits()
-ALL = "all"
+ALL = "all"  # the value of `node.history` that keeps every past state
 _ACCOUNT_KEY = re.compile("0[23][0-9a-f]{64}")
-# Characters of a wrong value that are repeated.
+# Characters of a wrong value that an error message quotes.
 _SHOWN_MAX = 80
 # A tebibyte a second: more than any machine reads, so it is no limit.
 _MIB_PER_S_MAX = 1_048_576
@@ -86,7 +90,8 @@ def _valid_address(text: str) -> str:
     return text
 
 
-def _valid_called(text: str) -> str:
+def _valid_named_address(text: str) -> str:
+    """Validate and normalise `name=0x…`, which gives an account a name."""
     name, _, address = text.rpartition("=")
     return f"{_valid_name(name.strip())}={_valid_address(address.strip())}"
 
@@ -135,13 +140,14 @@ OptionalPeer = Annotated[str, AfterValidator(_valid_optional_peer)]
 NodeId = Annotated[str, AfterValidator(_valid_node_id)]
 Name = Annotated[str, AfterValidator(_valid_name)]
 Address = Annotated[str, AfterValidator(_valid_address)]
-Called = Annotated[str, AfterValidator(_valid_called)]
+Called = Annotated[str, AfterValidator(_valid_named_address)]
 AccountKey = Annotated[str, AfterValidator(_valid_account_key)]
 Policy = Annotated[str, AfterValidator(_valid_policy)]
 Amount = Annotated[str, AfterValidator(_valid_amount)]
 History = Annotated[str, AfterValidator(_valid_history)]
 
-# Calls that may wait at the pages' port behind a proxy: several for each of 3,000 phones.
+# Default limit of connections and of queued requests at the wallet page's port behind a reverse proxy. It allows
+# several waiting calls for each of 3,000 phones.
 CROWD_REQUESTS = 16_384
 
 
@@ -485,7 +491,7 @@ class LimitsSection(Section):
         return BudgetLimits(background_share=self.peer_cpu_percent / 100)
 
     def transport(self, wanted_max: int = _DEFAULTS.wanted_max) -> TransportLimits:
-        """Return the transport's limits."""
+        """Return the transport's limits. `wanted_max` is the maximum of peers to dial."""
         redial_last = int(self.redial_last_s * SECOND)
         return TransportLimits(
             inbound_max=self.inbound_max,
@@ -553,7 +559,11 @@ class NodeConfigFile(_File):
     limits: LimitsSection = LimitsSection()
 
     def page_limit(self, key: str) -> int:
-        """Return a limit of `[rpc]` for the pages. A proxy opens a connection for each waiting call of a crowd."""
+        """Return the value that the `[rpc]` limit `key` has at the wallet page's port.
+
+        A reverse proxy opens a connection for each waiting call. So with trusted proxies the limit is CROWD_REQUESTS,
+        unless the operator has set `key` or `max_connections`.
+        """
         is_default = not {key, "max_connections"} & self.rpc.model_fields_set
         return CROWD_REQUESTS if is_default and self.rpc.trusted_proxies else int(getattr(self.rpc, key))
 
@@ -596,20 +606,22 @@ def load_config(model: type[F], path: Path | None) -> F:
             raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
     base = path.parent if path is not None else Path()
     variables = dict(variables_for(model, {*NodeConfigFile.model_fields, *TrackerConfigFile.model_fields}))
+    # Write each environment variable over the file's value. Validation reports a table that is no dict.
     for (*tables, key), name in variables.items():
         table: Any = values
-        for step in tables:
-            table = table.setdefault(step, {}) if isinstance(table, dict) else table
+        for table_name in tables:
+            table = table.setdefault(table_name, {}) if isinstance(table, dict) else table
         if isinstance(table, dict):
             table[key] = read_variable(name, table.get(key, ""), f"{'.'.join((*tables, key))} of {path}")
+    # Omitted keys get the defaults of this file's model: a tracker's limits differ from those of `LimitsSection`.
     for section, field in model.model_fields.items():
-        if isinstance(given := values.get(section), dict):  # a tracker's limits have other defaults than a node's
-            values[section] = field.default.model_dump(exclude_unset=True) | given
+        if isinstance(overrides := values.get(section), dict):
+            values[section] = field.default.model_dump(exclude_unset=True) | overrides
     try:
         config = model.model_validate(values, context=base)
     except ValidationError as error:
         where = str(path) if path is not None else "configuration"
-        raise ConfigError("\n".join(_explain(model, where, variables, one) for one in error.errors())) from None
+        raise ConfigError("\n".join(_explain(model, where, variables, detail) for detail in error.errors())) from None
     return _resolve_paths(config, base)
 
 
@@ -630,18 +642,18 @@ def _explain(model: type[BaseModel], where: str, variables: Mapping[tuple[str, .
     path = f"environment: {variable}" if variable else f"{where}: {'.'.join(location)}"
     if error["type"] == "extra_forbidden":
         return f"{path}: unknown key; {_known_keys(model, location)}"
-    said = accepts(error)
+    accepted = accepts(error)
     shown = repr(error["input"])
-    return f"{path}: {said}" if shown in said else f"{path}: {shown[:_SHOWN_MAX]}; {said}"
+    return f"{path}: {accepted}" if shown in accepted else f"{path}: {shown[:_SHOWN_MAX]}; {accepted}"
 
 
 def _known_keys(model: type[BaseModel], location: list[str]) -> str:
     """Suggest replacements for an unknown key: a similar name, or the same key in another section."""
     sections = {name: type(field.default) for name, field in model.model_fields.items()}
-    inside = model
+    parent = model
     for part in location[:-1]:
-        inside = type(inside.model_fields[part].default)
-    known = sorted(inside.model_fields)
+        parent = type(parent.model_fields[part].default)
+    known = sorted(parent.model_fields)
     for program, other in (("node", NodeConfigFile), ("node tracker", TrackerConfigFile)):
         if len(location) == 1 and location[0] in other.model_fields:
             return f"it is for `raclette {program}`; accepted: {', '.join(known)}"

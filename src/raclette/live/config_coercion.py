@@ -16,7 +16,7 @@ from raclette.primitives.spelling import bare, parse_number
 from raclette.primitives.text import TextError, parse_json
 from raclette.store.paths import parse_path
 
-# TOML's own bound; a longer one is an address or a key that has lost its quotes.
+# TOML's largest integer. A larger number is an address or a key that was written without quotes.
 INTEGER_MAX = 2**63 - 1
 _TRUE, _FALSE = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
 _QUOTES = ('""', "''")
@@ -31,11 +31,12 @@ class Section(BaseModel):
     @classmethod
     def _as_meant(cls, value: Any, info: ValidationInfo) -> Any:
         field = cls.model_fields[info.field_name or ""]
-        meant = as_meant(value, field.annotation, info.context or Path())
+        # The validation context is the folder of the configuration file.
+        coerced = as_meant(value, field.annotation, info.context or Path())
         # An unset shell variable is empty text, and must not replace a default that has entries.
-        if meant == () and field.default and isinstance(value, str) and "[" not in value:
+        if coerced == () and field.default and isinstance(value, str) and "[" not in value:
             raise ValueError("the value is empty; accepted: a list of entries, or [] for none")
-        return meant
+        return coerced
 
 
 def as_meant(value: Any, wanted: Any, base: Path) -> Any:
@@ -43,21 +44,22 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
     if isinstance(value, int) and abs(value) > INTEGER_MAX:
         raise ValueError("a number of this size has lost its quotes; accepted: text in quotes, or a smaller number")
     if get_origin(wanted) is tuple:
-        return _listed(value)
+        return _to_entries(value)
     if isinstance(value, (list, tuple)) and len(value) == 1:
         value = value[0]
     if isinstance(value, str):
         value = _unquoted(value)
-    if get_origin(wanted) is UnionType:
+    if get_origin(wanted) is UnionType:  # an optional value, `X | None`
         if value == "":
             return None
         wanted = next(part for part in get_args(wanted) if part is not type(None))
     if get_origin(wanted) is Literal:
-        return _chosen(value, get_args(wanted))
+        return _to_choice(value, get_args(wanted))
     if wanted is bool:
-        return _truth(value)
+        return _to_bool(value)
     if wanted in (int, float):
-        return _number(value)
+        return _to_number(value)
+    # Text or a path is wanted from here on, so a number is written out in digits, without an exponent.
     if isinstance(value, (int, float)) and not isinstance(value, bool):
         if not math.isfinite(value):
             raise ValueError("accepted: a finite number, or text in quotes")
@@ -67,7 +69,7 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
 
 def is_empty(value: Any) -> bool:
     """Return whether a value has nothing but white space, quotes, brackets and the separators of a list."""
-    return bool(_listed(_unquoted(value) if isinstance(value, str) else value) == ())
+    return bool(_to_entries(_unquoted(value) if isinstance(value, str) else value) == ())
 
 
 def _unquoted(text: str) -> str:
@@ -76,8 +78,8 @@ def _unquoted(text: str) -> str:
     return bare(text[1:-1]) if len(text) > 1 and text[0] + text[-1] in _QUOTES else text
 
 
-def _listed(value: Any) -> Any:
-    """Split a value into list entries; none of ours contains a comma or a space."""
+def _to_entries(value: Any) -> Any:
+    """Split a value into a tuple of entries. No entry of any list setting contains a comma or a space."""
     if isinstance(value, str):
         value = _from_json(value) or value.strip().removeprefix("[").removesuffix("]")
     if isinstance(value, (list, tuple)) and all(isinstance(entry, str) for entry in value):
@@ -90,27 +92,27 @@ def _listed(value: Any) -> Any:
 
 def _from_json(text: str) -> list[Any] | None:
     try:
-        found = parse_json(text)
+        parsed = parse_json(text)
     except TextError:
         return None
-    return found if isinstance(found, list) else None
+    return parsed if isinstance(parsed, list) else None
 
 
-def _chosen(value: Any, choices: tuple[Any, ...]) -> Any:
+def _to_choice(value: Any, choices: tuple[Any, ...]) -> Any:
     """Match a choice by unique prefix, ignoring case, so that WARN works."""
-    word = value.lower() if isinstance(value, str) else ""
-    if word in choices:
-        return word
-    found = [choice for choice in choices if word and choice.startswith(word)]
-    return found[0] if len(found) == 1 else value
+    prefix = value.lower() if isinstance(value, str) else ""
+    if prefix in choices:
+        return prefix
+    matches = [choice for choice in choices if prefix and choice.startswith(prefix)]
+    return matches[0] if len(matches) == 1 else value
 
 
-def _truth(value: Any) -> Any:
+def _to_bool(value: Any) -> Any:
     word = str(value).lower()
     return True if word in _TRUE else False if word in _FALSE else value
 
 
-def _number(value: Any) -> Any:
+def _to_number(value: Any) -> Any:
     if isinstance(value, bool):
         raise ValueError("accepted: a number")
     number = parse_number(value) if isinstance(value, str) else None

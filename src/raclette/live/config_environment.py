@@ -1,8 +1,8 @@
-"""Variables of the environment that override keys of a configuration: `RACLETTE_<SECTION>__<KEY>`.
+"""Environment variables that override keys of a node's or tracker's configuration: `RACLETTE_<SECTION>__<KEY>`.
 
-Other commands have variables of their own, such as `RACLETTE_RPC`, a node's address, and a tracker has sections that a
-node has not. Container systems set further ones, such as `RACLETTE_NODE_SERVICE_HOST`, which name no key. A variable
-that does name one, but is spelt with other underscores, is an error: ignored, it would start another node than meant.
+Many variables with this prefix name no key, and are ignored: those of other commands (`RACLETTE_RPC`), those of the
+other program's sections, and those that container systems set (`RACLETTE_NODE_SERVICE_HOST`). But a variable that names
+a key with the wrong underscores is an error: if it were ignored, the node would start with unintended settings.
 """
 
 import os
@@ -24,20 +24,21 @@ class EmptyVariable(ConfigError):
 
 
 def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[tuple[str, ...], str]]:
-    """Yield (section, [table,] key) and the name of each variable that sets one.
+    """Yield (key path, variable name) for each variable that overrides a key of `model`. Raises ConfigError.
 
-    Raises ConfigError. `sections` are those of all programs.
+    A key path is (section, key) or (section, table, key). `sections` has the section names of both node and tracker, so
+    that the other program's section is not taken for a typo.
     """
     spellings = dict(_spellings(model))
     for name in sorted(os.environ):
         if not name.upper().startswith(ENV_PREFIX):
             continue
-        section, apart, key = name.upper().removeprefix(ENV_PREFIX).lower().partition("__")
-        if section not in model.model_fields or not apart:
-            meant = spellings.get(_without_underscores(name))
-            if meant is not None:
-                raise ConfigError(f"environment: {name}: accepted: {meant}, with two underscores after the section")
-        if not apart:
+        section, separator, key = name.upper().removeprefix(ENV_PREFIX).lower().partition("__")
+        if section not in model.model_fields or not separator:
+            correct = spellings.get(_without_underscores(name))
+            if correct is not None:
+                raise ConfigError(f"environment: {name}: accepted: {correct}, with two underscores after the section")
+        if not separator:
             continue
         if section in model.model_fields:
             table, _, inner = key.partition("__")
@@ -48,7 +49,7 @@ def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[
 
 
 def _spellings(model: type[BaseModel], path: str = ENV_PREFIX) -> Iterator[tuple[str, str]]:
-    """Yield each variable of `model` without its underscores, and as it is spelt."""
+    """Yield (name without underscores, correct name) for the variable of each key of `model`."""
     for name, field in model.model_fields.items():
         if isinstance(field.default, BaseModel):
             yield from _spellings(type(field.default), f"{path}{name.upper()}__")
@@ -62,9 +63,10 @@ def _without_underscores(name: str) -> str:
 
 
 def read_variable(name: str, replaced: Any = "", where: str = "") -> str:
-    """Return the value of a variable that overrides `replaced`, the value of the key `where`.
+    """Return the value of the variable `name`, which overrides the file's value `replaced`.
 
-    Raises ConfigError if it is no text, and EmptyVariable if it is empty but `replaced` is not.
+    `where` names the key in error messages. Raises ConfigError if the value is not valid text, and EmptyVariable if it
+    is empty but `replaced` is not. An explicit `[]` may clear a list.
     """
     text = os.environ[name]
     try:

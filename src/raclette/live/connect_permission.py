@@ -1,8 +1,12 @@
-"""The rule of which peers a node or tracker admits: the permission `connect` and `[network] allow`.
+"""The rule of which peers a node or a tracker (a directory server of peers) admits.
 
-Both ends of a link apply it, each by its own head. A node that is behind has an old list, so it also admits its
-configured peers, unless its chain has revoked them. It does not trust addresses from a tracker, where any key can
-register.
+Two things can restrict links: the permission `connect`, a list of node ids in the chain's state, and the operator's
+setting `[network] allow`. The rule is an `Admission`: a function of a peer's id and role that returns the reason for a
+refusal, or "" to admit the peer. The role is None for a caller that only fetches the genesis file or a snapshot.
+
+Both ends of a link apply the rule, each by the state at its own head. A node that is behind has an old list, so it also
+admits its configured peers, unless its chain has revoked them. It does not trust addresses from a tracker, where any
+key can register.
 """
 
 from collections.abc import Callable, Collection, Container
@@ -18,7 +22,11 @@ _ASK_A_NODE = "a tracker cannot check permissions; name a node of the network in
 def node_admission(
     node: Node, configured: Container[bytes], tracker: Callable[[], bytes | None], allowed: Collection[bytes] = ()
 ) -> Admission | None:
-    """Return the node's rule; None if neither genesis nor `allowed` restricts connections. All ids are node ids."""
+    """Return the node's rule; None if neither genesis nor `allowed` restricts connections.
+
+    `configured` has the node ids of `network.peers`, `allowed` those of `network.allow`, and `tracker()` returns the id
+    of the node's tracker. Validators and nodes about to become validators (`is_needed`) are always admitted.
+    """
     rules = permissions_of(node.ledger)
     is_on_chain = rules is not None and CONNECT in rules.names
     if not is_on_chain and not allowed:
@@ -39,7 +47,11 @@ def node_admission(
 
 
 def _outgoing_validators(node: Node) -> tuple[bytes, ...]:
-    """Return the previous term's validators until the current one has a final block: they hand over the border."""
+    """Return the previous term's validators, until the current term has a final block of its own.
+
+    A *term* is the period of one validator set. The outgoing validators must still pass their last block, the `base` of
+    the current term, to the new ones.
+    """
     terms = node.view.terms()
     if terms is None or not terms.current.number or node.chain.finalized.number > terms.current.base.number:
         return ()
@@ -47,7 +59,11 @@ def _outgoing_validators(node: Node) -> tuple[bytes, ...]:
 
 
 def tracker_admission(genesis: Genesis, allowed: Collection[bytes]) -> Admission | None:
-    """Return the tracker's rule; None if it admits all. It has no chain, so `connect` only withholds genesis."""
+    """Return the tracker's rule; None if it admits all.
+
+    A tracker has no state in which to look up `connect`. Without `allowed`, it admits all links on a chain with that
+    permission, and only refuses to send the genesis file.
+    """
     if allowed:
         return lambda peer, _: "" if peer in allowed else _not_allowed(peer, "tracker")
     section = genesis.ledger_parameters.get(PERMISSIONS)

@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-# Interval between checks (s). A check's delay is not counted, but each counts at least SLOWEST of its interval.
+# A timeout counts down in steps of this many seconds. The lag with which a step ends is deducted from that step.
 LOOK_SECONDS = 0.25
+# The least fraction of a step that counts, so that a timeout also expires under constant lag.
 SLOWEST = 1 / 12
-# Deadline for libraries that count every second (s): long, so that `patient_timeout` decides.
+# Timeout for libraries that count lag too, such as asyncio's TLS handshake: long, so that `patient_timeout` decides.
 LIBRARY_SECONDS = 3600.0
 
 
@@ -18,24 +19,24 @@ async def patient_timeout(seconds: float) -> AsyncIterator[None]:
     Otherwise every deadline on an overloaded machine would pass before a peer could answer.
     """
     loop = asyncio.get_running_loop()
-    left = seconds
+    remaining = seconds
     timer: asyncio.TimerHandle | None = None
 
-    def wait() -> None:
+    def schedule_step() -> None:
         nonlocal timer
-        step = min(left, LOOK_SECONDS)
-        timer = loop.call_later(step, look, step, loop.time() + step)
+        step = min(remaining, LOOK_SECONDS)
+        timer = loop.call_later(step, count_step, step, loop.time() + step)
 
-    def look(step: float, due: float) -> None:
-        nonlocal left
-        left -= max(step * SLOWEST, step - (loop.time() - due))
-        if left <= 0.001:
-            limit.reschedule(loop.time())
+    def count_step(step: float, due: float) -> None:
+        nonlocal remaining
+        remaining -= max(step * SLOWEST, step - (loop.time() - due))
+        if remaining <= 0.001:
+            timeout.reschedule(loop.time())  # expire now
         else:
-            wait()
+            schedule_step()
 
-    async with asyncio.timeout(None) as limit:
-        wait()
+    async with asyncio.timeout(None) as timeout:
+        schedule_step()
         try:
             yield
         finally:

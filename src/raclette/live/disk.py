@@ -1,4 +1,8 @@
-"""The changes that a process makes to its disk while it opens. `node --check` replaces them (`preflight.py`)."""
+"""The operations by which a starting node or tracker changes its disk.
+
+They are in one class so that `raclette node --check`, a dry run of the start, can override them with operations that
+write nothing (`preflight.UnchangedDisk`).
+"""
 
 from pathlib import Path
 
@@ -13,12 +17,13 @@ from raclette.store.tables import StoreOptions
 class Disk:
     """The real disk."""
 
+    # Whether changes reach the disk; False in a dry run.
     is_written = True
-    # The process of a running node that has the database and the ports; only a check works beside one.
+    # The process id of a running node that holds the database and the ports. Only a dry run sets it.
     holder: int | None = None
 
     def database(self, data_dir: Path) -> Path:
-        """Return the folder of the database. Raises OSError."""
+        """Return the database's folder, after completing an interrupted replacement of it. Raises OSError."""
         finish_swap(data_dir)
         return data_dir / "db"
 

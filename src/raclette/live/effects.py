@@ -1,7 +1,9 @@
 """Queue that executes a node's effects strictly in order, with group commit.
 
-Nothing behind a `Flush` happens before `sync` has returned; the loop keeps handling events meanwhile. One sync covers
-every `Flush` that is queued when it begins, so the busier a node is, the more votes share one fsync.
+The node is a state machine that returns *effects*, such as "send this frame", for its host to execute. The effect
+`Flush` is a durability barrier: nothing behind it happens before `sync` (the database's fsync) has returned. The event
+loop keeps handling events meanwhile. One sync covers every `Flush` that is queued when it begins, so the busier a node
+is, the more votes share one fsync.
 """
 
 import asyncio
@@ -30,23 +32,26 @@ class EffectQueue(Generic[E]):
         on_failure: Callable[[BaseException], None],
     ) -> None:
         """Execute each effect with `carry`, which may queue more. An error goes to `on_failure` and stops the queue."""
-        self._carry = carry
+        self._execute = carry
         self._sync = sync
         self._on_failure = on_failure
         self._waiting: deque[_Entry[E]] = deque()
         self._flushes_waiting = 0
-        self._covered = 0
+        # How many of the waiting flushes the latest sync covers. They pass without another sync.
+        self._flushes_covered = 0
         self._syncing = False
         self._draining = False
-        self._failed = False
-        self._began = time.perf_counter()  # of the last sync
-        self.syncs = 0
-        self.flushes = 0
+        self._stopped = False
+        self._sync_began = time.perf_counter()
+        self.syncs = 0  # completed so far
+        self.flushes = 0  # queued so far
         # Called with the number of each sync, from 1, before it begins.
         self.before_sync: Callable[[int], None] = lambda number: None
+        # Called with the duration of each successful sync.
         self.sync_seconds: Callable[[float], None] = lambda seconds: None
-        # A thread of our own, for an executor takes many more steps. It gets the time at which each sync is wanted.
-        self._wanted: SimpleQueue[float | None] = SimpleQueue()
+        # Requests to the sync thread: the time of each request, or None to end the thread. A dedicated thread has less
+        # overhead than an executor.
+        self._sync_requests: SimpleQueue[float | None] = SimpleQueue()
         self._thread: Thread | None = None
 
     def __len__(self) -> int:
@@ -55,15 +60,15 @@ class EffectQueue(Generic[E]):
     @property
     def sync_age(self) -> float:
         """Seconds for which the running sync has not returned; 0 if none runs."""
-        return time.perf_counter() - self._began if self._syncing else 0.0
+        return time.perf_counter() - self._sync_began if self._syncing else 0.0
 
     def probe(self, interval: float) -> None:
         """Begin a sync if none has begun for `interval` seconds, so that an idle node notices a disk that hangs."""
-        if not self._syncing and not self._failed and time.perf_counter() - self._began >= interval:
+        if not self._syncing and not self._stopped and time.perf_counter() - self._sync_began >= interval:
             self.add((Flush(),))
 
     def add(self, effects: Iterable[E | Flush]) -> None:
-        """Queue, and carry out what may be."""
+        """Queue the effects, and execute at once those that need not wait for a sync."""
         for effect in effects:
             if type(effect) is Flush:
                 self._flushes_waiting += 1
@@ -75,7 +80,7 @@ class EffectQueue(Generic[E]):
     def mark(self) -> "asyncio.Future[None]":
         """Return a future that completes when all queued effects are done; it is cancelled if the queue fails."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        if self._failed:
+        if self._stopped:
             future.cancel()
         elif self._waiting or self._syncing:
             self._waiting.append(future)
@@ -87,20 +92,20 @@ class EffectQueue(Generic[E]):
         self._draining = True
         waiting = self._waiting
         try:
-            while waiting and not self._failed:
+            while waiting and not self._stopped:
                 entry = waiting.popleft()
                 if isinstance(entry, Flush):
-                    if not self._covered:
+                    if not self._flushes_covered:
                         waiting.appendleft(entry)
                         self._begin_sync()
                         return
-                    self._covered -= 1
+                    self._flushes_covered -= 1
                     self._flushes_waiting -= 1
                 elif isinstance(entry, asyncio.Future):
                     if not entry.done():
                         entry.set_result(None)
                 else:
-                    self._carry(entry)
+                    self._execute(entry)
         except Exception as error:
             self._fail(error)
         finally:
@@ -109,15 +114,15 @@ class EffectQueue(Generic[E]):
     def _begin_sync(self) -> None:
         self.before_sync(self.syncs + 1)
         self._syncing = True
-        self._covered = self._flushes_waiting
+        self._flushes_covered = self._flushes_waiting
         if self._thread is None:
             self._thread = Thread(target=self._work, args=(asyncio.get_running_loop(),), name="disk", daemon=True)
             self._thread.start()
-        self._began = time.perf_counter()
-        self._wanted.put(self._began)
+        self._sync_began = time.perf_counter()
+        self._sync_requests.put(self._sync_began)
 
     def _work(self, loop: asyncio.AbstractEventLoop) -> None:
-        while (started := self._wanted.get()) is not None:
+        while (started := self._sync_requests.get()) is not None:
             error: BaseException | None = None
             try:
                 self._sync()
@@ -128,9 +133,9 @@ class EffectQueue(Generic[E]):
 
     def close(self) -> None:
         """Stop the queue and wait for a running sync. Idempotent."""
-        self._stand_still()
+        self._stop()
         if self._thread is not None:
-            self._wanted.put(None)
+            self._sync_requests.put(None)
             self._thread.join()
             self._thread = None
 
@@ -144,11 +149,11 @@ class EffectQueue(Generic[E]):
         self._drain()
 
     def _fail(self, error: BaseException) -> None:
-        self._stand_still()
+        self._stop()
         self._on_failure(error)
 
-    def _stand_still(self) -> None:
-        self._failed = True
+    def _stop(self) -> None:
+        self._stopped = True
         for entry in self._waiting:
             if isinstance(entry, asyncio.Future):
                 entry.cancel()

@@ -1,4 +1,8 @@
-"""Metadata files in the data folder, which detect a replaced key or database, and date the last backup.
+"""Metadata files in a node's data folder, which detect a replaced key or database, and date the last backup.
+
+`past.json` (the *past*, a `FolderMetadata`) lies beside the database and records what last ran in the folder. A start
+compares it with the database, since a validator on an old copy could contradict its own votes (`database_stamp`). A
+*server's copy* is a backup of a whole server folder, including the data folder, by `raclette node backup`.
 
 A missing or unwritable file is no error.
 """
@@ -15,21 +19,27 @@ from raclette.store.files import write_file
 FILE = "past.json"
 # The time of the last backup. It is in the database's folder, so that a new database has no backup yet.
 BACKUP_FILE = "raclette-backed-up"
-# In the folder of a restored database: the name of the series that its backups form.
+# In the folder of a restored database: the name of its *series*, the backups made since that restore.
 SERIES_FILE = "raclette-series"
 # The chain and the founder's keystore in a server's copy, beside its data folder.
 CHAIN_FILE, OWNER_FILE = "chain.backup", "owner.json"
 
 
 class Stamp(NamedTuple):
-    """A database's random `name`, and the count of its starts and `syncs`. Releases before 0.16 note none."""
+    """A database's identity and age: a random `name`, and in `syncs` the count of its starts and syncs to disk.
+
+    The name is empty if no stamp is known, as with releases before 0.16.
+    """
 
     name: bytes = b""
     syncs: int = 0
 
 
 class FolderMetadata(NamedTuple):
-    """The folder's node, chain and last known final height; `former_id` is an earlier key whose vote was lost."""
+    """The node and chain that last ran in the folder, its highest `final` block number, and its database's stamp.
+
+    `former_id` is the node's id before its key changed. It stays recorded while that id is still a validator's.
+    """
 
     node_id: bytes
     genesis_hash: bytes
@@ -46,13 +56,13 @@ def read_past(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
 
 def _read(folder: Path) -> FolderMetadata | None:
     try:
-        said = orjson.loads((folder / FILE).read_bytes())
+        fields = orjson.loads((folder / FILE).read_bytes())
         return FolderMetadata(
-            bytes.fromhex(said["node_id"]),
-            bytes.fromhex(said["genesis_hash"]),
-            int(said["final"]),
-            bytes.fromhex(said["former_id"]),
-            Stamp(bytes.fromhex(said.get("database", "")), int(said.get("syncs", 0))),
+            bytes.fromhex(fields["node_id"]),
+            bytes.fromhex(fields["genesis_hash"]),
+            int(fields["final"]),
+            bytes.fromhex(fields["former_id"]),
+            Stamp(bytes.fromhex(fields.get("database", "")), int(fields.get("syncs", 0))),
         )
     except (OSError, ValueError, TypeError, KeyError):
         return None
@@ -65,14 +75,20 @@ def has_run(folder: Path, genesis_hash: bytes) -> bool:
 
 
 def is_in_copy(folder: Path) -> bool:
-    """Return whether a data folder came in a server's copy. Those of release 0.17 have no `past.json`."""
-    beside = folder.absolute().parent
-    return (beside / "publish").exists() and any((beside / name).exists() for name in (CHAIN_FILE, OWNER_FILE))
+    """Return whether a data folder is part of a server's copy, judged by the files beside it.
+
+    `has_run` does not detect every copy, since those of release 0.17 have no `past.json`.
+    """
+    parent = folder.absolute().parent
+    return (parent / "publish").exists() and any((parent / name).exists() for name in (CHAIN_FILE, OWNER_FILE))
 
 
 def write_past(folder: Path, past: FolderMetadata, *, is_durable: bool = False) -> None:
-    """Replace the folder's metadata atomically. A running node writes between two events, which must not wait."""
-    said = {
+    """Replace the folder's metadata atomically.
+
+    Only `is_durable` waits for the disk, which a running node must not do between two events.
+    """
+    fields = {
         "node_id": past.node_id.hex(),
         "genesis_hash": past.genesis_hash.hex(),
         "final": past.final,
@@ -81,11 +97,14 @@ def write_past(folder: Path, past: FolderMetadata, *, is_durable: bool = False) 
         "syncs": past.stamp.syncs,
     }
     with suppress(OSError):
-        write_file(folder / FILE, orjson.dumps(said, option=orjson.OPT_INDENT_2), is_durable=is_durable)
+        write_file(folder / FILE, orjson.dumps(fields, option=orjson.OPT_INDENT_2), is_durable=is_durable)
 
 
 def accept_database(folder: Path, genesis_hash: bytes, final: int) -> None:
-    """Make the folder's database its current one: its operator has given up later votes, and blocks above `final`."""
+    """Forget the recorded stamp, so that the database now in the folder does not count as outdated.
+
+    Call it when the operator has given up any later votes, and the blocks above `final`.
+    """
     if past := read_past(folder, genesis_hash):
         write_past(folder, past._replace(final=final, stamp=Stamp()), is_durable=True)
 
@@ -93,7 +112,7 @@ def accept_database(folder: Path, genesis_hash: bytes, final: int) -> None:
 def note_backup(database: Path) -> None:
     """Record that a backup of this database has just been completed."""
     with suppress(OSError):
-        (database / BACKUP_FILE).unlink(missing_ok=True)  # one that root has left could not be written
+        (database / BACKUP_FILE).unlink(missing_ok=True)  # a file that root has left would not be writable
         write_file(database / BACKUP_FILE, b"%d" % time.time())  # a copy of the folder may change the file's own date
 
 

@@ -1,6 +1,6 @@
-"""The end of a node's process whose database was deleted, moved or exchanged.
+"""Watchdog that exits a node's process if its database folder is deleted, moved or exchanged.
 
-Such a node would go on in its open files, and all its later blocks would vanish at the next start.
+Otherwise the node would keep writing to its open files, and all its later blocks would vanish at the next start.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from raclette.live.logs import Logger
 
 _log = Logger("process")
 _INTERVAL_SECONDS = 0.25
-# That of a refused database, after which a service does not start the node again.
+# The exit code for a refused database, after which the node's service is not restarted.
 _EXIT_CODE = 3
 
 
@@ -50,6 +50,7 @@ def exiting_without(database: Path) -> Iterator[None]:
 
 
 def _has_left(path: Path, opened: os.stat_result) -> bool:
+    """Return whether `path` no longer leads to the file whose status was `opened`."""
     try:
         return not os.path.samestat(path.stat(), opened)
     except (FileNotFoundError, NotADirectoryError):

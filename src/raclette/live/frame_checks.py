@@ -1,12 +1,18 @@
 """Scheduling of received frames through the node's gate, without blocking the event loop.
 
-Order is kept per peer and lane only, so votes do not wait behind the same peer's transactions; a peer that misuses
-lanes delays only itself. Light frames of an idle lane are opened at once; heavy ones go to threads in batches, by lane
-priority (`host.TURNS`) and peers in turn. A peer with a full backlog is not read from until that has shrunk. Without
-threads, a lane waits while `signature_process` verifies the certificates of a long run of headers.
+The *gate* *opens* a frame: it decodes it and verifies its signatures. The result is a `Parcel`, which is delivered to
+the node, or a `PeerFault`. A frame is *heavy* if opening takes more than about 0.1 ms. Each frame arrives in a *lane*,
+its priority class: consensus, blocks or transactions.
 
-The CPU time of frames, less their worth, is charged to the sender's network (`peer_budget`). Frames of a network over
-its budget wait in the background: one at a time, networks in turn.
+Order is kept per peer and lane only, so votes do not wait behind the same peer's transactions; a peer that misuses
+lanes delays only itself. Light frames of an idle lane are opened at once. Heavy ones go to threads in batches (*jobs*),
+by lane priority and round-robin among peers. A peer with a full backlog is not read from until that has shrunk. A lane
+also waits for its transactions' *slow checks*, such as ballot proofs (`slow_checks`), and, without threads, while
+`signature_process` verifies the certificates of a long run of headers.
+
+A frame's CPU time, less a credit for useful content (its *worth*), is charged to the sender's IP *network*
+(`peer_budget`). Validators are *exempt*. Frames of a network over its budget wait in the *background*, a throttled
+queue that the loop serves one frame at a time, round-robin among networks.
 """
 
 import asyncio
@@ -54,16 +60,16 @@ Opened: TypeAlias = Parcel | PeerFault
 
 @dataclass(slots=True, eq=False)
 class _Backlog:
-    """One peer's queued frames by lane. `busy` lanes have a job in a thread or in the signature process."""
+    """One peer's queued frames by lane. `busy` lanes wait for a thread or the signature process."""
 
     peer: bytes
-    network: str
+    network: str  # empty if the peer is exempt
     lanes: tuple[deque[bytes], ...] = field(default_factory=lambda: tuple(deque() for _ in Lane))
     busy: list[bool] = field(default_factory=lambda: [False for _ in Lane])
-    size: int = 0
-    count: int = 0
-    paused: bool = False
-    gone: bool = False
+    size: int = 0  # bytes in `lanes`
+    count: int = 0  # frames in `lanes` or being processed
+    paused: bool = False  # the transport does not read from the peer
+    gone: bool = False  # the peer has disconnected
     in_background: bool = False
     # When `network` was last looked up (s).
     looked_up: float = -math.inf
@@ -80,7 +86,10 @@ class PeerView(Protocol):
 
 
 class FrameScheduler:
-    """Frame scheduler. Calls `deliver` (returns the frame's worth in CPU seconds) and `accuse` on the loop."""
+    """Scheduler of all peers' frames. Its callbacks run on the event loop.
+
+    `deliver(peer, parcel)` returns the frame's worth in CPU seconds. `accuse(peer, reason)` reports a bad frame.
+    """
 
     def __init__(
         self,
@@ -96,7 +105,7 @@ class FrameScheduler:
         slow: SlowChecks | None = None,
         signatures: SignatureProcess | None = None,
     ) -> None:
-        """Use so many worker `threads`; with 0 the loop opens one heavy frame per turn."""
+        """Use `threads` worker threads; with 0, the event loop opens one queued frame per iteration."""
         self._gate = gate
         self._slow = slow
         self._signatures = signatures
@@ -112,12 +121,15 @@ class FrameScheduler:
         self._background_timer: asyncio.TimerHandle | None = None
         self._threads = threads
         self._executor = ThreadPoolExecutor(threads, "gate") if threads else None
-        self._running = 0
+        self._running_jobs = 0
         self._turn_scheduled = False
         self._held = False
         self._backlogs: dict[bytes, _Backlog] = {}
+        # For each lane, the backlogs that wait for a job, next first.
         self._ready: tuple[deque[_Backlog], ...] = tuple(deque() for _ in Lane)
-        self._turns = cycle(TURNS)
+        # Yields the order in which to try the lanes: mostly consensus first, but sometimes another, so none starves.
+        self._lane_orders = cycle(TURNS)
+        # Called with the CPU time of each job, for metrics.
         self.gate_seconds: Callable[[float], None] = lambda seconds: None
 
     def enter(self, peer: bytes, lane: Lane, frame: bytes) -> None:
@@ -128,14 +140,14 @@ class FrameScheduler:
         if not backlog.network and (now := time.monotonic()) - backlog.looked_up >= EXEMPTION_SECONDS:
             backlog.network, backlog.looked_up = self._peers.network(peer), now
         queue = backlog.lanes[lane]
-        is_free = not queue and not backlog.busy[lane] and not self._held
-        if is_free and not self._gate.is_heavy(frame) and not self._is_spent(backlog):
+        is_idle = not queue and not backlog.busy[lane] and not self._held
+        if is_idle and not self._gate.is_heavy(frame) and not self._is_over_budget(backlog):
             if backlog.network:
-                self._do(backlog, lane, [frame])
-            elif isinstance(one := self._open(peer, frame), PeerFault) or (self._slow and self._slow.carried_by(one)):
-                self._check_slowly(backlog, lane, [one], 0.0)
+                self._open_and_deliver(backlog, lane, [frame])
+            elif isinstance(item := self._open(peer, frame), PeerFault) or (self._slow and self._slow.carried_by(item)):
+                self._check_and_deliver(backlog, lane, [item], 0.0)
             else:  # a validator's vote, as nearly always: its time is not measured, since it is not charged
-                self._deliver(peer, one)
+                self._deliver(peer, item)
             return
         queue.append(frame)
         backlog.size += len(frame)
@@ -144,11 +156,11 @@ class FrameScheduler:
             backlog.paused = True
             self._transport.pause(peer)
         if len(queue) == 1 and not backlog.busy[lane] and not backlog.in_background:
-            self._line_up(backlog, lane)
+            self._schedule_lane(backlog, lane)
             self._dispatch()
 
     def do_within_budget(self, peer: bytes, work: Callable[[], None]) -> None:
-        """Do something for a peer at once and charge it, or not at all if its network has used up its allowance."""
+        """Run `work` for a peer at once and charge its CPU time; skip it if the peer's network is over budget."""
         network = self._peers.network(peer)
         if network and self._budget.is_spent(network):
             return
@@ -177,7 +189,7 @@ class FrameScheduler:
 
     @property
     def backlog_frames(self) -> int:
-        """Frames that wait."""
+        """The number of frames that are queued or being processed."""
         return sum(backlog.count for backlog in self._backlogs.values())
 
     def unheard(self) -> frozenset[bytes]:
@@ -197,31 +209,32 @@ class FrameScheduler:
             self._signatures.close()
 
     def _dispatch(self) -> None:
+        """Start a job on each free thread; without threads, schedule the next frame on the loop."""
         if self._executor is None:
             if not self._turn_scheduled and not self._held and any(self._ready):
                 self._turn_scheduled = True
-                asyncio.get_running_loop().call_soon(self._turn)
+                asyncio.get_running_loop().call_soon(self._open_next_on_loop)
             return
-        while self._running < self._threads and not self._held:
+        while self._running_jobs < self._threads and not self._held:
             job = self._next_job(JOB_FRAMES)
             if job is None:
                 return
             backlog, lane, frames = job
             backlog.busy[lane] = True
-            self._running += 1
+            self._running_jobs += 1
             future = asyncio.get_running_loop().run_in_executor(self._executor, self._open_all, backlog.peer, frames)
             future.add_done_callback(partial(self._on_opened, backlog, lane))
 
     def _next_job(self, frames_max: int) -> tuple[_Backlog, int, list[bytes]] | None:
-        """Take the next batch from one peer's lane, peers in turn."""
-        for lane in next(self._turns):
+        """Take the next job as (backlog, lane, frames); None if no lane is ready."""
+        for lane in next(self._lane_orders):
             ready = self._ready[lane]
             while ready:
                 backlog = ready.popleft()
                 if backlog.in_background or backlog.busy[lane]:
                     continue
-                if self._is_spent(backlog):
-                    self._line_up(backlog, lane)
+                if self._is_over_budget(backlog):
+                    self._schedule_lane(backlog, lane)
                     continue
                 queue = backlog.lanes[lane]
                 frames: list[bytes] = []
@@ -234,7 +247,7 @@ class FrameScheduler:
         return None
 
     def _take(self, backlog: _Backlog, lane: int) -> bytes:
-        """Take the next frame out of a lane; of a large one, unless its peer is exempt, the first portion."""
+        """Take the next frame out of a lane. Split a heavy one unless its peer is exempt, and requeue the rest."""
         queue = backlog.lanes[lane]
         frame = queue.popleft()
         backlog.size -= len(frame)
@@ -248,8 +261,8 @@ class FrameScheduler:
         self._budget.charge(backlog.network, time.thread_time() - started)
         return frame
 
-    def _turn(self) -> None:
-        """Open one heavy frame on the loop, then yield."""
+    def _open_next_on_loop(self) -> None:
+        """Open one queued frame. If the signature process is free, the gate may defer certificates to it."""
         self._turn_scheduled = False
         job = self._next_job(1) if not self._held else None
         if job is None:
@@ -273,17 +286,17 @@ class FrameScheduler:
         backlog.busy[lane] = False
         if done.cancelled():
             return
-        holds, more = done.result()
+        is_valid, verify_s = done.result()
         if backlog.gone:  # disconnecting spares the peer neither the charge nor the penalty
             if backlog.network:
-                self._budget.charge(backlog.network, seconds + more)
-            if not holds:
+                self._budget.charge(backlog.network, seconds + verify_s)
+            if not is_valid:
                 self._accuse(backlog.peer, "bad-signature")
         else:
-            self._finish(backlog, lane, [parcel if holds else PeerFault("bad-signature")], seconds + more)
+            self._finish(backlog, lane, [parcel if is_valid else PeerFault("bad-signature")], seconds + verify_s)
 
     def _on_opened(self, backlog: _Backlog, lane: int, done: "asyncio.Future[tuple[list[Opened], float]]") -> None:
-        self._running -= 1
+        self._running_jobs -= 1
         backlog.busy[lane] = False
         if not done.cancelled():
             self._finish(backlog, lane, *done.result())
@@ -291,21 +304,21 @@ class FrameScheduler:
     def _finish(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
         """Deliver the results of a job that took `seconds`, and schedule the next."""
         self.gate_seconds(seconds)
-        self._check_slowly(backlog, lane, opened, seconds)
-        self._settle(backlog, lane, len(opened))
+        self._check_and_deliver(backlog, lane, opened, seconds)
+        self._advance_lane(backlog, lane, len(opened))
 
-    def _do(self, backlog: _Backlog, lane: int, frames: list[bytes]) -> None:
+    def _open_and_deliver(self, backlog: _Backlog, lane: int, frames: list[bytes]) -> None:
         """Open frames and deliver them, on the loop."""
         opened, seconds = self._open_all(backlog.peer, frames)
-        self._check_slowly(backlog, lane, opened, seconds)
+        self._check_and_deliver(backlog, lane, opened, seconds)
 
-    def _check_slowly(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
+    def _check_and_deliver(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
         """Deliver opened frames, after the slow checks of their transactions; the lane waits meanwhile."""
         slow, task = self._slow, None
         if slow is not None and not backlog.gone:
-            task = slow.start(found for one in opened if isinstance(one, Parcel) for found in slow.carried_by(one))
+            task = slow.start(tx for item in opened if isinstance(item, Parcel) for tx in slow.carried_by(item))
         if task is None:
-            self._hand_over(backlog, opened, seconds)
+            self._deliver_and_charge(backlog, opened, seconds)
             return
         backlog.busy[lane] = True
         backlog.count += len(opened)
@@ -316,33 +329,34 @@ class FrameScheduler:
     ) -> None:
         backlog.busy[lane] = False
         if not done.cancelled():
-            self._hand_over(backlog, opened, seconds + done.result())
-            self._settle(backlog, lane, len(opened))
+            self._deliver_and_charge(backlog, opened, seconds + done.result())
+            self._advance_lane(backlog, lane, len(opened))
 
-    def _settle(self, backlog: _Backlog, lane: int, count: int) -> None:
+    def _advance_lane(self, backlog: _Backlog, lane: int, count: int) -> None:
         """Account for `count` finished frames of a lane and schedule the next."""
         self._shrink(backlog, count)
         if backlog.lanes[lane] and not backlog.in_background:
-            self._line_up(backlog, lane)
+            self._schedule_lane(backlog, lane)
         self._dispatch()
 
     def _shrink(self, backlog: _Backlog, count: int) -> None:
+        """Deduct `count` finished frames, and resume reading from the peer once its backlog is down to half."""
         backlog.count -= count
         small = backlog.size <= BACKLOG_BYTES_MAX // 2 and backlog.count <= BACKLOG_FRAMES_MAX // 2
         if backlog.paused and small and not backlog.gone:
             backlog.paused = False
             self._transport.resume(backlog.peer)
 
-    def _hand_over(self, backlog: _Backlog, opened: list[Opened], seconds: float) -> None:
-        """Deliver what was opened within `seconds`, and charge that and what the node does about it to the sender."""
+    def _deliver_and_charge(self, backlog: _Backlog, opened: list[Opened], seconds: float) -> None:
+        """Deliver opened frames. Charge the sender the `seconds` of opening plus the node's time, less their worth."""
         started, worth = time.thread_time(), 0.0
-        for one in opened:
+        for item in opened:
             if backlog.gone:
                 return
-            if isinstance(one, PeerFault):
-                self._accuse(backlog.peer, one.reason)
+            if isinstance(item, PeerFault):
+                self._accuse(backlog.peer, item.reason)
             else:
-                worth += self._deliver(backlog.peer, one)
+                worth += self._deliver(backlog.peer, item)
         if backlog.network and not backlog.in_background:
             seconds += time.thread_time() - started - worth
             if seconds > 0:
@@ -366,7 +380,7 @@ class FrameScheduler:
 
     # The background
 
-    def _is_spent(self, backlog: _Backlog) -> bool:
+    def _is_over_budget(self, backlog: _Backlog) -> bool:
         if backlog.in_background:
             return True
         if not backlog.network or not self._budget.is_spent(backlog.network):
@@ -374,9 +388,9 @@ class FrameScheduler:
         backlog.network = self._peers.network(backlog.peer)  # it may have become a validator
         return bool(backlog.network)
 
-    def _line_up(self, backlog: _Backlog, lane: int) -> None:
+    def _schedule_lane(self, backlog: _Backlog, lane: int) -> None:
         """Schedule the lane's next frame, in the background if its network is over budget."""
-        if not self._is_spent(backlog):
+        if not self._is_over_budget(backlog):
             self._ready[lane].append(backlog)
         elif not backlog.in_background:
             backlog.in_background = True
@@ -396,18 +410,18 @@ class FrameScheduler:
             network, waiting = self._background.popitem(last=False)
             if waiting:
                 self._background[network] = waiting
-                self._take_from(waiting)
+                self._serve_next_peer(waiting)
             seconds = time.perf_counter() - started
         share = self._budget.limits.background_share
         self._schedule_background(min(seconds, BACKGROUND_SECONDS_MAX) * (1 - share) / share)
         self._dispatch()
 
-    def _take_from(self, waiting: deque[_Backlog]) -> None:
+    def _serve_next_peer(self, waiting: deque[_Backlog]) -> None:
         """Handle one frame of a network's next peer. With its allowance earned back, the peer leaves the background."""
         backlog = waiting.popleft()
-        ready = [lane for lane in next(self._turns) if backlog.lanes[lane] and not backlog.busy[lane]]
+        ready = [lane for lane in next(self._lane_orders) if backlog.lanes[lane] and not backlog.busy[lane]]
         if ready:
-            self._do(backlog, ready[0], [self._take(backlog, ready[0])])
+            self._open_and_deliver(backlog, ready[0], [self._take(backlog, ready[0])])
             self._shrink(backlog, 1)
         if backlog.gone:
             return

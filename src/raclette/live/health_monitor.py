@@ -1,6 +1,12 @@
 """Health monitor of a live node: collects facts once a second and logs each problem that starts or ends.
 
-`node/health/conditions.py` evaluates the facts; this module adds those that only the host knows.
+`Facts` is a snapshot of the node. The node's read-only `view` supplies most facts, and this module adds those that only
+the host knows: links, disk and clocks. `node/health/conditions.py` turns them into *conditions*, named problems. The
+active ones are `standing`, and the most severe one's name is the health state (`word`). An *obstacle* is the
+transport's reason why a peer has no link. The *tracker* is the directory server that lists peers.
+
+The same periodic check updates the data folder's metadata (`past`, see `folder_metadata`). That includes the database's
+*stamp*, a count of syncs by which the next start detects an old copy.
 """
 
 import asyncio
@@ -32,18 +38,18 @@ _log = Logger("watch")
 
 # Interval between health checks: short enough for an alarm, long enough to cost nothing.
 LOOK_INTERVAL = 1 * SECOND
-# Interval at which the database saves its counts.
+# Interval at which the database saves its statistics of reads and writes.
 COUNTS_INTERVAL = 10 * SECOND
 # Seconds after which an idle node syncs its database, to learn whether the disk still answers.
 PROBE_SECONDS = 10.0
 # Lag from which the event loop counts as stalled. Less is normal when all cores are busy, as with mining.
 STANDSTILL_SECONDS = 0.1
-# Different reasons for missing links, and listed peers, that one line names.
+# Maximum of reasons for missing links, and of the tracker's peers, that one message names.
 REASONS_MAX = 3
-# Digits of a node id in a line for people.
+# Hexadecimal digits of a node id that messages show.
 ID_DIGITS = 16
 # Display texts for the transport's reasons.
-_PLAIN = {
+_TEXTS = {
     "dial-ConnectionRefusedError": "connection refused",
     "dial-timeout": "no answer from the address",
     "refused-banned": "it has banned this node for a while",
@@ -54,7 +60,7 @@ _PLAIN = {
     "not-reading": "the link was cut because it did not read",
 }
 # Reason of a link that ended by a clean shutdown of the peer.
-_FAREWELL = "shutdown"
+_CLEAN_SHUTDOWN = "shutdown"
 
 
 class HealthMonitor:
@@ -65,20 +71,20 @@ class HealthMonitor:
         self._view = view
         self.conditions = Conditions(RULES)
         self.facts = Facts()
-        self._lag = LagWatch()
-        self._stood_still = 0  # total stall time of the event loop, in ns
+        self._lag = LagWatch()  # tracks how far the node is behind the chain
+        self._stalled_ns = 0  # total stall time of the event loop
         # How the last link ended, as the transport calls it; empty if none has.
         self.parting = ""
-        # Leaders given up since the start.
+        # Leaders that consensus has abandoned for lack of progress since the start.
         self.view_changes = 0
         self._stamper: Stamper | None = None
-        self._past: FolderMetadata | None = None
+        self._past: FolderMetadata | None = None  # as loaded at the start
         self._names: dict[bytes, str] = {}  # of validators and forked peers, as they last reported them
-        self._has_joined = False  # at the tracker, which told us of all others
-        self._noted: FolderMetadata | None = None
-        self._counted_at = 0
+        self._has_joined = False  # whether the tracker has ever accepted this node
+        self._saved_past: FolderMetadata | None = None  # as last written to the file, or found there
+        self._counts_saved_at = 0
         self._votes_sent = 0
-        self._is_broken = False
+        self._has_logged_bug = False
 
     def look(self) -> None:
         """Run the health checks, at most once a second. A bug here is logged once and does not affect the node."""
@@ -88,9 +94,9 @@ class HealthMonitor:
         try:
             self._look(now)
         except Exception:
-            if not self._is_broken:
+            if not self._has_logged_bug:
                 _log.exception("watch-failed")
-            self._is_broken = True
+            self._has_logged_bug = True
 
     def stamp_with(self, stamper: Stamper) -> None:
         """Stamp the database in each sync, and note its synced stamp in the folder's metadata."""
@@ -99,14 +105,14 @@ class HealthMonitor:
     def lagged(self, seconds: float) -> None:
         """Record a lag of the event loop."""
         if seconds >= STANDSTILL_SECONDS:
-            self._stood_still += int(seconds * SECOND)
+            self._stalled_ns += int(seconds * SECOND)
 
     def fail(self, error: BaseException) -> None:
         """Record the node's failure, so that clients see it while they are still served."""
         damage = error.what if isinstance(error, StoreDamaged) else ""
         failure = "" if damage else str(error) or type(error).__name__
         self.facts = replace(self.facts, now=self._host.now(), damage=damage, failure=failure)
-        self._judge()
+        self._update_conditions()
 
     def info(self) -> dict[str, Any]:
         """Return the health state and all active conditions, most severe first, JSON-able."""
@@ -120,16 +126,16 @@ class HealthMonitor:
         """Return the part of the chain that the node's answers cover now; None for a host without a chain."""
         if self._view is None:
             return None
-        self._recall_once()
+        self._load_past_once()
         standing = self.conditions.standing
         awaits_peers = not self.facts.now or any(condition.name == JOINING for condition in standing)
         return self._lag.look(self._view.height_evidence(), standing, awaits_peers=awaits_peers)
 
     def readiness(self) -> tuple[bool, str]:
         """Return whether the node can serve clients, with its health state or the blocking condition."""
-        held = [condition for condition in self.conditions.standing if not condition.is_ready]
-        word = f"{held[0].name}: {held[0].detail}" if held else self.conditions.word
-        return self.conditions.is_ready, word
+        blocking = [condition for condition in self.conditions.standing if not condition.is_ready]
+        state = f"{blocking[0].name}: {blocking[0].detail}" if blocking else self.conditions.word
+        return self.conditions.is_ready, state
 
     def isolation(self) -> str:
         """Return cause and remedy if the node has no link now, although its tracker lists peers; else ""."""
@@ -138,19 +144,19 @@ class HealthMonitor:
     def _look(self, now: int) -> None:
         before, self.facts = self.facts, self._gather(now)
         if before.now:
-            self._count_turns(before.turn, self.facts.turn)
-        self._judge()
-        self.horizon()  # it follows the lag also while no client asks
+            self._count_view_changes(before.turn, self.facts.turn)
+        self._update_conditions()
+        self.horizon()  # updates `_lag`, also while no client asks
         self.note()
-        if self._stamper is not None:  # its write gives the sync something to store
+        if self._stamper is not None:  # the stamp's write gives the probing sync something to store
             self._host.effects.probe(PROBE_SECONDS)
-        if now - self._counted_at >= COUNTS_INTERVAL:
+        if now - self._counts_saved_at >= COUNTS_INTERVAL:
             if isinstance(self._host.store, RocksStore):
                 self._host.store.save_counts()
-                self._host.store.sync_saves_counts = False
-            self._counted_at = now
+                self._host.store.sync_saves_counts = False  # saves that work in the sync of each vote
+            self._counts_saved_at = now
 
-    def _judge(self) -> None:
+    def _update_conditions(self) -> None:
         """Log each condition that starts or ends with the current facts."""
         for condition, ended in self.conditions.look(self.facts):
             if ended:
@@ -168,33 +174,35 @@ class HealthMonitor:
         past = self._past or read_past(folder, view.genesis.hash)
         if past is None:
             return
+        # Remember an earlier key while it is still a validator's, or while no facts have been gathered.
         former = past.former_id if past.former_id in facts.voters or not facts.now else b""
         stamp = past.stamp if self._stamper is None else self._stamper.after(self._host.effects.syncs)
-        lost = past.final if self._past is None else self._lag.lost_height
-        now = past._replace(final=max(lost, view.finalized.number), former_id=former, stamp=stamp)
-        if now != self._noted:
-            write_past(folder, now)
-            self._noted = now
+        # If the database has lost final blocks, the file keeps the height that the folder once had.
+        earlier_final = past.final if self._past is None else self._lag.lost_height
+        updated = past._replace(final=max(earlier_final, view.finalized.number), former_id=former, stamp=stamp)
+        if updated != self._saved_past:
+            write_past(folder, updated)
+            self._saved_past = updated
 
-    def _recall_once(self) -> None:
+    def _load_past_once(self) -> None:
         if self._past is None and self._view is not None:
-            self._past = self._recall(self._view)
+            self._past = self._load_past(self._view)
             self._lag.recall(self._past.final, self._view.height_evidence())
 
-    def _recall(self, view: NodeView) -> FolderMetadata:
+    def _load_past(self, view: NodeView) -> FolderMetadata:
         """Read the data folder's metadata, and warn if the node's key has changed."""
-        me, folder = self._host.node.node_id, self._host.settings.data_dir
+        node_id, folder = self._host.node.node_id, self._host.settings.data_dir
         past = read_past(folder, view.genesis.hash) if folder is not None else None
         if past is None:
-            return FolderMetadata(me, view.genesis.hash)
-        if past.node_id == me:
-            self._noted = past
+            return FolderMetadata(node_id, view.genesis.hash)
+        if past.node_id == node_id:
+            self._saved_past = past
             return past
-        _log.warning("key-changed", was=past.node_id.hex()[:ID_DIGITS], now=me.hex()[:ID_DIGITS])
-        return past._replace(node_id=me, former_id=past.node_id)
+        _log.warning("key-changed", was=past.node_id.hex()[:ID_DIGITS], now=node_id.hex()[:ID_DIGITS])
+        return past._replace(node_id=node_id, former_id=past.node_id)
 
-    def _count_turns(self, before: LeaderChanges, now: LeaderChanges) -> None:
-        """Count and log newly abandoned leaders."""
+    def _count_view_changes(self, before: LeaderChanges, now: LeaderChanges) -> None:
+        """Count and log newly abandoned leaders. `given_up` restarts at 0 in each term (period of a validator set)."""
         new = now.given_up - (before.given_up if before.term == now.term else 0)
         if new > 0:
             self.view_changes += new
@@ -205,13 +213,14 @@ class HealthMonitor:
     def _gather(self, now: int) -> Facts:
         host = self._host
         facts = Facts(peers=len(host.transport.links())) if self._view is None else self._view.facts()
-        self._recall_once()
-        # Dialled: peers, and the tracker while it does not answer.
+        self._load_past_once()
+        # Node id -> obstacle, for unlinked validators and all that is dialled in vain, including the tracker.
         obstacles = {}
         if isinstance(host.transport, TlsTransport):
             obstacles, clones = host.transport.obstacles(facts.unlinked), host.transport.clones
             facts = replace(
                 facts,
+                # Twins and clones are processes that share one key: this node's, or a peer's.
                 twins=clones.met,
                 twin_witnesses=clones.witnesses(),
                 cloned=clones.cloned(),
@@ -221,20 +230,20 @@ class HealthMonitor:
                 cut_links=host.transport.counters.links_lost["not-reading"],
             )
         unreached = None if facts.peers else self._unreached()
-        missed = max(self._missed(facts, obstacles), 0 if unreached is None else unreached.listed)
+        missing = max(self._count_missing(facts, obstacles), 0 if unreached is None else unreached.listed)
         free, size = _disk_of(host.settings.data_dir)
         return replace(
             facts,
             now=now,
-            peers_expected=facts.peers + missed,
-            refusals=_most_frequent(obstacles.values()) or _most_frequent([self.parting] if missed else []),
-            tracker=self._tracker(obstacles),
+            peers_expected=facts.peers + missing,
+            refusals=_most_frequent(obstacles.values()) or _most_frequent([self.parting] if missing else []),
+            tracker=self._tracker_problem(obstacles),
             names=self._names_of(facts, obstacles),
             former_id=b"" if self._past is None else self._past.former_id,
             height_before=self._lag.lost_height,
             disk_free=free,
             disk_size=size,
-            stood_still=self._stood_still,
+            stood_still=self._stalled_ns,
             unreached=unreached,
             votes_cast=self._count_sent(facts.votes_cast),
             sync_age=int(host.effects.sync_age * SECOND),
@@ -244,12 +253,12 @@ class HealthMonitor:
     def _count_sent(self, cast: int) -> int:
         """Return how many of the votes that the engine has `cast` have left the node: others wait for the disk."""
 
-        def note(passed: "asyncio.Future[None]") -> None:
-            if not passed.cancelled():
+        def on_sent(drained: "asyncio.Future[None]") -> None:
+            if not drained.cancelled():
                 self._votes_sent = max(self._votes_sent, cast)
 
         if len(self._host.effects):
-            self._host.effects.mark().add_done_callback(note)
+            self._host.effects.mark().add_done_callback(on_sent)
         else:
             self._votes_sent = cast
         return self._votes_sent
@@ -260,31 +269,36 @@ class HealthMonitor:
         if handler is None or not isinstance(transport, TlsTransport):
             return None
         link = transport.live_link(handler.tracker_id)
+        # `online` is the number of listed peers, and the name and address of some.
         if link is None or not (online := handler.online(REASONS_MAX))[0]:
             return None
+        # Name the configured address only if it differs from the one from which this node reaches the tracker.
         announced = "" if transport.finds_address or transport.hello.host == link.local_host else transport.hello.host
         return Unreached(*online, transport.port, announced, link.local_host)
 
-    def _missed(self, facts: Facts, obstacles: Mapping[bytes, str]) -> int:
+    def _count_missing(self, facts: Facts, obstacles: Mapping[bytes, str]) -> int:
         """Count the peers that should be linked and are not."""
-        missed, handler = obstacles.keys() | set(facts.unlinked), self._host.tracker_handler
+        missing, handler = obstacles.keys() | set(facts.unlinked), self._host.tracker_handler
         if handler is not None:
-            # Until it has let us in we do not know whether there are others.
+            # The tracker counts as a missing peer until it has once accepted us: before that, other peers are unknown.
             self._has_joined = self._has_joined or handler.joined
-            missed -= {handler.tracker_id} if self._has_joined else set()
+            missing -= {handler.tracker_id} if self._has_joined else set()
         # A node that only accepts connections knows just that it had a link.
-        was_left = not facts.peers and self.parting not in ("", _FAREWELL)
-        return len(missed) or int(was_left)
+        lost_last_link = not facts.peers and self.parting not in ("", _CLEAN_SHUTDOWN)
+        return len(missing) or int(lost_last_link)
 
-    def _tracker(self, obstacles: Mapping[bytes, str]) -> str | None:
+    def _tracker_problem(self, obstacles: Mapping[bytes, str]) -> str | None:
         """Return why the node has not joined its tracker; None if it has, or there is none."""
         handler = self._host.tracker_handler
         if handler is None or handler.joined:
             return None
-        return printable(handler.trouble, DETAIL_CHARS_MAX) or _plain(obstacles.get(handler.tracker_id, ""))
+        return printable(handler.trouble, DETAIL_CHARS_MAX) or _as_text(obstacles.get(handler.tracker_id, ""))
 
     def _names_of(self, facts: Facts, obstacles: Mapping[bytes, str]) -> Mapping[bytes, str]:
-        """Return a label for each forked peer, and each unlinked, silent, cloned or busy validator, by its name."""
+        """Return display labels by node id for the peers that conditions mention.
+
+        These are peers on a fork, and validators that are unlinked, do not sign, run twice or have a busy link.
+        """
         forked = () if facts.fork is None else facts.fork.peers
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
@@ -293,18 +307,18 @@ class HealthMonitor:
         names = {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in forked if peer in known}
         names |= {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}
         for peer in (*facts.unlinked, *facts.silent):
-            why = "does not sign" if peer in facts.silent else _plain(obstacles.get(peer, ""))
+            why = "does not sign" if peer in facts.silent else _as_text(obstacles.get(peer, ""))
             names[peer] = self._names.get(peer, peer.hex()[:ID_DIGITS]) + (f" ({why})" if why else "")
         return names
 
 
-def _plain(reason: str) -> str:
-    return _PLAIN.get(reason.partition(":")[0], reason.removeprefix("dial-OSError: ").removeprefix("dial-gaierror: "))
+def _as_text(reason: str) -> str:
+    return _TEXTS.get(reason.partition(":")[0], reason.removeprefix("dial-OSError: ").removeprefix("dial-gaierror: "))
 
 
 def _most_frequent(reasons: Iterable[str]) -> tuple[str, ...]:
     """Return the most frequent reasons as text, each once."""
-    counted = Counter(_plain(reason) for reason in reasons if reason)
+    counted = Counter(_as_text(reason) for reason in reasons if reason)
     return tuple(reason for reason, _ in counted.most_common(REASONS_MAX))
 
 
@@ -313,7 +327,7 @@ def _disk_of(folder: Path | None) -> tuple[int | None, int]:
     if folder is None:
         return None, 0
     try:
-        found = shutil.disk_usage(folder)
+        usage = shutil.disk_usage(folder)
     except OSError:
         return None, 0
-    return found.free, found.total
+    return usage.free, usage.total

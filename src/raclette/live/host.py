@@ -10,6 +10,11 @@ look like a dead leader.
 
 After any exception in the node other than a refusal, its state cannot be trusted: the host stops and sets `failure`.
 Engine errors caused by a peer's message are handled by the node (`node.consensus.engine_restart`).
+
+The node is a state machine without I/O; `node/host.py` defines its events and effects. Its *gate* decodes and verifies
+a peer's frame, which makes it a *parcel*. A *lane* is a frame's priority class. `Flush` waits for the database's fsync.
+*Notices* are effects for subscribers, such as a new head. *Sealing* is the nonce search of proof of work. The *tracker*
+is a directory server of peers, and a *term* is the period of one validator set. REP-n are rules of spec/repetition.md.
 """
 
 import asyncio
@@ -86,12 +91,12 @@ _log = Logger("host")
 EFFECTS_WAITING_MAX = 20_000
 # CPU time credited for a new transaction that a block can take: several times the cost of checking one.
 USEFUL_SECONDS = 0.0005
-# Peers whose useful frames are counted, linked or not.
+# Maximum of peers, linked or not, whose useful frames are counted.
 USEFUL_MAX = 4_096
 # How often the loop's lag is measured, and the lag that is worth a line in the log.
 LAG_INTERVAL_SECONDS = 0.25
 LAG_SECONDS_NOTABLE = 0.5
-# A node that is far behind logs one head in so many: a line for each takes a quarter as much disk as empty blocks.
+# A node that is far behind logs only every n-th head: a line for each takes a quarter as much disk as empty blocks.
 FETCHED_HEADS_PER_LINE = 1_000
 # How long a stopping host waits for effects that are still behind a sync.
 DRAIN_SECONDS_MAX = 10.0
@@ -167,7 +172,7 @@ class FaucetHandler(Protocol):
     """The host's faucet."""
 
     async def give(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
-        """Pay, within limits; the transaction. JSON-able. Raises Refused."""
+        """Pay `amount` to `address` within the faucet's limits; return the transaction, JSON-able. Raises Refused."""
 
     def info(self) -> dict[str, Any]:
         """Return the faucet's status, JSON-able."""
@@ -203,18 +208,20 @@ class LiveHost:
         """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
         self.node = node
         self.transport = transport
-        self._moving = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
+        self._busy_links = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
         self.store = store
         self.settings = settings or HostSettings()
         self.failure: BaseException | None = None
         self.notices = NoticeHub()
+        # Counters for metrics: `Noted` events by name, peers' faults by reason, frames and their bytes by kind, and
+        # transactions that entered the mempool.
         self.noted: Counter[str] = Counter()
         self.faults: Counter[str] = Counter()
         self.received: Counter[str] = Counter()
         self.received_bytes: Counter[str] = Counter()
         self.accepted = 0
         self.loop_lag_seconds = 0.0
-        self.started_at = 0
+        self.started_at = 0  # ns since 1970
         self.tracker_handler: TrackerHandler | None = None
         self.finder: FinderHandler | None = None
         self.faucet: FaucetHandler | None = None
@@ -225,23 +232,23 @@ class LiveHost:
         if isinstance(view, NodeReads):
             view.clock = self.now
         self._outdated = OutdatedPeers(view, transport)
-        # Useful frames of each peer, in the order of the last one.
+        # Peer -> number of its useful frames. The peer whose last one is oldest comes first.
         self._useful: dict[bytes, int] = {}
-        self._rates = node if isinstance(node, RatesPeers) else None
-        self._gains = self._rates.gains if self._rates is not None else lambda: Gains(0, 0)
+        self._rater = node if isinstance(node, RatesPeers) else None
+        self._gains = self._rater.gains if self._rater is not None else lambda: Gains(0, 0)
         self._put_aside = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
         self._now = 0
-        # How far the node knows its time to be ahead of the machine's clock.
-        self._told_ahead = 0
+        # The lead (ns) of the node's time over the system clock, as last reported to the node.
+        self._reported_lead = 0
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._sealer = Sealer(make_searcher, self._on_sealed) if make_searcher is not None else None
         self._ended = asyncio.Event()
         self._alive = False
-        self._held = False
+        self._held = False  # frames are held back because too many effects wait
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
-        self.effects: EffectQueue[HostEffect] = EffectQueue(self._carry, store.sync, self._fail)
+        self.effects: EffectQueue[HostEffect] = EffectQueue(self._execute_queued, store.sync, self._fail)
         self._slow: SlowChecks | None = None
         if view is not None and isinstance(view.ledger, ChecksSlowly):
             self._slow = SlowChecks(view.ledger, view, decode)
@@ -265,7 +272,7 @@ class LiveHost:
             threaded=self.settings.gate_threads > 0,
             slow=self._slow,
         )
-        self._carriers: dict[type, Callable[[Any], None]] = {
+        self._queued_handlers: dict[type, Callable[[Any], None]] = {
             Transmit: self._transmit,
             Drop: self._drop,
             NewHead: self._new_head,
@@ -273,14 +280,14 @@ class LiveHost:
             Accepted: self._accepted,
             Noted: self._note,
         }
-        self._at_once: dict[type, Callable[[Any], None]] = {
+        self._immediate_handlers: dict[type, Callable[[Any], None]] = {
             SetTimer: self._set_timer,
             CancelTimer: self._cancel_timer,
             Seal: self._seal,
             StopSealing: self._seal,
         }
 
-    # -- life
+    # -- start and stop
 
     async def start(self) -> None:
         """Start the node, then listen and dial. Raises the node's failure, or ConfigError if the port is taken."""
@@ -293,7 +300,7 @@ class LiveHost:
         self._alive = True
         self.started_at = self.now()
         self._lag_task = asyncio.get_running_loop().create_task(self._watch_lag())
-        self._happen(NodeStarted(self.now()))
+        self._handle_event(NodeStarted(self.now()))
         if self.failure is not None:
             raise self.failure
 
@@ -343,7 +350,7 @@ class LiveHost:
         except TimeoutError:
             _log.warning("drain-timeout", waiting=len(self.effects))
         except asyncio.CancelledError:
-            if self.failure is None:
+            if self.failure is None:  # this task was cancelled; after a failure, only the awaited future was
                 raise
 
     # -- for clients of the process (RPC, CLI)
@@ -383,7 +390,7 @@ class LiveHost:
         return await self.faucet.give(address, amount, name=name, request=request, client=client)
 
     async def request_block(self, *, client: str) -> Header:
-        """Mine until any node finds the next block; return the current head.
+        """Start mining until any node finds the next block; return the current head at once.
 
         Raises Refused as `Node.request_block`, or "not-local" for a `client` on another machine.
         """
@@ -395,18 +402,18 @@ class LiveHost:
         if not self._alive or not isinstance(self.node, MinesOnRequest):
             raise Refused("node-stopping", "the node is stopping")
         head = self.view.head
-        self.take(self._requested(self.node.request_block))
+        self.take(self._call_for_client(self.node.request_block))
         return head
 
     async def submit_approvals(self, approvals: Approvals) -> None:
         """Give the node signed approvals of the next term; return once they are durable. Raises Refused."""
         if not self._alive or not isinstance(self.node, TakesApprovals):
             raise Refused("node-stopping", "the node is stopping")
-        effects = self._requested(partial(self.node.submit_approvals, approvals=approvals))
+        effects = self._call_for_client(partial(self.node.submit_approvals, approvals=approvals))
         self.take((*effects, Flush()))
         await self.effects.mark()
 
-    def _requested(self, call: Callable[[int], tuple[HostEffect, ...]]) -> tuple[HostEffect, ...]:
+    def _call_for_client(self, call: Callable[[int], tuple[HostEffect, ...]]) -> tuple[HostEffect, ...]:
         """Return the effects of a client's `call(now)` to the node. Raises Refused; another error stops the host."""
         try:
             return call(self.now())
@@ -442,7 +449,7 @@ class LiveHost:
                 self.transport.drop(hello.node_id, "not-our-tracker", 0)
             return
         if self._outdated.admits(hello):
-            self._happen(Connected(self.now(), hello.node_id))
+            self._handle_event(Connected(self.now(), hello.node_id))
 
     def on_down(self, peer: bytes, reason: str) -> None:
         """Report a lost link to the node or the tracker client."""
@@ -451,7 +458,7 @@ class LiveHost:
         if self.tracker_handler is not None and self.tracker_handler.on_tracker_down(peer):
             return
         self.watch.parting = reason
-        self._happen(Disconnected(self.now(), peer))
+        self._handle_event(Disconnected(self.now(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
         """Route a frame to the gate, or to the tracker client and address discovery."""
@@ -465,9 +472,9 @@ class LiveHost:
             self.tracker_handler.on_tracker_frame(peer, frame)
         if self.finder is not None:
             # Addresses are repeated, so those of a peer that has used up its allowance can be dropped.
-            self.scheduler.do_within_budget(peer, partial(self._find, self.finder, peer, frame))
+            self.scheduler.do_within_budget(peer, partial(self._pass_to_finder, self.finder, peer, frame))
 
-    def _find(self, finder: FinderHandler, peer: bytes, frame: bytes) -> None:
+    def _pass_to_finder(self, finder: FinderHandler, peer: bytes, frame: bytes) -> None:
         try:
             finder.on_frame(peer, frame)
         except PeerFault as fault:
@@ -479,16 +486,16 @@ class LiveHost:
 
     # -- events in
 
-    def _tell_clock(self) -> None:
+    def _report_clock_lead(self) -> None:
         """Report changes of the clock's lead to the node."""
         now = self.now()
         ahead = self._clock.ahead if isinstance(self._clock, NodeClock) else 0
-        if ClockSet.is_due(ahead, self._told_ahead):
-            self._told_ahead = ahead
-            self._happen(ClockSet(now, ahead))
+        if ClockSet.is_due(ahead, self._reported_lead):
+            self._reported_lead = ahead
+            self._handle_event(ClockSet(now, ahead))
 
-    def _happen(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        """Tell the node, carry out the effects, and return them."""
+    def _handle_event(self, event: NodeEvent) -> tuple[HostEffect, ...]:
+        """Pass an event to the node, execute or queue its effects, and return them."""
         if not self._alive:
             return ()
         try:
@@ -503,25 +510,25 @@ class LiveHost:
         """Execute a node's effects: timers and nonce searches at once, the others through the queue."""
         if not effects:
             return
-        outward = []
-        # Nearly all effects of a busy node, and rarely subscribed to.
-        passed_over = None if self.notices.is_heard(Accepted) else Accepted
+        queued = []
+        # `Accepted` makes up nearly all effects of a busy node. Without a subscriber, it is counted and not queued.
+        counted_only = None if self.notices.is_heard(Accepted) else Accepted
         for effect in effects:
             kind = type(effect)
-            if kind is passed_over:
+            if kind is counted_only:
                 self.accepted += 1
-            elif (do := self._at_once.get(kind)) is None:
-                outward.append(effect)
+            elif (handler := self._immediate_handlers.get(kind)) is None:
+                queued.append(effect)
             else:
-                do(effect)
-        if outward:
-            self.effects.add(outward)
+                handler(effect)
+        if queued:
+            self.effects.add(queued)
             if len(self.effects) > EFFECTS_WAITING_MAX and not self._held:
                 self._held = True
                 self.scheduler.hold(True)
-                self.effects.mark().add_done_callback(self._release)
+                self.effects.mark().add_done_callback(self._resume_frames)
 
-    def _release(self, _: "asyncio.Future[None]") -> None:
+    def _resume_frames(self, _: "asyncio.Future[None]") -> None:
         self._held = False
         if self._alive:
             self.scheduler.hold(False)
@@ -546,12 +553,13 @@ class LiveHost:
 
     def _fire(self, name: str) -> None:
         del self._timers[name]
-        self._happen(Fired(self.now(), name, self.scheduler.unheard(), self._moving()))
+        self._handle_event(Fired(self.now(), name, self.scheduler.unheard(), self._busy_links()))
 
     def _on_sealed(self, header: Header) -> None:
-        self._happen(NonceFound(self.now(), header))
+        self._handle_event(NonceFound(self.now(), header))
 
     def _is_put_aside(self, peer: bytes, frame: bytes) -> bool:
+        """Offer a consensus frame to the node; return True if it keeps the frame, and defers its verification."""
         kind = self._put_aside(peer, frame) if self._put_aside is not None else ""
         if kind:
             self._count(kind, len(frame))
@@ -562,10 +570,13 @@ class LiveHost:
         self.received_bytes[kind] += size
 
     def _on_parcel(self, peer: bytes, parcel: Parcel) -> float:
-        """Deliver a parcel; return its worth in CPU seconds, infinite for a new head or an answer with news."""
+        """Deliver a parcel; return its worth, the CPU seconds that are not charged to the peer's budget.
+
+        The worth is infinite if the parcel moves the head, or answers a request with new data.
+        """
         before = self._gains()
         self._count(parcel.kind, parcel.size)
-        effects = self._happen(Delivered(self.now(), peer, parcel))
+        effects = self._handle_event(Delivered(self.now(), peer, parcel))
         after = self._gains()
         if after.answers > before.answers:
             return math.inf
@@ -577,37 +588,40 @@ class LiveHost:
                 del self._useful[next(iter(self._useful))]
         return worth
 
-    # -- ValuesPeers
+    # -- ValuesPeers: what the transport asks about peers
 
     def is_validator(self, peer: bytes) -> bool:
         """Return whether consensus needs this peer."""
-        return self._rates is not None and self._rates.is_needed(peer)
+        return self._rater is not None and self._rater.is_needed(peer)
 
     def usefulness(self, peer: bytes) -> int:
         """Return how many useful frames the peer has sent."""
         return self._useful.get(peer, 0)
 
-    # -- PeerView
+    # -- PeerView: what the frame scheduler asks about peers
 
     def network(self, peer: bytes) -> str:
-        """Return the network that the peer's CPU time is charged to; empty for a validator."""
-        if self._rates is None or self._rates.is_needed(peer):
+        """Return the IP network that the peer's CPU time is charged to; empty for a validator."""
+        if self._rater is None or self._rater.is_needed(peer):
             return ""
         located = self.transport.network(peer) if isinstance(self.transport, LocatesPeers) else ""
         return located or peer.hex()
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
         """Return why a frame is refused unread, or an empty string."""
-        return self._rates.refuses(peer, frame) if self._rates is not None else ""
+        return self._rater.refuses(peer, frame) if self._rater is not None else ""
 
     def _on_refused_frame(self, peer: bytes, reason: str) -> None:
         self.faults[reason] += 1
         if not self._outdated.excuses(peer, reason):
-            self._happen(Misbehaved(self.now(), peer, reason))
+            self._handle_event(Misbehaved(self.now(), peer, reason))
 
     @property
     def _disk_hangs(self) -> bool:
-        """Whether the node takes no transaction, which a sole validator would finalise by unsynced votes."""
+        """Whether the running sync is overdue.
+
+        The node then takes no transactions, since a sole validator would finalise them by votes that are not on disk.
+        """
         return self.effects.sync_age * SECOND >= SYNC_HANGS
 
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
@@ -620,9 +634,9 @@ class LiveHost:
         if self._disk_hangs:
             why = "the disk of this node hangs; repeat the request when it has recovered, or send it to another node"
             return [Refused("node-stopping", why) for _ in transactions]
-        give = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
+        submit = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:
-            effects, refusals = give(self.now(), transactions)
+            effects, refusals = submit(self.now(), transactions)
         except Exception as error:
             self._fail(error)
             return [Refused("node-failed", "the node has stopped") for _ in transactions]
@@ -644,8 +658,8 @@ class LiveHost:
 
     # -- effects out
 
-    def _carry(self, effect: HostEffect) -> None:
-        self._carriers[type(effect)](effect)
+    def _execute_queued(self, effect: HostEffect) -> None:
+        self._queued_handlers[type(effect)](effect)
 
     def _transmit(self, effect: Transmit) -> None:
         self.transport.send(self._outdated.receivers(effect), effect.lane, effect.frame, effect.kind)
@@ -659,6 +673,7 @@ class LiveHost:
         if not effect.added:
             return
         head, gate = effect.added[-1], self.node.gate
+        # The node sets the gate's `ceiling`, above which votes are not verified, only while it is far behind.
         is_far_behind = isinstance(gate, NodeGate) and gate.ceiling is not None
         if effect.removed or not is_far_behind or head.number % FETCHED_HEADS_PER_LINE == 0:
             _log.info("new-head", number=head.number, hash=head.hash.hex()[:16], removed=len(effect.removed))
@@ -686,15 +701,17 @@ class LiveHost:
                 record_failure(self.settings.data_dir, error)
 
     async def _watch_lag(self) -> None:
+        """Measure the event loop's lag periodically, and run the checks of health and clock."""
         loop = asyncio.get_running_loop()
         while True:
-            asked = loop.time()
+            slept_at = loop.time()
             await asyncio.sleep(LAG_INTERVAL_SECONDS)
-            self.loop_lag_seconds = max(0.0, loop.time() - asked - LAG_INTERVAL_SECONDS)
+            self.loop_lag_seconds = max(0.0, loop.time() - slept_at - LAG_INTERVAL_SECONDS)
             self.watch.lagged(self.loop_lag_seconds)
             self.watch.look()
             if self.watch.facts.is_replaced:
-                await self.transport.stop()  # each link to it would displace one to its successor
-            self._tell_clock()
+                # Another machine now runs this validator's key. A link to this node would displace a link to that one.
+                await self.transport.stop()
+            self._report_clock_lead()
             if self.loop_lag_seconds > LAG_SECONDS_NOTABLE:
                 _log.warning("slow-loop", lag_ms=round(self.loop_lag_seconds * 1000))

@@ -1,4 +1,7 @@
-"""Status report of a live host, for RPC."""
+"""Status report of a live host, for RPC.
+
+The host is the part of a node's process that does all I/O (`host.LiveHost`). A *link* is a connection with a peer.
+"""
 
 from typing import TYPE_CHECKING, Any
 
@@ -21,12 +24,12 @@ def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
         "started_at": host.started_at // SECOND,
         "uptime_s": (host.now() - host.started_at) // SECOND,
         **host.watch.info(),
-        "horizon": None if horizon is None else horizon.to_json(),
+        "horizon": None if horizon is None else horizon.to_json(),  # the range of blocks that answers cover
         "loop_lag_ms": round(host.loop_lag_seconds * 1000, 1),
-        "effects_waiting": len(host.effects),
-        "gate_backlog": host.scheduler.backlog_frames,
-        "syncs": host.effects.syncs,
-        "flushes": host.effects.flushes,
+        "effects_waiting": len(host.effects),  # the node's actions that wait for an fsync
+        "gate_backlog": host.scheduler.backlog_frames,  # received frames that await verification
+        "syncs": host.effects.syncs,  # completed fsyncs
+        "flushes": host.effects.flushes,  # requests for an fsync, of which several can share one
         "links": [describe_link(link) for link in host.transport.links()],
         "faucet": host.faucet.info() if host.faucet is not None else None,
         "tracker": host.tracker_handler.info() if host.tracker_handler is not None else None,
@@ -41,11 +44,11 @@ def describe_link(link: LinkStatus) -> dict[str, Any]:
         "node_id": link.hello.node_id.hex(),
         "name": link.hello.name,
         "version": link.hello.software or UNIDENTIFIED,
-        "rules": link.hello.rules,
+        "rules": link.hello.rules,  # the latest version of the chain's rules that the peer can follow
         "role": link.hello.role.name.lower(),
         "address": link.address,
         "dialled": link.dialled,
         "round_trip_us": link.round_trip // 1000,
-        "queued_bytes": list(link.queued_bytes),
+        "queued_bytes": list(link.queued_bytes),  # for each send queue: consensus, blocks, transactions
         "dropped": link.dropped,
     }

@@ -1,4 +1,8 @@
-"""Background task that keeps the explorer's transaction index up to date."""
+"""Background task that keeps the explorer's transaction index up to date.
+
+The index (`chain.indexing`) lists transactions by account. Each `index.turn()` does a few milliseconds of work on the
+node's event loop, and this task pauses between turns so that the node keeps most of the time.
+"""
 
 import asyncio
 import time
@@ -10,7 +14,7 @@ from raclette.live.logs import Logger
 if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
-# Seconds until it looks for new blocks again.
+# Seconds of pause when the index has reached the head, or the loop lags.
 IDLE_S = 0.5
 # Pause as a multiple of the work time: a tenth of a core at most, and a hundredth while transactions are pending.
 REST = 9
@@ -48,5 +52,5 @@ class Indexing:
             except Exception as error:  # a custom ledger may fail in any way
                 _log.error("index-stopped", error=str(error) or repr(error), why="the node goes on without it")
                 return
-            rest = REST_BUSY if len(host.view.pool) else REST
-            await asyncio.sleep(rest * (time.perf_counter() - began) if has_more else IDLE_S)
+            pause_factor = REST_BUSY if len(host.view.pool) else REST
+            await asyncio.sleep(pause_factor * (time.perf_counter() - began) if has_more else IDLE_S)

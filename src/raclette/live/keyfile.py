@@ -1,6 +1,7 @@
-"""The node's private key file: PKCS #8 in PEM (RFC 5958, RFC 8410), private as `files.exposure` defines.
+"""The node's private key file: an Ed25519 key as PKCS #8 in PEM (RFC 5958, RFC 8410).
 
-Created at the first start. The key is the node's identity and signs its votes; a lost one cannot be recovered.
+It is created at the first start. The key is the node's identity and signs its votes; a lost one cannot be recovered. A
+file that other users can read is refused (`system.files.exposure` has the exact rule).
 """
 
 import os
@@ -49,14 +50,14 @@ def load_key(path: Path) -> bytes:
     """Return the 32 secret bytes. Raises FileNotFoundError; ConfigError if readable by others or no Ed25519 key."""
     try:
         with path.open("rb") as file:
-            unsafe = exposure(path, os.fstat(file.fileno()))
+            mode_problem = exposure(path, os.fstat(file.fileno()))
             pem = file.read(_KEY_FILE_BYTES_MAX)
     except FileNotFoundError:
         raise
     except OSError as error:
         raise ConfigError(f"key file {path}: cannot be read: {error.strerror}") from error
-    if unsafe:
-        raise ConfigError(f"key file {path}: {unsafe}")
+    if mode_problem:
+        raise ConfigError(f"key file {path}: {mode_problem}")
     if b"ENCRYPTED" in pem:
         raise ConfigError(
             f"key file {path}: encrypted, and a node starts without being asked; accepted: without a passphrase, as "

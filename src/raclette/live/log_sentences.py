@@ -1,9 +1,14 @@
-"""Log events as sentences, for a person's terminal: all warnings and errors, and the few other events that matter."""
+"""Log events as sentences, for a person's terminal: all warnings and errors, and the few other events that matter.
+
+`logs` uses `as_sentence` as a structlog renderer. Most sentences are for users of `raclette.library`, whose peers
+append *values* to a chain and validate them by the user's *rule*. The *tracker* is the directory server of peers.
+"""
 
 from typing import Any
 
 import structlog
 
+# Event name -> template, filled from the event's fields.
 _SENTENCES = {
     "condition-began": "{name}: {detail}. {advice}",
     "condition-ended": 'The state "{name}" has ended.',
@@ -37,8 +42,9 @@ _SENTENCES = {
     "for-study-only": "{why}",
     "unsafe-genesis": "{what}",
 }
-# The health state `slow` reports a stall that matters.
+# This warning of event loop lag is never shown: the health state `slow` reports a stall that matters.
 _OMITTED = "slow-loop"
+# Fields that are left out when an event has no template, and is shown as a list of its fields.
 _CONTEXT = ("event", "level", "timestamp", "component", "exception")
 
 
@@ -53,6 +59,6 @@ def as_sentence(logger: Any, method: str, event: structlog.typing.EventDict) -> 
     except KeyError:
         fields = "; ".join(f"{key}: {value}" for key, value in event.items() if key not in _CONTEXT)
         text = f"{name} ({fields})" if fields else name
-    # Peers have written some of the values.
+    # Escape control characters, since some fields come from untrusted peers.
     text = "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
     return "\n".join(filter(None, (f"{level}: {text}" if is_trouble else text, event.get("exception"))))

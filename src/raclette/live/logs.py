@@ -25,7 +25,7 @@ from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteErr
 from raclette.store.slow_work_notice import disable_notice
 
 LEVELS = ("debug", "info", "warning", "error", "critical")
-_PRIORITIES = dict(zip(LEVELS, (7, 6, 4, 3, 2), strict=True))
+_SYSLOG_PRIORITIES = dict(zip(LEVELS, (7, 6, 4, 3, 2), strict=True))
 FORMATS = ("console", "json")
 # Keys that JSON lines also have under their former name, for existing queries.
 _FORMER_KEYS = {"component": "room", "advice": "helps"}
@@ -49,19 +49,19 @@ def _show(value: Any) -> str:
 class PlainText:
     """Renderer of structlog's colourless format, five times as fast. Multi-line events are left to structlog."""
 
-    _MORE = frozenset({"stack", "exception", "exc_info", "logger", "logger_name"})
-    _QUOTED = frozenset(" \t=\r\n\"'")
+    _SPECIAL_KEYS = frozenset({"stack", "exception", "exc_info", "logger", "logger_name"})
+    _NEEDS_QUOTES = frozenset(" \t=\r\n\"'")
 
     def __init__(self) -> None:
-        self._thorough = structlog.dev.ConsoleRenderer(colors=False)
+        self._full_renderer = structlog.dev.ConsoleRenderer(colors=False)
 
     def __call__(self, logger: Any, method: str, event: structlog.typing.EventDict) -> str:
-        if not self._MORE.isdisjoint(event):
-            return self._thorough(logger, method, event)
+        if not self._SPECIAL_KEYS.isdisjoint(event):
+            return self._full_renderer(logger, method, event)
         line = f"{event.pop('timestamp')} [{event.pop('level'):<9}] {event.pop('event')!s:<30}"
         for key in sorted(event):
             value = event[key]
-            is_plain = isinstance(value, str) and self._QUOTED.isdisjoint(value)
+            is_plain = isinstance(value, str) and self._NEEDS_QUOTES.isdisjoint(value)
             line += f" {key}={value if is_plain else repr(value)}"
         return line.rstrip(" ")
 
@@ -69,15 +69,15 @@ class PlainText:
 def _is_journal(stream: TextIO) -> bool:
     """Return whether systemd has connected the stream to its journal (systemd.exec, JOURNAL_STREAM)."""
     try:
-        found = os.fstat(stream.fileno())
+        status = os.fstat(stream.fileno())
     except (OSError, ValueError, AttributeError):
         return False
-    return os.environ.get("JOURNAL_STREAM") == f"{found.st_dev}:{found.st_ino}"
+    return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
 
 def _for_journal(logger: Any, method: str, text: Any) -> str:
-    """Begin each line with the priority that `journalctl -p` selects, and leave the time of plain lines to it."""
-    prefix = f"<{_PRIORITIES.get(method, _PRIORITIES['error'])}>"
+    """Prefix each line with its priority for `journalctl -p`. Drop a plain line's timestamp: the journal has one."""
+    prefix = f"<{_SYSLOG_PRIORITIES.get(method, _SYSLOG_PRIORITIES['error'])}>"
     body = text if text.startswith("{") else text.partition(" ")[2]
     return prefix + str(body).replace("\n", "\n" + prefix)
 
@@ -122,7 +122,7 @@ class Logger:
         if structlog.is_configured():
             return getattr(self._configured, method)
         output = structlog.WriteLogger(cast(TextIO, _STANDARD_ERROR))
-        return getattr(_WARNINGS_ONLY(output, _PLAIN, {"component": self._component}), method)
+        return getattr(_WARNINGS_ONLY(output, _DEFAULT_PROCESSORS, {"component": self._component}), method)
 
 
 class _StandardError:
@@ -139,10 +139,10 @@ class _StandardError:
 
 _STANDARD_ERROR = _StandardError()
 _WARNINGS_ONLY: Any = structlog.make_filtering_bound_logger(logging.WARNING)
-_PLAIN = (structlog.processors.add_log_level, structlog.processors.format_exc_info, as_sentence)
+_DEFAULT_PROCESSORS = (structlog.processors.add_log_level, structlog.processors.format_exc_info, as_sentence)
 
 
-def _let_go() -> None:
+def _discard_unwritable_output() -> None:
     """Redirect unwritable streams at exit, since a failed flush would change the exit code."""
     for stream in (sys.stdout, sys.stderr):
         try:
@@ -188,8 +188,8 @@ def set_up_logs(
         processors.append(structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText())
     if _is_journal(stream):
         processors.append(_for_journal)
-    atexit.unregister(_let_go)
-    atexit.register(_let_go)
+    atexit.unregister(_discard_unwritable_output)
+    atexit.register(_discard_unwritable_output)
     structlog.configure(
         processors=processors,
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, level.upper())),
@@ -229,5 +229,5 @@ def _log_uncaught(uncaught: Any) -> None:
 
 def traceback_of(error: BaseException) -> BaseException | None:
     """Return `error` if it is a bug and needs a traceback; None for a damaged database, full disk and the like."""
-    told = isinstance(error, RacletteError) and not isinstance(error, InvariantBroken)
-    return None if told else error
+    is_expected = isinstance(error, RacletteError) and not isinstance(error, InvariantBroken)
+    return None if is_expected else error

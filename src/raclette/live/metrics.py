@@ -1,7 +1,12 @@
 """HTTP server for Prometheus metrics (`/metrics`) and health probes (`/live`, `/ready`).
 
-Names follow Prometheus' rules (base units, `_total` for counters). It runs on the host's event loop, so it never sees
-the node in mid-turn. `/live` answers while the loop runs; `/ready` returns 200 or 503 for load balancers.
+It serves a node or a *tracker* (a directory server of peers). It runs on the event loop of their *host*, the object
+that does their I/O, so it never sees a half-handled event. `/live` answers while the loop runs; `/ready` returns 200 or
+503 for load balancers.
+
+Names follow Prometheus' rules (base units, `_total` for counters); docs/reference/node-metrics.md lists them. The
+*gate* verifies received frames, a *lane* is a send queue of one priority, and a *term* is the period of one validator
+set. A *condition* is a named health problem, and `LEVEL` is the healthy state.
 """
 
 import asyncio
@@ -34,7 +39,7 @@ GATE_SECONDS_BUCKETS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05,
 
 REQUEST_BYTES_MAX = 8_192
 REQUEST_SECONDS_MAX = 5.0
-# Part of `process_limits.OWN_FILES`.
+# These connections are within the file descriptors that `process_limits.OWN_FILES` reserves.
 CONNECTIONS_MAX = 16
 # Largest share of the loop's time for rendering metrics; more frequent scrapes get the cached page.
 RENDER_SHARE = 0.1
@@ -60,19 +65,19 @@ class HostCollector(Collector):
             yield from self._chain(self._view)
 
     def _traffic(self) -> Iterator[Metric]:
-        counted = self._transport.counters
+        counters = self._transport.counters
         frames = CounterMetricFamily("raclette_frames", "Frames by kind and direction", labels=["kind", "direction"])
         size = CounterMetricFamily("raclette_frame_bytes", "Payload bytes of frames", labels=["kind", "direction"])
-        for kind, count in sorted(counted.frames_sent.items()):
+        for kind, count in sorted(counters.frames_sent.items()):
             frames.add_metric([kind, "out"], count)
-            size.add_metric([kind, "out"], counted.bytes_sent[kind])
+            size.add_metric([kind, "out"], counters.bytes_sent[kind])
         for kind, count in sorted(self._host.received.items()):
             frames.add_metric([kind, "in"], count)
             size.add_metric([kind, "in"], self._host.received_bytes[kind])
         dropped = CounterMetricFamily(
             "raclette_frames_dropped", "Frames dropped by a full send queue", labels=["lane", "kind"]
         )
-        for (lane, kind), count in sorted(counted.frames_dropped.items()):
+        for (lane, kind), count in sorted(counters.frames_dropped.items()):
             dropped.add_metric([lane, kind], count)
         yield from (frames, size, dropped, _of_faults(self._host.faults))
 
@@ -91,17 +96,17 @@ class HostCollector(Collector):
         yield noted
 
     def _condition(self) -> Iterator[Metric]:
-        watch = self._host.watch
-        facts, standing = watch.facts, {condition.name for condition in watch.conditions.standing}
-        if watch.conditions.word == LEVEL:
-            standing.add(LEVEL)
+        monitor = self._host.watch
+        facts, active = monitor.facts, {condition.name for condition in monitor.conditions.standing}
+        if monitor.conditions.word == LEVEL:  # `word` is the overall health state
+            active.add(LEVEL)
         condition = GaugeMetricFamily("raclette_condition", "1 for each active health state", labels=["name"])
-        for name in (LEVEL, *watch.conditions.names):
-            condition.add_metric([name], int(name in standing))
+        for name in (LEVEL, *monitor.conditions.names):
+            condition.add_metric([name], int(name in active))
         yield condition
         behind = max(0, facts.highest - facts.height)
         yield GaugeMetricFamily("raclette_blocks_behind", "Blocks behind the peers' height", behind)
-        yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", watch.view_changes)
+        yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", monitor.view_changes)
         yield CounterMetricFamily("raclette_votes", "Votes sent", facts.votes_cast)
         if facts.term is not None:
             yield GaugeMetricFamily("raclette_term", "Number of the current term", facts.term)
@@ -187,7 +192,7 @@ def _of_mempool(stats: Mapping[str, int]) -> Iterator[Metric]:
     yield everything
 
 
-# Counters and sizes of a table: key in `describe_storage`, name, and what it is.
+# Metrics of a database table: (key in `describe_storage`, suffix of the metric's name, help text).
 _TABLE_COUNTERS = (
     ("reads", "reads", "Keys looked up"),
     ("misses", "misses", "Keys looked up that the table did not have"),
@@ -209,8 +214,8 @@ def _of_tables(tables: Sequence[Mapping[str, Any]]) -> Iterator[Metric]:
     """Yield the metrics of each database table; an in-memory store has none."""
     kinds = ((CounterMetricFamily, _TABLE_COUNTERS), (GaugeMetricFamily, _TABLE_SIZES))
     for kind, rows in kinds if tables else ():
-        for key, name, about in rows:
-            family = kind(f"raclette_table_{name}", about, labels=["table"])
+        for key, name, help_text in rows:
+            family = kind(f"raclette_table_{name}", help_text, labels=["table"])
             for table in tables:
                 if table[key] is not None:
                     family.add_metric([table["table"]], table[key])
@@ -233,7 +238,7 @@ def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None
 class MetricsServer:
     """A minimal HTTP/1.1 server, one request per connection.
 
-    A new connection is always accepted; a full server closes the oldest one of the network that has most.
+    A new connection is always accepted. A full server closes the oldest connection of the IP network that has the most.
     """
 
     def __init__(self, render: Callable[[], bytes], readiness: Callable[[], tuple[bool, str]] | None = None) -> None:
@@ -244,7 +249,7 @@ class MetricsServer:
         # The client's network of each open connection, oldest first.
         self._open: dict[asyncio.StreamWriter, str] = {}
         # The cached page and its expiry.
-        self._page_kept = b""
+        self._cached_page = b""
         self._fresh_until = 0.0
         self.port = 0
 
@@ -290,7 +295,7 @@ class MetricsServer:
         self._open[writer] = network_of(address[0]) if address else ""
         if len(self._open) > CONNECTIONS_MAX:
             counts = Counter(self._open.values())
-            oldest = max(self._open, key=lambda one: counts[self._open[one]])
+            oldest = max(self._open, key=lambda connection: counts[self._open[connection]])
             del self._open[oldest]
             oldest.transport.abort()
 
@@ -309,13 +314,13 @@ class MetricsServer:
             if path == b"/live":
                 return "200 OK", _TEXT, b"alive\n"
             if path == b"/ready" and self._readiness is not None:
-                is_ready, word = self._readiness()
-                return "200 OK" if is_ready else "503 Service Unavailable", _TEXT, f"{word}\n".encode()
+                is_ready, state = self._readiness()
+                return "200 OK" if is_ready else "503 Service Unavailable", _TEXT, f"{state}\n".encode()
         return "404 Not Found", _TEXT, b"GET /metrics, /live or /ready\n"
 
     def _metrics(self) -> bytes:
         began = time.monotonic()
         if began >= self._fresh_until:
-            self._page_kept = self._render()
+            self._cached_page = self._render()
             self._fresh_until = began + (time.monotonic() - began) / RENDER_SHARE
-        return self._page_kept
+        return self._cached_page

@@ -1,4 +1,8 @@
-"""Publish-subscribe for a node's notices, with bounded queues so that a slow subscriber never blocks the node."""
+"""Publish-subscribe for a node's notices, with bounded queues so that a slow subscriber never blocks the node.
+
+A *notice* reports a new head, a newly final block, a transaction that entered the mempool, or a log event. Its *kind*
+is its class. The host publishes notices, and clients in the process, such as the RPC server, subscribe.
+"""
 
 import asyncio
 from collections import deque

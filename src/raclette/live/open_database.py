@@ -1,8 +1,14 @@
 """Opening of a process's database for its genesis file, which is evaluated once and then cached there.
 
-A genesis may fund millions of accounts. Its state is built at the first start; later starts read a row stored under the
-file's digest. Versions that do not know the row read the file. If only the spelling of accounts has changed, the
-existing chain continues.
+A genesis may fund millions of accounts, so its state is built only at the first start. Its *rules*, the genesis without
+the accounts (`alloc`), are cached in a row with the file's digest; later starts read that row if the digest matches. A
+*tracker* (a directory server of peers) opens its database in the same way, but stores no blocks.
+
+By default, the hash of block 0 depends on the *spelling* of accounts: `100` and `"0x64"` give two chains. If only that
+spelling has changed in the file, an existing database continues its chain.
+
+A validator's *voting record* is its stored votes. If that is marked as lost, the validator does not sign, since it
+could contradict itself.
 """
 
 import gc
@@ -46,7 +52,7 @@ FIRST_KEY = b"live/genesis-header"
 # From this size on a genesis file has so many accounts that compiled hashes save time.
 LARGE_BYTES = MEBIBYTE
 
-# A chain may begin so much later than now before that is worth a warning.
+# A genesis timestamp more than this far in the future causes a warning.
 AHEAD_SECONDS = 24 * 60 * 60
 # A genesis timestamp in 2242 or later is not in seconds.
 TIMESTAMP_END = 1 << 33
@@ -78,21 +84,22 @@ def open_origin(
     data = _read(file)
     digest = sha256(data)
     database = disk.database(data_dir)
-    origin = _recall(database, digest, with_chain, options, disk)
-    if origin is None:
-        with _without_collector():
-            origin = _work_out(file, data, digest, database, with_chain, options, disk)
-    # The open database's lock excludes a replacement. One that was killed has a voting record that is outdated now.
+    opened = _reopen(database, digest, with_chain, options, disk)
+    if opened is None:
+        with _without_gc():
+            opened = _open_from_file(file, data, digest, database, with_chain, options, disk)
+    # We hold the database's lock, so no replacement (`database_swap`) is running. The folder of one that was killed
+    # must go: its copy of the voting record is outdated from now on.
     if disk.is_written:
         with suppress(OSError):
             remove_leftovers(data_dir)
-    if origin.genesis.timestamp > time.time() + AHEAD_SECONDS:
+    if opened.genesis.timestamp > time.time() + AHEAD_SECONDS:
         why = "no block can have an earlier time; if this machine's clock is right, the genesis file is wrong"
-        _log.warning("genesis-ahead", begins=_date(origin.genesis.timestamp), why=why)
-    return origin
+        _log.warning("genesis-ahead", begins=_date(opened.genesis.timestamp), why=why)
+    return opened
 
 
-def _work_out(
+def _open_from_file(
     file: Path, data: bytes, digest: bytes, database: Path, with_chain: bool, options: StoreOptions, disk: Disk
 ) -> OpenDatabase:
     """Build block 0 from the file's accounts and cache the result in the database."""
@@ -102,13 +109,14 @@ def _work_out(
         )
 
         enable_compiled_functions()
-    nodes: list[tuple[bytes, bytes]] = []
+    trie_nodes: list[tuple[bytes, bytes]] = []
 
     def root_of(state: dict[bytes, bytes]) -> bytes:
-        nodes.extend(nodes_of_state(state))
-        return root_of_nodes(nodes)
+        trie_nodes.extend(nodes_of_state(state))
+        return root_of_nodes(trie_nodes)
 
-    genesis, block, state = _examine(file, data, root_of)
+    genesis, block, state = _validate(file, data, root_of)
+    # Only a new database is refused. RocksDB's file CURRENT marks an existing one.
     if genesis.timestamp >= TIMESTAMP_END and not (database / "CURRENT").exists():
         raise ConfigError(
             f"genesis file {file}: timestamp is {genesis.timestamp}, {_date(genesis.timestamp)}; accepted: seconds "
@@ -123,7 +131,7 @@ def _work_out(
         block = _claim(store, database, rules, block)
         if with_chain:
             _mark_if_empty(store, database, block.hash, genesis.protocol)
-            begin(Archive(store), block, state, genesis.chain_id, nodes)
+            begin(Archive(store), block, state, genesis.chain_id, trie_nodes)
         batch = Batch()
         batch.put(Table.META, FILE_KEY, digest + json.dumps(rules.to_json()).encode())
         batch.put(Table.META, FIRST_KEY, block.header.encoded)
@@ -156,12 +164,12 @@ def _date(timestamp: int) -> str:
     return f"the year {1970 + timestamp * 400 // _SECONDS_IN_400_YEARS:,}"
 
 
-def _examine(
+def _validate(
     file: Path, data: bytes, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Genesis, Block, dict[bytes, bytes]]:
     """Return the genesis, block 0 and its state. Raises ConfigError with the file's name and all its mistakes."""
     mistakes = ErrorCollector()
-    with _naming(file):
+    with _errors_naming(file):
         genesis = Genesis.examine(data, mistakes)
         if genesis.protocol:
             mistakes.attempt(_check_protocol, genesis)
@@ -181,15 +189,15 @@ def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]
 
 def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
     """Claim the database for this chain; return block 0 as stored there."""
-    kept = block_as_kept(store, rules, block)
-    if kept.hash != block.hash:
+    stored = block_as_kept(store, rules, block)
+    if stored.hash != block.hash:
         _log.warning(
             "genesis-spelled-otherwise",
             why="the database began with the same accounts in another spelling, and goes on; to be its peers, "
             "others need the file as it was",
         )
-    claim_store(store, database, rules.chain_id, kept.hash)
-    return kept
+    claim_store(store, database, rules.chain_id, stored.hash)
+    return stored
 
 
 def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
@@ -198,18 +206,19 @@ def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
     if row is None or encoded is None:
         return block
     header = Header.decode(encoded)
+    # The spelling affects only `mix_hash`. That also covers the rules, which are therefore compared separately.
     is_same = replace(header, mix_hash=block.header.mix_hash) == block.header
     return (
-        Block(header) if is_same and _parameters(Genesis.from_json(row[HASH_BYTES:])) == _parameters(genesis) else block
+        Block(header) if is_same and _rules_only(Genesis.from_json(row[HASH_BYTES:])) == _rules_only(genesis) else block
     )
 
 
-def _parameters(genesis: Genesis) -> Genesis:
+def _rules_only(genesis: Genesis) -> Genesis:
     return replace(genesis, alloc={}, spelling=SPELLINGS[0])
 
 
 @contextmanager
-def _without_collector() -> Iterator[None]:
+def _without_gc() -> Iterator[None]:
     """Disable the cycle collector, which wastes a tenth of the time on millions of accounts."""
     was_enabled = gc.isenabled()
     gc.disable()
@@ -220,14 +229,14 @@ def _without_collector() -> Iterator[None]:
             gc.enable()
 
 
-def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions, disk: Disk) -> OpenDatabase | None:
+def _reopen(database: Path, digest: bytes, with_chain: bool, options: StoreOptions, disk: Disk) -> OpenDatabase | None:
     """Open the database if it has cached a genesis file with this digest."""
     if not (database / "CURRENT").exists():
         return None
     store = disk.open(database, options)
     try:
-        row, begun = store.get_many(Table.META, [FILE_KEY, GENESIS_KEY])
-        if row is not None and row[:HASH_BYTES] == digest and (begun is not None or not with_chain):
+        row, stored_hash = store.get_many(Table.META, [FILE_KEY, GENESIS_KEY])
+        if row is not None and row[:HASH_BYTES] == digest and (stored_hash is not None or not with_chain):
             identity = read_identity(store, database)
             if identity is not None:
                 chain = ChainIdentity(identity.chain_id, identity.genesis_hash)
@@ -242,13 +251,13 @@ def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptio
 def read_genesis(path: Path) -> Genesis:
     """Read a genesis file. Raises ConfigError, which names the file."""
     data = _read(path)
-    with _naming(path):
+    with _errors_naming(path):
         return Genesis.from_json(data)
 
 
 def load_genesis(path: Path) -> Genesis:
     """Read a genesis file and validate it with its protocol and ledger. Raises ConfigError."""
-    return _examine(path, _read(path), lambda state: EMPTY_ROOT)[0]
+    return _validate(path, _read(path), lambda state: EMPTY_ROOT)[0]
 
 
 def chain_identity(genesis: Genesis) -> ChainIdentity:
@@ -265,7 +274,7 @@ def _read(path: Path) -> bytes:
 
 
 @contextmanager
-def _naming(path: Path) -> Iterator[None]:
+def _errors_naming(path: Path) -> Iterator[None]:
     try:
         yield
     except ConfigError as error:

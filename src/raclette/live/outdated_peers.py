@@ -1,9 +1,15 @@
-"""Peers of releases without validator changes, which announce no `rules` in their hello.
+"""Compatibility with peers whose release is older or newer than ours in its support for validator changes.
 
-They are sent no message of the outer engine: the oldest of them ban a sender of unknown kinds. Once term 0 has ended
-their links are closed, since all of them would ban a peer for the border's certificate, and none can follow the chain.
+A *term* is the period of one validator set, counted from 0, and its last block is the *border*. A peer's hello
+announces in `rules` the latest version of a term's rules that it can follow. An *outdated* peer announces 0: its
+release knows no terms.
 
-A peer that announces later rules than ours may relay their transactions before this node has reached their border.
+During term 0, outdated peers are sent no messages of `protocols.terms`, since the oldest releases ban a sender of
+unknown kinds. After term 0 their links are closed: they would ban a peer for the border's certificate, and cannot
+follow the chain.
+
+A *newer* peer announces later rules than ours. It may relay transactions of those rules before this node has reached
+the border at which they begin, and is not penalised for that.
 """
 
 from raclette.live.logs import Logger
@@ -25,10 +31,11 @@ class OutdatedPeers:
 
     def __init__(self, view: NodeView | None, transport: Transport) -> None:
         self._view, self._transport = view, transport
-        self._linked: set[bytes] = set()
+        self._outdated: set[bytes] = set()
         self._newer: set[bytes] = set()
 
     def _term(self) -> int | None:
+        """Return the current term's number; None on a chain without terms."""
         terms = None if self._view is None else self._view.terms()
         return None if terms is None else terms.current.number
 
@@ -36,34 +43,36 @@ class OutdatedPeers:
         """Record a new link; close it and return False if the peer cannot follow the chain."""
         if hello.rules > RULES_KNOWN and self._term() is not None:
             self._newer.add(hello.node_id)
+        # None: the peer needs no special handling. 0: it is outdated, but can still follow. Above 0: it cannot.
         term = None if hello.rules else self._term()
         if term:
             self._close(hello.node_id)
         elif term is not None:
-            self._linked.add(hello.node_id)
+            self._outdated.add(hello.node_id)
         return not term
 
     def forget(self, peer: bytes) -> None:
         """Forget a lost link."""
-        self._linked.discard(peer)
+        self._outdated.discard(peer)
         self._newer.discard(peer)
 
     def excuses(self, peer: bytes, fault: str) -> bool:
-        """Return whether this node's own age may explain the fault. The peer's budget still bounds such frames."""
+        """Return whether this node's older release may explain the fault. The peer's CPU budget still applies."""
         return fault == "bad-transaction" and peer in self._newer
 
     def receivers(self, effect: Transmit) -> tuple[bytes, ...]:
-        """Return the frame's receivers that can read it."""
-        if not self._linked or self._linked.isdisjoint(effect.peers):
+        """Return the frame's receivers that can read it. After term 0, also close outdated peers' links."""
+        if not self._outdated or self._outdated.isdisjoint(effect.peers):
             return effect.peers
-        others = tuple(peer for peer in effect.peers if peer not in self._linked)
+        up_to_date = tuple(peer for peer in effect.peers if peer not in self._outdated)
         if self._term():
-            for peer in sorted(self._linked):
+            for peer in sorted(self._outdated):
                 self._close(peer)
-            return others
+            return up_to_date
         frame = wire.parse(effect.frame)
         payload = frame.engine.payload or frame.public_message.payload
-        return others if payload.startswith((ENVELOPE, APPROVALS, HANDOVER)) else effect.peers
+        # A payload's first byte is its kind, and these are the kinds of `protocols.terms`.
+        return up_to_date if payload.startswith((ENVELOPE, APPROVALS, HANDOVER)) else effect.peers
 
     def _close(self, peer: bytes) -> None:
         _log.warning("peer-dropped", peer=peer.hex()[:16], reason=REASON, ban_s=0)

@@ -3,6 +3,9 @@
 An address that the user has set is announced as it is. Otherwise a peer announces its own end of its current link with
 the tracker, and the tracker adds the address from which that link came, as Syncthing's discovery server does. In the
 tracker's list, a loopback address means the tracker's machine, which each reader reaches in its own way.
+
+The *tracker* is the directory server at which peers register, and a *reader* is a node that uses its list. The *ends*
+of a link are the IP addresses of its two sockets.
 """
 
 from collections.abc import Iterable
@@ -47,9 +50,11 @@ def bound_host(host: str) -> str:
 
 
 def listen_host_of_member(tracker_ip: str, tracker_listens: str, dialled: str = "") -> str:
-    """Return where a peer listens that reaches its tracker at `tracker_ip`: on loopback only if the tracker does.
+    """Return the listen address of a peer that uses a tracker: loopback only if the tracker listens there too.
 
-    If the `dialled` host is a name, a later link may use the other IP version, and the peer announces its end of that.
+    The peer has `dialled` a host and reached the tracker at `tracker_ip`; `tracker_listens` is the tracker's own listen
+    address. If `dialled` is a name, the peer listens on both IP versions, since a later link may use the other version,
+    and the peer then announces its end of that link.
     """
     if not is_loopback(tracker_ip):
         return listen_host(dialled or tracker_ip)
@@ -68,11 +73,13 @@ def host_as_seen(own_end: str, far_end: str) -> str:
 
 
 def hosts_to_dial(announced: str, seen: str, teller: str) -> tuple[str, ...]:
-    """Return a listed peer's hosts, the likeliest first. The reader reaches the list's source at the host `teller`.
+    """Return the hosts at which to dial a listed peer, the likeliest first.
 
-    The announced host always stays: a peer that listens only on loopback may be on the reader's own machine.
+    `announced` is the host that the peer gives, and `seen` the one from which the tracker saw it connect, or "".
+    `teller` is the host at which the reader reaches the list's source. The announced host is always included: a peer
+    that listens only on loopback may be on the reader's own machine.
     """
-    if is_loopback(seen or announced):
+    if is_loopback(seen or announced):  # the peer is on the machine of the list's source
         hosts = (announced,) if is_loopback(teller) else (teller, announced)
     else:
         hosts = (announced, seen)

@@ -1,8 +1,11 @@
-"""CPU budgets for peers, accounted by network.
+"""CPU budgets for peers, accounted by IP network (IPv4 /24, IPv6 /64).
 
 The transport limits bytes and frames, but a request of 40 bytes can take milliseconds. So each frame's CPU time is
-charged to its sender's network, since keys and addresses within one network are free. Debt survives a reconnect. Frames
-over budget wait in the background (`frame_checks`), which gets a fixed share of one core and is not charged.
+charged to its sender's network, since further keys and addresses within one network cost an attacker nothing.
+
+Each account is a leaky bucket: its *debt* drains by `share` CPU seconds per second, and is over budget above `burst`.
+Debt survives a reconnect. Frames over budget wait in a background queue (`frame_checks`), which gets a fixed share of
+one core and is not charged.
 """
 
 from collections.abc import Callable
@@ -16,14 +19,14 @@ _ALL = ""
 
 @dataclass(frozen=True, slots=True)
 class BudgetLimits:
-    """Seconds of processor time, and shares of one core."""
+    """The limits of the budgets. Bursts are CPU seconds, and shares are fractions of one core."""
 
     # For all frames in the background.
     background_share: float = 0.25
-    # One network, at once and on average: a few hundred ordinary frames, or a page of headers.
+    # For one network. The burst covers a few hundred ordinary frames, or one batch of headers.
     network_burst: float = 0.010
     network_share: float = 0.05
-    # All networks together: less than a payment may be delayed.
+    # For all networks together. The burst is shorter than an acceptable delay of a payment.
     total_burst: float = 0.020
     total_share: float = 0.15
 

@@ -7,6 +7,9 @@ dials those that it hears of until it has `LINKS_MAX` links.
 Records and frames are those of the tracker's service; peers of older versions do not read them from a peer. A record is
 signed by the node whose address it has, so no peer can invent one for another. Which records are kept and dialled is
 drawn at random, and links that others opened do not stop a peer from dialling: keys cost an attacker nothing.
+
+The peers of `raclette.library` use this module. A *tracker* is a directory server of peers. Of two records of one node,
+the one with the higher `sequence` is newer. The transport keeps dialling a peer from `want` until `unwant`.
 """
 
 import asyncio
@@ -24,7 +27,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Signer
 
 _RANDOM = SystemRandom()
-LOOK_SECONDS = 1.0
+LOOK_SECONDS = 1.0  # interval of the periodic check, `look`
 # Links beyond which learned addresses are not dialled, unless fewer than DIALLED_MIN peers were. Inbound links are
 # still accepted.
 LINKS_MAX, DIALLED_MIN = 16, 4
@@ -47,15 +50,15 @@ class PeerExchange:
         self._transport = transport
         self._signer = signer
         self._records: dict[bytes, PeerRecord] = {}
-        # node id -> the peer that brought its record.
-        self._tellers: dict[bytes, bytes] = {}
+        # Node id -> the peer from which its record came.
+        self._sources: dict[bytes, bytes] = {}
         # peer -> signatures of the records that it has had from us or given to us.
         self._told: dict[bytes, set[bytes]] = {}
         # Peers dialled because of learned records -> when they were last linked.
         self._learned: dict[bytes, float] = {}
         # Node id -> changes of its record since records were last repeated.
         self._changes: Counter[bytes] = Counter()
-        self._repeated = self._looked = time.monotonic()
+        self._repeated_at = self._checked_at = time.monotonic()
         self._avoided: set[bytes] = set()
         self._own: PeerRecord | None = None
         self._task: asyncio.Task[None] | None = None
@@ -88,34 +91,34 @@ class PeerExchange:
 
     def on_frame(self, peer: bytes, frame: bytes) -> None:
         """Read a frame of the tracker's service from a linked peer. Raises PeerFault."""
-        said = parse(frame)
-        if said.WhichOneof("body") != "announce" or peer not in self._linked():
+        parsed = parse(frame)
+        if parsed.WhichOneof("body") != "announce" or peer not in self._linked():
             return
-        message = said.announce.record
+        message = parsed.announce.record
         node_id, known = message.node_id, self._records.get(message.node_id)
         if node_id == self._signer.public_key or (known is not None and known.sequence >= message.sequence):
             return
-        brought = sum(teller == peer for teller in self._tellers.values())
-        if node_id != peer and known is None and brought >= RECORDS_PER_PEER:
+        records_from_peer = sum(source == peer for source in self._sources.values())
+        if node_id != peer and known is None and records_from_peer >= RECORDS_PER_PEER:
             return
         if known is not None and self._changes[node_id] >= CHANGES_MAX:
             return
-        record = PeerRecord.from_wire(message, self._chain_id)
+        record = PeerRecord.from_wire(message, self._chain_id)  # verifies the signature, so it comes after the limits
         if known is not None:
             self._changes[node_id] += 1
-        if known is None and len(self._records) >= RECORDS_MAX and not self._make_room():
+        if known is None and len(self._records) >= RECORDS_MAX and not self._evict_record():
             return
-        self._records[node_id], self._tellers[node_id] = record, peer
+        self._records[node_id], self._sources[node_id] = record, peer
         self._told.setdefault(peer, set()).add(record.signature)
 
     def look(self) -> None:
-        """Tell linked peers what they have not heard, and dial those that are not linked."""
+        """Send linked peers the records that they lack, and dial known peers that are not linked."""
         now, linked = time.monotonic(), self._linked()
-        if (stood := now - self._looked) > PAUSE_SECONDS:
-            self._learned = {peer: since + stood for peer, since in self._learned.items()}
-        self._looked = now
-        if now - self._repeated >= REPEAT_SECONDS:
-            self._repeated = now
+        if (elapsed := now - self._checked_at) > PAUSE_SECONDS:
+            self._learned = {peer: since + elapsed for peer, since in self._learned.items()}
+        self._checked_at = now
+        if now - self._repeated_at >= REPEAT_SECONDS:
+            self._repeated_at = now
             self._told.clear()
             self._changes.clear()
         current = {record.signature for record in self._records.values()}
@@ -124,7 +127,7 @@ class PeerExchange:
         self._told = {peer: self._told.get(peer, set()) & current for peer in linked}
         for record in [self._own_record(), *(self._records.get(peer) for peer in linked)]:
             if record is not None and record.address is not None:
-                self._tell(record, linked)
+                self._announce(record, linked)
         self._dial(linked)
 
     # -- inside
@@ -137,22 +140,23 @@ class PeerExchange:
     def _linked(self) -> tuple[bytes, ...]:
         return tuple(link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE)
 
-    def _tell(self, record: PeerRecord, peers: tuple[bytes, ...]) -> None:
-        owed = tuple(peer for peer in peers if peer != record.node_id and record.signature not in self._told[peer])
-        for peer in owed:
+    def _announce(self, record: PeerRecord, peers: tuple[bytes, ...]) -> None:
+        receivers = tuple(peer for peer in peers if peer != record.node_id and record.signature not in self._told[peer])
+        for peer in receivers:
             self._told[peer].add(record.signature)
-        if owed:
+        if receivers:
             frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
-            self._transport.send(owed, Lane.BLOCKS, frame, "peer-exchange", Service.TRACKER)
+            self._transport.send(receivers, Lane.BLOCKS, frame, "peer-exchange", Service.TRACKER)
 
     def _dial(self, linked: tuple[bytes, ...]) -> None:
+        """Dial known peers in random order within the limits, and give up those that stay unreachable."""
         now = time.monotonic()
         for peer in linked:
             if peer in self._learned:
                 self._learned[peer] = now
         wanted = {address.node_id for address in self._transport.wanted}
         dialled = sum(link.dialled and link.hello.role is Role.NODE for link in self._transport.links())
-        dialled += len(self._learned.keys() - set(linked))
+        dialled += len(self._learned.keys() - set(linked))  # dials in progress count too
         for node_id, record in _RANDOM.sample(list(self._records.items()), len(self._records)):
             if node_id in linked:
                 continue
@@ -167,20 +171,20 @@ class PeerExchange:
                 self._learned[node_id] = now
                 self._transport.want(record.address)
 
-    def _make_room(self) -> bool:
-        """Forget a record at random, of those that the peer with most of them has brought; False if all are in use."""
+    def _evict_record(self) -> bool:
+        """Forget a random unused record of the source that has supplied the most; return False if all are in use."""
         used = {*self._linked(), *self._learned}
         unused = [node_id for node_id in self._records if node_id not in used]
-        brought = Counter(self._tellers[node_id] for node_id in unused)
-        most = max(brought.values(), default=0)
-        unused = [node_id for node_id in unused if brought[self._tellers[node_id]] == most]
+        by_source = Counter(self._sources[node_id] for node_id in unused)
+        largest = max(by_source.values(), default=0)
+        unused = [node_id for node_id in unused if by_source[self._sources[node_id]] == largest]
         if unused:
             self._forget(_RANDOM.choice(unused))
         return bool(unused)
 
     def _forget(self, node_id: bytes) -> None:
-        for known in (self._records, self._tellers, self._learned):
-            known.pop(node_id, None)
+        for mapping in (self._records, self._sources, self._learned):
+            mapping.pop(node_id, None)
 
     def _own_record(self) -> PeerRecord | None:
         """Sign a new record when our address has changed; None if others cannot dial us."""

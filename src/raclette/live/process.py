@@ -1,6 +1,10 @@
 """Assembly of a node process (store, node, transport, host, tracker client, metrics) and of a tracker process.
 
 RPC is a higher layer, so the command line starts it on the result of `prepare_process`.
+
+The *node* is a state machine without I/O, and its *host* connects it to sockets, clock and disk. A *tracker* is a
+directory server of peers. A *term* is the period of one validator set, and a *border* is its last block. A *reset* is a
+change of validators that operators order without a vote. TERM-n are rules of spec/terms.md.
 """
 
 import sys
@@ -95,11 +99,11 @@ class PreparedProcess(NamedTuple):
 
 def addresses_of(config: NodeConfigFile, *, serves_clients: bool) -> dict[str, tuple[str, int]]:
     """Return the listening addresses by their keys; with those of RPC and wallet page if it `serves_clients`."""
-    found = {"network.listen": config.network.listen, "metrics.listen": config.metrics.listen}
+    listens = {"network.listen": config.network.listen, "metrics.listen": config.metrics.listen}
     if serves_clients:
-        found |= {f"wallet_page.listen[{index}]": listen for index, listen in enumerate(config.wallet_page.listen)}
-        found["rpc.listen"] = config.rpc.listen if config.rpc.enabled else ""
-    return {key: parse_host_port(listen) for key, listen in found.items() if listen}
+        listens |= {f"wallet_page.listen[{index}]": listen for index, listen in enumerate(config.wallet_page.listen)}
+        listens["rpc.listen"] = config.rpc.listen if config.rpc.enabled else ""
+    return {key: parse_host_port(listen) for key, listen in listens.items() if listen}
 
 
 def _advertised(config: NodeConfigFile) -> tuple[str, int] | None:
@@ -137,8 +141,8 @@ def _tracker_client(
     )
 
 
-# A thread that comes back from the disk waits this long for the interpreter at most. Python's 5 ms would be added to
-# every fsync, of which a commit needs three one after another.
+# The longest wait for the GIL of a thread that returns from an fsync. Python's default of 5 ms would be added to every
+# fsync, of which a commit needs three one after another.
 THREAD_SWITCH_SECONDS = 0.0005
 
 
@@ -161,7 +165,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
 
 
 def _warn_if_outdated(store: Store, past: FolderMetadata | None) -> bool:
-    """Return whether the database is outdated (TERM-56), and log the reason."""
+    """Return whether the database is not the one that last ran in the folder (TERM-56), and log the reason."""
     if reason := why_outdated(store, past):
         _log.warning("database-exchanged", why=f"{reason}; a validator that starts on it does not sign")
     return bool(reason)
@@ -170,57 +174,63 @@ def _warn_if_outdated(store: Store, past: FolderMetadata | None) -> bool:
 def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
     """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50).
 
-    The first start after a loss draws the code, so that two machines from one image have two codes.
+    A validator that lacks some of its stored votes could equivocate. `await_renewal`, which does not block, therefore
+    draws a random *salt*, which the operator sees as part of a *code*. The node signs nothing until a validator change
+    names that code (a *renewal*). The first start after a loss draws the salt, so that two machines from one image have
+    two codes.
     """
-    past, (last_user, _) = read_past(data_dir, genesis_hash), read_stamp(store)
+    past, (last_node_id, _) = read_past(data_dir, genesis_hash), read_stamp(store)
     if _warn_if_outdated(store, past):
         await_renewal(store)
     node = open_node(config, store)
-    owners = (last_user or node.node_id,) if past is None else (past.node_id, past.former_id)
+    # The ids that the database may belong to: by the folder's metadata, or else by the database's own stamp.
+    owners = (last_node_id or node.node_id,) if past is None else (past.node_id, past.former_id)
     if node.node_id not in owners and node.node_id in node.engine.validators():
         await_renewal(store)
     elif node.record.salt and not is_drawn_by_node(store):
-        # An earlier release may have shown the stored salt here, and its renewal may be under way.
-        may_be_shown = bool(last_user) or has_run(data_dir, genesis_hash)
+        # The salt is from a command or an earlier release. Such a release may have shown it here, and its renewal may
+        # be under way, so it stays valid if a node has run here.
+        may_be_shown = bool(last_node_id) or has_run(data_dir, genesis_hash)
         await_renewal(store, node.record.salt if may_be_shown else "")
     else:
         return node
-    return open_node(config, store)
+    return open_node(config, store)  # again, so that the node sees the new mark
 
 
 @asynccontextmanager
 async def prepare_process(
     config: NodeConfigFile, disk: Disk = DISK, *, serves_clients: bool = False
 ) -> AsyncIterator[PreparedProcess]:
-    """Do all of a node's start that can refuse it; `node --check` does no more. Nothing listens or dials yet.
+    """Do every step of a node's start that can refuse it. Nothing listens or dials yet.
 
-    Raises ConfigError, StoreRefused, StoreDamaged.
+    The dry run `node --check` does only this, on a `disk` whose `is_written` is False. Raises ConfigError,
+    StoreRefused, StoreDamaged.
     """
     if config.network.tracker and not config.node.name:
         raise ConfigError("node.name: needed where network.tracker is set; accepted: a name of your own")
     refuse_if_failed(config.node.data_dir)
     if not config.node.compiled_code:
         disable_compiled_code()
-    origin = open_origin(
+    database = open_origin(
         config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options(), disk=disk
     )
-    store, chain = origin.store, origin.chain
-    async with AsyncExitStack() as ending:
-        ending.callback(store.close)
+    store, chain = database.store, database.chain
+    async with AsyncExitStack() as cleanup:
+        cleanup.callback(store.close)
         if isinstance(store, RocksStore) and store.dropped_bytes:
             why = "a power cut; all that was synced is there"
             _log.warning("database-end-dropped", bytes=store.dropped_bytes, why=why)
         seed = disk.node_key(config.key_path)
         signer = Ed25519Signer(seed)
         beneficiary, active = parse_address(config.node.beneficiary), config.node.active
-        chosen = node_config(
-            origin.genesis,
+        core_config = node_config(
+            database.genesis,
             signer,
             beneficiary,
             Ed25519Verifier(),
             has_peers=bool(config.peers or config.network.tracker),
             active=active,
-            first_block=origin.first_block(),
+            first_block=database.first_block(),
             history=config.node.history_depth,
             keep_blocks=config.node.keep_blocks,
             flood_max=config.node.flood_max,
@@ -229,12 +239,13 @@ async def prepare_process(
             joined=config.node.joined,
         )
         if disk.is_written:
-            node = _open_in_folder(chosen, store, config.node.data_dir, chain.genesis_hash)
+            node = _open_in_folder(core_config, store, config.node.data_dir, chain.genesis_hash)
             optional_members(node.ledger).on_node_start()
         else:
-            if disk.holder is None:  # a running node's `past.json` overtakes this view of its database
+            # Skip the check beside a running node, whose folder metadata gets ahead of our view of its database.
+            if disk.holder is None:
                 _warn_if_outdated(store, read_past(config.node.data_dir, chain.genesis_hash))
-            node = open_node(chosen, store)
+            node = open_node(core_config, store)
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
             seed,
@@ -242,7 +253,7 @@ async def prepare_process(
             listen=parse_host_port(config.network.listen),
             advertise=_advertised(config),
             name=config.node.name,
-            limits=config.limits.transport(_places(config)),
+            limits=config.limits.transport(_dial_limit(config)),
             awaits_address=True,
         )
         tracker_id = parse_peer(config.network.tracker).node_id if config.network.tracker else None
@@ -252,14 +263,14 @@ async def prepare_process(
             lambda: tracker_id,
             {*map(parse_node_id, config.network.allow)},
         )
-        shared = config.node.genesis if config.network.share_genesis else None
-        watched = config.node.data_dir if disk.is_written else None
+        shared_genesis = config.node.genesis if config.network.share_genesis else None
+        watched_dir = config.node.data_dir if disk.is_written else None
         settings = HostSettings(
             config.node.name,
             config.node.gate_threads,
-            watched,
+            watched_dir,
             config.limits.peer_budget(),
-            shared,
+            shared_genesis,
             signature_process=CAN_PASS_SOCKETS and usable_cores() > 1,
         )
         host = LiveHost(
@@ -269,30 +280,30 @@ async def prepare_process(
             decode=node.decode,
             view=node.view,
             settings=settings,
-            make_searcher=_searcher_factory(config) if find_protocol(origin.genesis.protocol).seals else None,
+            make_searcher=_searcher_factory(config) if find_protocol(database.genesis.protocol).seals else None,
         )
-        ending.push_async_callback(stop_and_flush, host, node.chain)
+        cleanup.push_async_callback(stop_and_flush, host, node.chain)
         if config.node.index:
             host.index = Index(node.chain, node.ledger, store, node.view.decode)
         if config.faucet.key_file is not None:
             key = load_account_key(config.faucet.key_file, config.faucet.passphrase_file)
             host.faucet = Faucet(host, key, GrantBook(store), config.faucet.limits())
         metrics = MetricsServer.of(make_registry(host, transport, node.view), host)
-        ending.push_async_callback(metrics.stop)
+        cleanup.push_async_callback(metrics.stop)
         indexing = Indexing(host)
-        ending.push_async_callback(indexing.stop)
+        cleanup.push_async_callback(indexing.stop)
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
-        ending.callback(finder.stop)
+        cleanup.callback(finder.stop)
         if disk.is_written:
             host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, chain.genesis_hash))
         host.start_node()
         if config.node.keep_blocks and disk.is_written and isinstance(store, RocksStore):
             compaction = Compaction(host, store)
-            ending.push_async_callback(compaction.stop)
+            cleanup.push_async_callback(compaction.stop)
             compaction.start()
         if config.network.share_genesis:
             snapshots = SnapshotServer(node, store, config.node.data_dir)
-            ending.push_async_callback(snapshots.stop)
+            cleanup.push_async_callback(snapshots.stop)
             transport.bootstrap = Bootstrap(
                 config.node.genesis,
                 chain,
@@ -306,24 +317,25 @@ async def prepare_process(
             )
         tracker = _tracker_client(config, host, node, transport, signer, store)
         if tracker is not None:
-            ending.callback(tracker.stop)
+            cleanup.callback(tracker.stop)
         addresses = addresses_of(config, serves_clients=serves_clients)
-        # The start warns of an address that the machine lacks when it listens there.
+        # Only a dry run warns here of an address that the machine lacks. A real start warns when it listens.
         check_addresses(addresses, are_held=disk.holder is not None, warns=not disk.is_written)
-        parameters, terms = origin.genesis.protocol_parameters, node.view.terms()
+        # Warn of unsafe protocol parameters: those of genesis, or the current term's once the term has changed.
+        parameters, terms = database.genesis.protocol_parameters, node.view.terms()
         if terms is not None and terms.borders and not terms.current.problem:
             parameters = terms.current.record.parameters
-        for caution in find_protocol(origin.genesis.protocol).cautions(parameters):
+        for caution in find_protocol(database.genesis.protocol).cautions(parameters):
             _log.warning("unsafe-genesis", what=caution)
         process = NodeProcess(config, node, host, transport, store, tracker, chain.genesis_hash)
         yield PreparedProcess(process, partial(_start, process, metrics, finder, indexing))
 
 
 async def _start(process: NodeProcess, metrics: MetricsServer, finder: ValidatorAddresses, indexing: Indexing) -> None:
-    """Listen and dial. Refusals belong into `prepare_process`; only a port that was taken since is met here."""
+    """Listen and dial. Checks belong in `prepare_process`; only a port that was taken since then fails here."""
     config, node, transport = process.config, process.node, process.transport
     await process.host.start()
-    if node.record.silence.is_replaced:
+    if node.record.silence.is_replaced:  # another machine has taken over this validator's key
         await transport.stop()
     if config.metrics.listen:
         await metrics.start(*parse_host_port(config.metrics.listen), awaits_address=True)
@@ -341,24 +353,24 @@ def _was_validator(node: Node, node_id: bytes) -> bool:
     return terms is not None and any(node_id in term.record.validators for term in terms.all)
 
 
-def _places(config: NodeConfigFile) -> int:
-    """Return how many peers are dialled at most. The configuration's own peers and the tracker always have a place."""
+def _dial_limit(config: NodeConfigFile) -> int:
+    """Return the maximum of peers to dial, which always suffices for the configured peers and the tracker."""
     named = {peer.node_id for peer in config.peers}
     return max(config.network.max_peers, len(named)) + bool(config.network.tracker)
 
 
 def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tracker: TrackerClient | None) -> None:
-    places: dict[bytes, list[PeerAddress]] = {}
+    addresses_by_peer: dict[bytes, list[PeerAddress]] = {}
     for peer in config.peers:
-        places.setdefault(peer.node_id, []).append(peer)
-    for first, *others in places.values():
+        addresses_by_peer.setdefault(peer.node_id, []).append(peer)
+    for first, *others in addresses_by_peer.values():
         transport.want(first, *others)
     if tracker is not None:
         host.tracker_handler = tracker
         tracker.start()
 
 
-def _present(machine: TrackerMachine) -> list[PeerAddress]:
+def _listed_addresses(machine: TrackerMachine) -> list[PeerAddress]:
     """Return the addresses of some peers that the tracker lists."""
     records = map(machine.book.record, machine.book.listed_after(b"", GENESIS_PEERS_MAX))
     return [record.address for record in records if record.address is not None]
@@ -367,8 +379,8 @@ def _present(machine: TrackerMachine) -> list[PeerAddress]:
 @asynccontextmanager
 async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
     """Run a tracker within the block. Raises as `open_process`."""
-    origin = open_origin(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
-    store, chain = origin.store, origin.chain
+    database = open_origin(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
+    store, chain = database.store, database.chain
     try:
         seed = load_or_create_key(config.key_path)
         limits = TrackerLimits(
@@ -386,7 +398,7 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
             limits=config.limits.transport(),
             awaits_address=True,
         )
-        transport.admission = tracker_admission(origin.genesis, {*map(parse_node_id, config.network.allow)})
+        transport.admission = tracker_admission(database.genesis, {*map(parse_node_id, config.network.allow)})
         host = TrackerHost(machine, transport, store)
         metrics = MetricsServer.of_tracker(host, transport)
         try:
@@ -398,10 +410,10 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
                 transport.bootstrap = Bootstrap(
                     config.tracker.genesis,
                     chain,
-                    tuple,
+                    tuple,  # returns the validators, of which a tracker knows none
                     transport,
                     tracker=str(address),
-                    nodes=partial(_present, machine),
+                    nodes=partial(_listed_addresses, machine),
                 )
             _log.info("tracker-ready", node_id=transport.node_id.hex(), port=transport.port)
             yield host

@@ -16,9 +16,9 @@ _log = Logger("process")
 
 F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
 
-# What a process has open without database and connections: libraries, logs, listening sockets; with some to spare.
+# File descriptors reserved for libraries, logs and listening sockets, with some to spare.
 OWN_FILES = 64
-# Threads of a node under load: of the database, the disk, clients, and the search for host names.
+# Threads of a node under load: for the database, disk syncs, clients and DNS lookups.
 THREADS = 8
 
 
@@ -42,32 +42,37 @@ def check_threads(count: int = THREADS) -> None:
 
 
 def fitted(config: F, files: int) -> F:
-    """Return `config` with fewer connections and downloads if all together could need more than `files` open files."""
+    """Return `config` with fewer connections and downloads if all together could need more than `files` open files.
+
+    All such limits shrink by the same factor. `files` is the process's limit of open files.
+    """
+    # Section -> key -> value, for each limit that costs one file descriptor per unit.
     sections = {"limits": {name: getattr(config.limits, name) for name in ("inbound_max", "handshakes_max")}}
     if isinstance(config, NodeConfigFile):
         sections["rpc"] = {"max_connections": config.rpc.max_connections}
         sections["network"] = {"max_peers": config.network.max_peers}
         if config.rpc.files:
             sections["rpc"]["max_downloads"] = config.rpc.max_downloads
-    free = max(1, files - OWN_FILES - open_files_max())
-    wanted = sum(sum(values.values()) for values in sections.values())
-    # Each download has its file open, and up to twice `max_downloads` run while a client gives way.
-    wanted += sections.get("rpc", {}).get("max_downloads", 0)
-    if isinstance(config, NodeConfigFile):  # each address of the page has `max_connections` of its own
-        pages, crowd = len(config.wallet_page.listen), config.page_limit("max_connections")
-        if crowd > config.rpc.max_connections and pages and wanted + pages * crowd > free:
-            # Peers give up no file for a crowd: once this limit is set, it holds for the pages too.
+    free = max(1, files - OWN_FILES - open_files_max())  # `open_files_max` is the database's share
+    needed = sum(sum(values.values()) for values in sections.values())
+    # Count downloads twice: up to twice `max_downloads` have a file open while one client yields to another.
+    needed += sections.get("rpc", {}).get("max_downloads", 0)
+    if isinstance(config, NodeConfigFile):  # each address of the wallet page has connections of its own
+        pages, page_limit = len(config.wallet_page.listen), config.page_limit("max_connections")
+        if page_limit > config.rpc.max_connections and pages and needed + pages * page_limit > free:
+            # The page's higher default behind a proxy does not fit, and must not cost peers their connections.
+            # Assigning `max_connections` its own value marks it as explicitly set, which turns that default off.
             rpc = config.rpc.model_copy(update={"max_connections": config.rpc.max_connections})
             config = config.model_copy(update={"rpc": rpc})
-        wanted += pages * config.rpc.max_connections
-    if wanted <= free:
+        needed += pages * config.rpc.max_connections
+    if needed <= free:
         return config
-    less = {
-        section: {name: max(1, value * free // wanted) for name, value in values.items()}
+    reduced = {
+        section: {name: max(1, value * free // needed) for name, value in values.items()}
         for section, values in sections.items()
     }
-    told = {name: value for values in less.values() for name, value in values.items()}
-    _log.warning("few-open-files", files=files, advice="raise the limit (ulimit -n)", **told)
+    log_fields = {name: value for values in reduced.values() for name, value in values.items()}
+    _log.warning("few-open-files", files=files, advice="raise the limit (ulimit -n)", **log_fields)
     return config.model_copy(
-        update={section: getattr(config, section).model_copy(update=values) for section, values in less.items()}
+        update={section: getattr(config, section).model_copy(update=values) for section, values in reduced.items()}
     )

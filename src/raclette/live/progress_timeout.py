@@ -10,14 +10,18 @@ from raclette.primitives.units import SECOND
 
 @asynccontextmanager
 async def progress_timeout(seconds: float) -> AsyncIterator[Callable[[int], None]]:
-    """Yield a function that counts arrived bytes. Raise TimeoutError if they lag `seconds` behind the slowest link."""
+    """Yield a function to call with the size of each received chunk. Raise TimeoutError if the download stalls.
+
+    The deadline starts `seconds` from now. Each byte postpones it by the time that the slowest supported link needs for
+    a byte, but never to more than `seconds` ahead. So a slow download succeeds, and a mere trickle times out.
+    """
     loop = asyncio.get_running_loop()
     progress = Progress(int(loop.time() * SECOND), int(seconds * SECOND))
 
-    def moved(size: int) -> None:
-        if not limit.expired():
+    def on_received(size: int) -> None:
+        if not timeout.expired():
             progress.moved(int(loop.time() * SECOND), size)
-            limit.reschedule(progress.deadline / SECOND)
+            timeout.reschedule(progress.deadline / SECOND)
 
-    async with asyncio.timeout(seconds) as limit:
-        yield moved
+    async with asyncio.timeout(seconds) as timeout:
+        yield on_received

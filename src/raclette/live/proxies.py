@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from raclette.primitives.errors import ConfigError
 
-# httpx and urllib.request are imported where a connection is made: commands name this module, and few ever connect.
+# httpx and urllib.request are imported late: many commands import this module, and few of them ever connect.
 if TYPE_CHECKING:
     import httpx
 
@@ -50,10 +50,10 @@ def _is_own(host: str) -> bool:
     if "." not in host or host.rpartition(".")[2] in _OWN_DOMAINS:
         return True
     try:
-        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        resolved = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
-        return False  # behind a proxy names of other networks may be unknown
-    addresses = [_address_in(str(place[0])) for *_, place in found]
+        return False  # behind a proxy, external names may not resolve
+    addresses = [_address_in(str(sockaddr[0])) for *_, sockaddr in resolved]
     return all(address is not None and not address.is_global for address in addresses)
 
 

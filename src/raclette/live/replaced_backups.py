@@ -1,4 +1,9 @@
-"""Checks that neither a new backup or snapshot, nor an empty database, displaces blocks that a node had."""
+"""Checks that keep a new backup, a new snapshot or an empty database from destroying a node's history.
+
+A *backup* file has a node's blocks and state; a *snapshot* file has the state at one final block. Both begin with a
+*manifest* that describes them. A new file may overwrite an old one only if the database *continues* the old file's
+chain: it has the same genesis, reaches at least as far, and agrees on the old file's last final block.
+"""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -21,7 +26,11 @@ class NotContinued(StoreRefused):
 
 
 class Extent(NamedTuple):
-    """The chain of a file, its first and last final block, and its head. A snapshot counts as its last block."""
+    """The range of blocks that a file or database has. Hashes are hexadecimal, with 0x.
+
+    `genesis` is the hash of block 0. `first` is the lowest stored block above it, `last` the last final block, and
+    `head` the newest block. A snapshot counts as an empty range that ends at its block: `first` is `last + 1`.
+    """
 
     genesis: str
     first: int
@@ -33,8 +42,8 @@ class Extent(NamedTuple):
     def of(cls, file: Path, manifest: Mapping[str, Any]) -> Self:
         """Read the manifest of a `file` of either kind. Raises StoreRefused if this version cannot compare it."""
         for key, latest in _FORMATS.items():
-            if (found := manifest.get(key, latest)) not in range(1, latest + 1):
-                raise _refusal(file, f"has {key} {found!r:.20}, but this version reads up to {latest}")
+            if (version := manifest.get(key, latest)) not in range(1, latest + 1):
+                raise _refusal(file, f"has {key} {version!r:.20}, but this version reads up to {latest}")
         match {"first": 0, **manifest}:  # releases without pruning wrote no `first`
             case {
                 "genesis": str(genesis),
@@ -66,9 +75,10 @@ class Extent(NamedTuple):
 def check_replaced(
     file: Path, target: Path, manifest: Mapping[str, Any], hash_at: Callable[[int], bytes | None]
 ) -> Path | None:
-    """Check that a file with this manifest may replace `target`, to which `file` leads. Raises StoreRefused, OSError.
+    """Check that a file with this manifest may replace `target`, which is `file` with its symbolic link followed.
 
-    Returns the name that `target` must get first, if it has history that the new file lacks.
+    `hash_at` returns the database's block hash at a height. If `target` has history that the new file lacks, the result
+    is a free path to which the caller must first move it; otherwise None. Raises StoreRefused, OSError.
     """
     new, old = Extent.of(file, manifest), extent_of(file, manifest["kind"])
     if old is None:
@@ -77,20 +87,20 @@ def check_replaced(
         raise _refusal(file, problem)
     if not loses_history(old, new):
         return None
-    # After a restore, a pruning node can pass the same heights a second time.
+    # The name may be taken: after a restore, a pruning node can pass the same heights a second time.
     name = f"{target.name}.{old.first}-{old.head}"
-    kept, copies = target.with_name(name), 1
-    while kept.exists():
+    preserved, copies = target.with_name(name), 1
+    while preserved.exists():
         copies += 1
-        kept = target.with_name(f"{name}.{copies}")
-    return kept
+        preserved = target.with_name(f"{name}.{copies}")
+    return preserved
 
 
 def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
-    """Raise StoreRefused, for a database without blocks, if the folder's node may have had some."""
-    past = read_past(data_dir, genesis_hash)
-    had_blocks = past.final > 0 if past else has_run(data_dir, genesis_hash)
-    if not had_blocks and is_in_copy(data_dir):
+    """Raise StoreRefused if the folder's node may once have had blocks. Call it for a database that has none."""
+    metadata = read_past(data_dir, genesis_hash)
+    had_blocks = metadata.final > 0 if metadata else has_run(data_dir, genesis_hash)
+    if not had_blocks and is_in_copy(data_dir):  # the folder is part of a whole server's backup
         copied = extent_of(data_dir.absolute().parent / CHAIN_FILE, "backup")
         had_blocks = copied is None or copied.head > 0
     if had_blocks:
@@ -102,7 +112,7 @@ def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
 
 
 def extent_of(file: Path, kind: str) -> Extent | None:
-    """Return what the file has; None if it is absent or empty, or its manifest is damaged."""
+    """Return the file's extent; None if it is absent or empty, or its manifest is damaged. Raises StoreRefused."""
     if not file.exists() or not file.stat().st_size:
         return None
     with file.open("rb") as old:
@@ -113,14 +123,14 @@ def extent_of(file: Path, kind: str) -> Extent | None:
 
 
 def why_not_continued(old: Extent, new: Extent, hash_at: Callable[[int], bytes | None]) -> str:
-    """Return what a file has that the database does not continue, or "". `hash_at` is None for pruned numbers."""
+    """Return why `new` does not continue `old`, or "" if it does. `hash_at` returns None for pruned heights."""
     if old.genesis != new.genesis:
         return f"is of another chain, with block 0 {old.genesis:.66}"
     if old.last > new.last:
         return f"has final blocks up to {old.last:,}, but the database only up to {new.last:,}"
     if old.head > new.head:  # under proof of work, no block may ever be final
         return f"has blocks up to {old.head:,}, but the database only up to {new.head:,}"
-    if (found := hash_at(old.last)) is not None and f"0x{found.hex()}" != old.last_hash:
+    if (block_hash := hash_at(old.last)) is not None and f"0x{block_hash.hex()}" != old.last_hash:
         return f"has another final block {old.last:,} than the database"
     return ""
 
@@ -132,6 +142,7 @@ def _refusal(file: Path, problem: str) -> StoreRefused:
 def loses_history(old: Extent, new: Extent) -> bool:
     """Return whether `new` lacks more of `old` than the blocks that a pruning node drops between two backups.
 
-    The number of blocks that such a node has varies by less than half.
+    That is so if `new` starts later, and `old` either has the whole history or more than twice as many blocks: the
+    number of blocks that a pruning node has varies by less than half.
     """
     return new.first > old.first and old.blocks > 0 and (old.first == 1 or 2 * new.blocks < old.blocks)

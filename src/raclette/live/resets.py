@@ -1,6 +1,10 @@
-"""Reset files: the uncertified borders that a node's operator has accepted (TERM-41).
+"""Reset files: the changes of validators that a node's operator has ordered without a vote (TERM-41).
 
-They lie beside the database, so that they outlast it and commands can read them while the node runs.
+A *term* is the period of one validator set. It normally begins at a `Border`: a certified block with the `record` of
+the new term, which has its number and validators. A *reset* is a border without a certificate, and replaces a quorum
+that is lost for good. TERM-n are rules of spec/terms.md.
+
+The files lie beside the database, so that they outlast it and commands can read them while the node runs.
 """
 
 import json
@@ -35,11 +39,11 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
     """Read a reset of the chain with this block 0. Raises ConfigError, OSError."""
     content = read_json(file)
     try:
-        known, chain = content["format"] == FORMAT, content["genesis"]
+        is_valid, chain = content["format"] == FORMAT, content["genesis"]
         reset = Border.decode(bytes.fromhex(content["reset"].removeprefix("0x")))
     except (DecodeError, LookupError, TypeError, ValueError, AttributeError):
-        known = False
-    if not known or not reset.is_reset:
+        is_valid = False
+    if not is_valid or not reset.is_reset:
         raise ConfigError(f"{file} is no reset file; accepted: {FOLDER}/term-N.json of `raclette validators reset`")
     if chain != "0x" + genesis_hash.hex():
         raise ConfigError(f"{file} is a reset of another chain, whose block 0 is {chain!s:.66}")
@@ -48,8 +52,8 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
 
 def stored_resets(data_dir: Path, genesis_hash: bytes) -> dict[Path, Border]:
     """Return the resets in a node's data folder by file, oldest first. Raises as `read_reset`."""
-    found = {file: read_reset(file, genesis_hash) for file in (data_dir / FOLDER).glob("term-*.json")}
-    return dict(sorted(found.items(), key=lambda item: item[1].record.number))
+    resets = {file: read_reset(file, genesis_hash) for file in (data_dir / FOLDER).glob("term-*.json")}
+    return dict(sorted(resets.items(), key=lambda item: item[1].record.number))
 
 
 def withdraw_resets(node: Node, kept: Collection[Border]) -> None:
@@ -70,9 +74,9 @@ def follow_resets(node: Node, data_dir: Path, *, allows_gap: bool = False) -> li
     withdraw_resets(node, resets.values())
     for file, reset in resets.items():
         try:
-            node.reset_validators(0, reset)
+            node.reset_validators(0, reset)  # 0 is the time: the node has not started
         except Refused as refused:
-            if refused.reason != "reset-skips":
+            if refused.reason != "reset-skips":  # that reason means that an earlier reset is missing
                 remedy = f"delete this file to keep this node's history; to follow the reset, {GIVE_UP_DATABASE}"
                 raise ConfigError(f"{file}: {refused.detail}; {remedy}") from None
             if not allows_gap:
@@ -90,16 +94,17 @@ def stopped_node(
     *,
     allows_gap: bool = False,
 ) -> Iterator[Node]:
-    """Open a node without starting it, and call `follow_resets`.
+    """Open a node without starting it, and call `follow_resets`. `history` is the number of past states to keep.
 
-    Raises ConfigError, StoreDamaged, and StoreRefused if it runs.
+    Raises ConfigError, StoreDamaged, and StoreRefused if the node is running.
     """
-    origin = open_origin(genesis, data_dir, with_chain=True, options=options)
+    opened = open_origin(genesis, data_dir, with_chain=True, options=options)
     try:
-        config = NodeConfig(origin.genesis, signer, bytes(20), first_block=origin.first_block(), history=history)
-        node = open_node(config, origin.store)
+        # The zero address is the beneficiary of block rewards, which a stopped node does not need.
+        config = NodeConfig(opened.genesis, signer, bytes(20), first_block=opened.first_block(), history=history)
+        node = open_node(config, opened.store)
         follow_resets(node, data_dir, allows_gap=allows_gap)
         yield node
-        origin.store.sync()
+        opened.store.sync()
     finally:
-        origin.store.close()
+        opened.store.close()

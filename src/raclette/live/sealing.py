@@ -1,4 +1,8 @@
-"""Execution of `Seal` effects: the miner interface, and a wrapper that drops results of abandoned searches."""
+"""Execution of `Seal` effects: the miner interface, and a wrapper that drops results of abandoned searches.
+
+To *seal* a header is to find its proof-of-work nonce. The node asks its host for that by returning a `Seal`. A header's
+`prehash` does not depend on the nonce, so it identifies the search.
+"""
 
 import asyncio
 from collections.abc import Callable

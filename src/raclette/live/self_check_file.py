@@ -1,6 +1,7 @@
-"""File in the data folder that keeps a node from starting again after a failed self-check (CHECK-7).
+"""File in the data folder that keeps a node from starting again after a failed self-check.
 
-An exit code is not enough: Docker and some service managers restart a process whatever its code.
+A node checks the output of its own consensus engine, and stops if that breaks a safety rule (spec/self-checks.md,
+CHECK-7). An exit code is not enough: Docker and some service managers restart a process whatever its code.
 """
 
 from pathlib import Path

@@ -1,4 +1,8 @@
-"""The record of a server's regular backups in its data folder, which `raclette node backup` writes."""
+"""The record of a server's regular backups in its data folder, which `raclette node backup` writes.
+
+Each backup makes a *copy* on the server, and uploads it if a remote restic *repository* is configured. The node reads
+the record for its status and metrics. A *series* is the backups of a database since one restore.
+"""
 
 import secrets
 import time
@@ -14,6 +18,7 @@ from raclette.store.files import write_file
 from raclette.store.times import format_time
 
 FILE, FORMAT = "copies.json", 4
+# Age from which the last backup is overdue: without a repository, and with one.
 OVERDUE_SECONDS, UPLOAD_OVERDUE_SECONDS = 24 * 60 * 60, 3 * 60 * 60
 # The series of a database that was never restored, and of all backups of release 0.18.
 FIRST_SERIES = "first"
@@ -21,28 +26,24 @@ _SERIES_TIME = "%Y%m%dT%H%M%SZ"
 
 
 class Copies(NamedTuple):
-    """Times, in seconds since 1970, of the last complete copy on the server and in its repository; 0 for none.
+    """The state of a server's backups. Times are seconds since 1970, and 0 means never.
 
-    `problem` says why the last attempt failed. It names paths and hosts, so it is only for the server's operator.
-    Format 2 adds the times of the last copy that was `read_back`, and of the last one of a `rival` server. Format 3
-    adds the time `since` which there is a repository, the ids of the server's `own` snapshots in the order of their
-    upload, and a final block of the repository that the chain `lacks`. Format 4 adds the ids of the repository's
-    `locks`, and the time since which none has joined them.
+    Files of an earlier format lack some fields, which then have their defaults.
     """
 
-    local: int = 0
+    local: int = 0  # time of the last complete copy on the server
     has_repository: bool = False
-    uploaded: int = 0
-    thinned: int = 0
-    problem: str = ""
-    read_back: int = 0
-    rival: int = 0
-    since: int = 0
-    own: tuple[str, ...] = ()
-    lacks: int = 0
+    uploaded: int = 0  # time of the last complete upload
+    thinned: int = 0  # time at which old uploads were last deleted; before that, of the first upload
+    problem: str = ""  # why the last attempt failed; it names paths and hosts, so it is only for the operator
+    read_back: int = 0  # time at which an upload was last verified by reading it
+    rival: int = 0  # time of the last upload of this chain by another server
+    since: int = 0  # time since which there is a repository
+    own: tuple[str, ...] = ()  # ids of this server's snapshots in the repository, in order of upload
+    lacks: int = 0  # number of a final block that the repository has and this chain lacks; 0 for none
     lacks_hash: str = ""
-    locks: tuple[str, ...] = ()
-    locks_since: int = 0
+    locks: tuple[str, ...] = ()  # ids of the repository's locks
+    locks_since: int = 0  # time at which a new lock was last seen
 
     def with_repository(self, has_one: bool) -> Self:
         """Return the record of a server that now has a repository, or has none."""
@@ -75,8 +76,8 @@ def series_start(series: str) -> int:
 def read_copies(data_dir: Path) -> Copies | None:
     """Return the record; None if there is no readable one."""
     try:
-        said = Copies._field_defaults | orjson.loads((data_dir / FILE).read_bytes())
-        return Copies(**{name: type(default)(said[name]) for name, default in Copies._field_defaults.items()})
+        fields = Copies._field_defaults | orjson.loads((data_dir / FILE).read_bytes())
+        return Copies(**{name: type(default)(fields[name]) for name, default in Copies._field_defaults.items()})
     except (OSError, ValueError, TypeError, KeyError):
         return None
 
@@ -96,29 +97,30 @@ def last_copy(data_dir: Path) -> int:
 def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, Any] | None:
     """Return what any client may know of the last complete backup, JSON-able; None if none was tried.
 
-    `age_s` is None before the first one, and `repository` without the timer of a server. `lacks` is the number of a
-    final block that the repository has, and the node neither has nor fetches. `rival` says that another history of this
-    chain is backed up there: one with that block, or one that has been uploaded within a day.
+    `age_s` is None before the first complete backup. `repository` is None if there is no record of regular backups.
+    `lacks` is the number of a final block that the repository has, and the node neither has nor fetches. `rival` says
+    that the repository has another history of this chain: one with that block, or one that was uploaded within a day of
+    our last backup.
     """
-    copies, made = read_copies(data_dir), last_copy(data_dir)
-    if copies is None and not made:
+    copies, made_at = read_copies(data_dir), last_copy(data_dir)
+    if copies is None and not made_at:
         return None
-    age = int(time.time()) - made if made else None
+    age = int(time.time()) - made_at if made_at else None
     record = copies or Copies()
-    waited = abs(time.time() - (made or record.since))
+    waited = abs(time.time() - (made_at or record.since))
     lacks = record.lacks if record.lacks and not (view and _has_or_fetches(view, record)) else None
     return {
         "age_s": age,
         "overdue": waited > (UPLOAD_OVERDUE_SECONDS if record.has_repository else OVERDUE_SECONDS),
         "failed": bool(record.problem),
         "lacks": lacks,
-        "rival": bool(lacks or (record.rival and abs(made - record.rival) <= OVERDUE_SECONDS)),
+        "rival": bool(lacks or (record.rival and abs(made_at - record.rival) <= OVERDUE_SECONDS)),
         "repository": None if copies is None else copies.has_repository,
     }
 
 
 def _has_or_fetches(view: NodeView, copies: Copies) -> bool:
-    """Return whether the node's peers make up for the block that its last backup lacked."""
+    """Return whether the node now has the block `copies.lacks`, has pruned that height, or is syncing up to it."""
     if copies.lacks > view.finalized.number:
         progress = view.syncing()
         return progress is not None and progress.highest >= copies.lacks

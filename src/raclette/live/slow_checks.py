@@ -1,8 +1,13 @@
 """A thread for the slow checks of a ledger (`chain.ledger.ChecksSlowly`), such as the proofs of a ballot.
 
-Clients' and peers' transactions wait for it before the node sees them. The loop reads the head's state to select the
-checks, so a sender that the quick rules refuse costs no verification. There is one thread, so a transaction that
-arrives twice finds its result. A check that the head's state cannot name runs on the loop, when its block is executed.
+The *ledger* is the application that executes transactions. It caches the result of each slow check, so this module only
+runs the checks early, and ignores their results. Clients' and peers' transactions wait for that before the node sees
+them.
+
+The event loop *selects* the checks: it asks the ledger which one a transaction needs in the head's state. So a
+transaction that the cheap rules refuse costs no verification. There is only one thread, so a transaction that arrives
+twice finds its cached result. A check that cannot be selected in the head's state runs on the loop, when its block is
+executed.
 """
 
 import asyncio
@@ -32,18 +37,18 @@ class SlowChecks:
         self._running: set[asyncio.Task[float]] = set()
 
     def start(self, transactions: Iterable[Transaction]) -> "asyncio.Task[float] | None":
-        """Return a task that ends with its CPU seconds once all are checked; None if they are already."""
+        """Return a task that runs the transactions' checks and returns their CPU seconds; None if none is needed."""
         remaining = iter(transactions)
-        checks, is_all = self._select(remaining)
-        if is_all and not checks:
+        checks, is_last = self._select(remaining)
+        if is_last and not checks:
             return None
-        task = asyncio.create_task(self._finish(checks, is_all, remaining))
+        task = asyncio.create_task(self._finish(checks, is_last, remaining))
         self._running.add(task)
         task.add_done_callback(self._running.discard)
         return task
 
     def carried_by(self, parcel: Parcel) -> Iterable[Transaction]:
-        """Return the transactions of a peer's frame, which the gate has decoded."""
+        """Return the transactions in a parcel, which is a peer's decoded and verified frame."""
         match parcel.content:
             case Transactions(transactions):
                 return transactions
@@ -54,7 +59,7 @@ class SlowChecks:
         return ()
 
     def _select(self, remaining: Iterable[Transaction]) -> tuple[list[Callable[[], object]], bool]:
-        """Return the checks of the next transactions, and whether those were the last."""
+        """Consume transactions for up to SELECTION_S; return their checks, and whether this batch is the last."""
         checks: list[Callable[[], object]] = []
         state, began = None, 0.0
         try:
@@ -70,14 +75,14 @@ class SlowChecks:
         return checks, True
 
     async def _finish(
-        self, checks: Sequence[Callable[[], object]], is_all: bool, remaining: Iterable[Transaction]
+        self, checks: Sequence[Callable[[], object]], is_last: bool, remaining: Iterable[Transaction]
     ) -> float:
         seconds = 0.0
         while True:
             seconds += await asyncio.get_running_loop().run_in_executor(self._thread, _run, checks)
-            if is_all:
+            if is_last:
                 return seconds
-            checks, is_all = self._select(remaining)
+            checks, is_last = self._select(remaining)
 
     def close(self) -> None:
         """Cancel the waiting checks and stop the thread."""

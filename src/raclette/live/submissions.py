@@ -1,4 +1,9 @@
-"""Intake of local clients' transactions: decodes them in batches and submits them to the node."""
+"""Intake of local clients' transactions: decodes them in batches and submits them to the node.
+
+A transaction takes four steps. The ledger (the chain's application) decodes it; its slow checks, such as ballot proofs,
+run in a thread; the node admits or refuses it; and the client waits until the node's queued *effects* are done, among
+them the `Flush` that syncs the database. Consensus shares the event loop, so the work is cut into slices.
+"""
 
 import asyncio
 import time
@@ -16,12 +21,12 @@ from raclette.primitives.errors import Refused
 
 _log = Logger("host")
 
-# Transactions of one client that are worked on before another client's get their turn: some 20 ms for the thread.
+# Transactions of one client that are handled before another client's get their turn: about 20 ms of decoding.
 JOB_TRANSACTIONS = 256
 # Single transactions that are decoded in one turn of the event loop, so that votes wait only milliseconds.
 TURN_TRANSACTIONS = 64
-# Seconds of processor time on the loop that clients' transactions may take in one go. Many at a time make large blocks,
-# which cost less for each; consensus waits no longer than this.
+# CPU seconds for which a batch may occupy the loop, and so delay consensus. Longer slices make larger blocks, which
+# cost less per transaction.
 INTAKE_S = 0.02
 # Transactions decoded between two readings of the clock, which are not free.
 LOOKS_AT_CLOCK = 8
@@ -50,7 +55,7 @@ class Submissions:
         self._effects = effects
         self._has_failed = has_failed
         self._decoder = ThreadPoolExecutor(1, "decode") if threaded else None
-        self._intake = asyncio.Lock()
+        self._intake_lock = asyncio.Lock()
         # Queued single transactions, with the futures of their clients.
         self._arrived: list[tuple[bytes, asyncio.Future[bytes | Refused]]] = []
 
@@ -60,74 +65,77 @@ class Submissions:
         answer: asyncio.Future[bytes | Refused] = loop.create_future()
         self._arrived.append((raw, answer))
         if len(self._arrived) == 1:
-            loop.call_soon(self._take_arrived)
-        found = await answer
-        if isinstance(found, Refused):
-            raise found
-        await self._settled()
-        return found
+            loop.call_soon(self._submit_arrived)
+        result = await answer
+        if isinstance(result, Refused):
+            raise result
+        await self._await_durable()
+        return result
 
-    def _take_arrived(self) -> None:
+    def _submit_arrived(self) -> None:
         """Submit the transactions of this loop turn; leave any excess for the next."""
         arrived, self._arrived = self._arrived[:TURN_TRANSACTIONS], self._arrived[TURN_TRANSACTIONS:]
         if self._arrived:
-            asyncio.get_running_loop().call_soon(self._take_arrived)
+            asyncio.get_running_loop().call_soon(self._submit_arrived)
         decoded, answers = list[Transaction | Refused](), list[asyncio.Future[bytes | Refused]]()
         for raw, answer in arrived:
             try:
                 decoded.append(self._decode_one(raw))
                 answers.append(answer)
             except Exception as error:  # a ledger's bug fails only this transaction
-                _settle(answer, error)
-        if (task := self._check_slowly(decoded)) is None:
+                _resolve(answer, error)
+        if (task := self._start_slow_checks(decoded)) is None:
             self._answer(decoded, answers)
         else:
             task.add_done_callback(partial(self._answer, decoded, answers))
 
-    def _check_slowly(self, decoded: Iterable[Transaction | Refused]) -> "asyncio.Task[float] | None":
-        return None if self._slow is None else self._slow.start(one for one in decoded if not isinstance(one, Refused))
+    def _start_slow_checks(self, decoded: Iterable[Transaction | Refused]) -> "asyncio.Task[float] | None":
+        return None if self._slow is None else self._slow.start(tx for tx in decoded if not isinstance(tx, Refused))
 
     def _answer(
         self, decoded: Sequence[Transaction | Refused], answers: Sequence["asyncio.Future[bytes | Refused]"], *_: object
     ) -> None:
         results: Sequence[bytes | Exception]
         try:
-            results = self._hand_over(decoded)
+            results = self._submit_decoded(decoded)
         except Exception as error:  # a failure of the node: report it to every client
             results = [error] * len(answers)
         for answer, result in zip(answers, results, strict=True):
-            _settle(answer, result)
+            _resolve(answer, result)
 
     async def many(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
         """Submit transactions in order; return each one's hash or refusal."""
         results: list[bytes | Refused] = []
         for start in range(0, len(raws), JOB_TRANSACTIONS):
             # In a separate task, since the caller may be held to a time budget meant for queries.
-            results += await asyncio.create_task(self._take_in(raws[start : start + JOB_TRANSACTIONS]))
-        await self._settled()
+            results += await asyncio.create_task(self._submit_job(raws[start : start + JOB_TRANSACTIONS]))
+        await self._await_durable()
         return results
 
-    async def _take_in(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
-        in_turn = self._decode.ahead(raws) if isinstance(self._decode, DecodeMemo) else raws
-        decoded: Iterable[Transaction | Refused] = map(self._decode_any, in_turn)
+    async def _submit_job(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
+        """Decode, check and submit up to JOB_TRANSACTIONS transactions; return each one's hash or refusal."""
+        # `ahead` yields `raws` unchanged, and recovers their senders in groups beforehand.
+        prepared = self._decode.ahead(raws) if isinstance(self._decode, DecodeMemo) else raws
+        # `map` is lazy: without a thread or slow checks, decoding happens in the timed loop below.
+        decoded: Iterable[Transaction | Refused] = map(self._decode_or_refuse, prepared)
         if self._decoder is not None:
             decoded = await asyncio.get_running_loop().run_in_executor(self._decoder, list, decoded)
         elif self._slow is not None:
-            decoded = [one async for one in _in_turns(decoded)]
-        if (task := self._check_slowly(decoded)) is not None:
+            decoded = [tx async for tx in _decode_in_slices(decoded)]
+        if (task := self._start_slow_checks(decoded)) is not None:
             await asyncio.wait([task])
         results: list[bytes | Refused] = []
-        async with self._intake:
-            waiting: list[Transaction | Refused] = []
+        async with self._intake_lock:
+            batch: list[Transaction | Refused] = []
             began = time.thread_time()
-            for one in decoded:
-                waiting.append(one)
-                if not len(waiting) % LOOKS_AT_CLOCK and time.thread_time() - began > INTAKE_S:
-                    results += self._hand_over(waiting)
-                    waiting.clear()
+            for tx in decoded:
+                batch.append(tx)
+                if not len(batch) % LOOKS_AT_CLOCK and time.thread_time() - began > INTAKE_S:
+                    results += self._submit_decoded(batch)
+                    batch.clear()
                     await asyncio.sleep(0)
                     began = time.thread_time()
-            results += self._hand_over(waiting)
+            results += self._submit_decoded(batch)
         return results
 
     def close(self) -> None:
@@ -141,7 +149,7 @@ class Submissions:
         except Refused as refusal:
             return refusal
 
-    def _decode_any(self, raw: bytes) -> Transaction | Refused:
+    def _decode_or_refuse(self, raw: bytes) -> Transaction | Refused:
         """Decode a transaction; a ledger's bug becomes a refusal, so that the others are still accepted."""
         try:
             return self._decode_one(raw)
@@ -149,12 +157,12 @@ class Submissions:
             _log.exception("ledger-failed", transaction=raw[:64].hex())
             return Refused("ledger-failed", "the ledger has a fault, which the node's log names")
 
-    def _hand_over(self, decoded: Sequence[Transaction | Refused]) -> list[bytes | Refused]:
+    def _submit_decoded(self, decoded: Sequence[Transaction | Refused]) -> list[bytes | Refused]:
         """Submit the decoded transactions at once; return each one's hash or refusal."""
-        refusals = iter(self._submit([one for one in decoded if not isinstance(one, Refused)]))
-        return [one if isinstance(one, Refused) else next(refusals) or one.hash for one in decoded]
+        refusals = iter(self._submit([tx for tx in decoded if not isinstance(tx, Refused)]))
+        return [tx if isinstance(tx, Refused) else next(refusals) or tx.hash for tx in decoded]
 
-    async def _settled(self) -> None:
+    async def _await_durable(self) -> None:
         """Wait until the queued effects are done. Raises Refused if the node fails first."""
         if not len(self._effects) and not self._has_failed():
             return
@@ -166,15 +174,15 @@ class Submissions:
             raise Refused("node-failed", "the node has stopped") from None
 
 
-async def _in_turns(decoded: Iterable[Transaction | Refused]) -> AsyncIterator[Transaction | Refused]:
+async def _decode_in_slices(decoded: Iterable[Transaction | Refused]) -> AsyncIterator[Transaction | Refused]:
     """Decode on the loop, which does something else after every TURN_TRANSACTIONS."""
-    for count, one in enumerate(decoded, 1):
-        yield one
+    for count, tx in enumerate(decoded, 1):
+        yield tx
         if not count % TURN_TRANSACTIONS:
             await asyncio.sleep(0)
 
 
-def _settle(answer: "asyncio.Future[bytes | Refused]", result: bytes | Exception) -> None:
+def _resolve(answer: "asyncio.Future[bytes | Refused]", result: bytes | Exception) -> None:
     """Complete the future unless its client has gone."""
     if answer.done():
         return

@@ -10,7 +10,7 @@ _MICROSECONDS = 1_000_000
 
 def report_ready() -> None:
     """Report readiness to the service manager, if any, then ping its watchdog twice per period from the loop."""
-    if not _tell(READY):
+    if not _notify(READY):
         return
     period = os.environ.get("WATCHDOG_USEC", "")
     # systemd names the process that it has started: this one, or a script that has started it.
@@ -19,11 +19,11 @@ def report_ready() -> None:
 
 
 def _report_alive(interval_s: float) -> None:
-    _tell(ALIVE)
+    _notify(ALIVE)
     asyncio.get_running_loop().call_later(interval_s, _report_alive, interval_s)
 
 
-def _tell(state: str) -> bool:
+def _notify(state: str) -> bool:
     """Send a state; return whether that worked. Addresses that begin with @ are Linux's abstract sockets."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:

@@ -1,15 +1,18 @@
 """Address discovery among validators, so that a boot node or one common neighbour yields a full mesh.
 
-A validator that lacks links sends its peers a signed record of its address. Bridges relay it like a vote
-(`node.consensus.vote_relay`), and validators without that link dial it, in turn with the configured address. Records
-are stored, since the boot node may be gone after a restart. They use the tracker's frames, which older versions ignore.
+A validator that lacks links sends its peers a signed *record* of its address. Nodes between two unlinked validators
+relay it like a vote (`node.consensus.vote_relay`). Validators without that link dial the address, in turn with the
+configured one. Records are stored, since the boot node may be gone after a restart. They travel in the frame format of
+the tracker (the directory server of peers), which older versions ignore from a peer.
 
-Once validators change, configured addresses go out of date. From the first proposal on, all nodes therefore pass on the
-records of validators and newcomers. These dial each other before the border. Another node dials them if it was a
+Once validators change, configured addresses go out of date. A *term* is the period of one validator set, and
+*newcomers* are the nodes that an open proposal would add. From the first proposal on, all nodes pass on the records of
+validators and newcomers, which dial each other before the new term begins. Another node dials them if it was a
 validator, is configured with a former one, or has no link.
 
-A record can only point to its signer's address. Several are kept per validator: with only the highest sequence number,
-a clock that was ahead once would pin an address. Asking peers for their peer lists would expose every address.
+A record can only give its signer's address, and its `sequence` is the time of signing. Up to PLACES_MAX records are
+kept per validator: with only the latest, a clock that was ahead once would pin an address. Peers are not asked for
+their peer lists, which would expose every address.
 """
 
 import asyncio
@@ -44,7 +47,7 @@ GRACE_SECONDS = 3.0
 # Interval at which records are resent, since a busy peer may have dropped them. Within it a validator can change its
 # record CHANGES_MAX times.
 REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
-# Key of the learned records: node id -> records, the latest first.
+# Prefix of the database keys of learned records. The node id follows; the value is its records, the latest first.
 KEY_PREFIX = b"where/"
 # Digits of the id that serve as the name of an unnamed node, since a record needs one.
 NAME_DIGITS = 16
@@ -61,16 +64,17 @@ class ValidatorAddresses:
         # node id -> its records, the latest first.
         self._known: dict[bytes, list[PeerRecord]] = {}
         # peer -> signatures of the records that it has had from us or given to us.
-        self._told: dict[bytes, set[bytes]] = {}
+        self._exchanged: dict[bytes, set[bytes]] = {}
         # Node id -> changes of its records since records were last repeated.
         self._changes: Counter[bytes] = Counter()
-        self._repeated = time.monotonic()
+        self._repeated_at = time.monotonic()
         self._own: PeerRecord | None = None
         self._missing_since: float | None = None
         # Peers that are dialled only because of learned records.
         self._learned: set[bytes] = set()
-        # The term with its validators and newcomers at the last check, and the other validators of earlier terms.
-        self._seen: tuple[int, tuple[bytes, ...]] = 0, ()
+        # (Term number, validators and newcomers) at the last check.
+        self._membership: tuple[int, tuple[bytes, ...]] = 0, ()
+        # Validators of earlier terms that are not among those.
         self._former: set[bytes] = set()
         self._task: asyncio.Task[None] | None = None
 
@@ -78,7 +82,7 @@ class ValidatorAddresses:
         """Load the stored records and start the periodic check."""
         for key, value in self._store.scan(Table.PEERS, KEY_PREFIX, KEY_PREFIX + b"\xff" * 33):
             with suppress(PeerFault, ProtobufError):
-                self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(one)) for one in rlp.decode_list(value)]
+                self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(raw)) for raw in rlp.decode_list(value)]
         self._task = asyncio.get_running_loop().create_task(self._watch())
 
     def stop(self) -> None:
@@ -95,34 +99,35 @@ class ValidatorAddresses:
         """Handle a frame of the tracker service; only linked nodes' announcements count. Raises PeerFault."""
         if peer not in self._node.links:
             return
-        said = parse(frame)
-        if said.WhichOneof("body") != "announce":
+        parsed = parse(frame)
+        if parsed.WhichOneof("body") != "announce":
             return
-        message = said.announce.record
-        told = self._told.setdefault(peer, set())
-        # Checked before its signature is: only validators are of interest, and each record once.
-        if not self._node.is_needed(message.node_id) or message.signature in told:
+        message = parsed.announce.record
+        exchanged = self._exchanged.setdefault(peer, set())
+        # Before paying for the signature check: only validators and newcomers matter, and each record only once.
+        if not self._node.is_needed(message.node_id) or message.signature in exchanged:
             return
         known = self._known.get(message.node_id, [])
         if all(message.signature != record.signature for record in known):
             is_newer = all(message.sequence > record.sequence for record in known)
+            # A newer record counts against the rate limit of changes. An older one may only fill a free slot.
             is_of_use = self._changes[message.node_id] < CHANGES_MAX if is_newer else len(known) < PLACES_MAX
             if not is_of_use:
                 return
             record = PeerRecord.from_wire(message, self._node.chain.chain_id)
             self._changes[message.node_id] += is_newer
             self._learn(record)
-        told.add(message.signature)
+        exchanged.add(message.signature)
 
     def look(self) -> None:
         """Dial missing validators with known addresses, and send peers the records that they may lack."""
         now = time.monotonic()
         node = self._node
-        if now - self._repeated >= REPEAT_SECONDS:
-            self._repeated = now
-            self._told.clear()
+        if now - self._repeated_at >= REPEAT_SECONDS:
+            self._repeated_at = now
+            self._exchanged.clear()
             self._changes.clear()
-        self._told = {peer: told for peer, told in self._told.items() if peer in node.links}
+        self._exchanged = {peer: signatures for peer, signatures in self._exchanged.items() if peer in node.links}
         terms = node.view.terms()
         if terms is not None and (terms.current.number or node.newcomers):
             self._follow_changes(terms)
@@ -134,10 +139,10 @@ class ValidatorAddresses:
             self._missing_since = now
         self._dial(missing)
         if self._missing_since is not None and now - self._missing_since >= GRACE_SECONDS:
-            self._tell(self._own_record(), node.links.all())
+            self._announce(self._own_record(), node.links.all())
         for node_id, records in self._known.items():
             for record in reversed(records):
-                self._tell(record, node.vote_relay.receivers(node_id))
+                self._announce(record, node.vote_relay.receivers(node_id))
 
     # -- inside
 
@@ -145,23 +150,25 @@ class ValidatorAddresses:
         """Spread the addresses of validators and newcomers to all nodes, and dial them if this node needs to."""
         node, term = self._node, terms.current
         members = (*term.record.validators, *node.newcomers)
-        if (term.number, members) != self._seen:
-            # A peer has ignored the records that came before it knew of the change.
-            self._seen = term.number, members
-            self._former = {one for past in terms.all for one in past.record.validators}.difference(members)
-            self._told.clear()
+        if (term.number, members) != self._membership:
+            # Send all records again, since peers have ignored those that came before they knew of the change.
+            self._membership = term.number, members
+            self._former = {former for past in terms.all for former in past.record.validators}.difference(members)
+            self._exchanged.clear()
         relies_on = (node.node_id, *(address.node_id for address in self._transport.wanted))
         dials = node.node_id in members or not len(node.links) or not self._former.isdisjoint(relies_on)
         self._dial(tuple(peer for peer in members if dials and peer not in node.links and peer != node.node_id))
         links = node.links
-        peers = tuple(peer for peer in links if (said := links.status(peer)) and said.finalized >= term.base.number)
+        # Send only to peers that have reached the current term, which begins after the block `base`.
+        peers = tuple(peer for peer in links if (status := links.status(peer)) and status.finalized >= term.base.number)
         if node.node_id in members:
-            self._tell(self._own_record(), peers)
+            self._announce(self._own_record(), peers)
         for node_id in members:
             for record in reversed(self._known.get(node_id, [])):
-                self._tell(record, peers)
+                self._announce(record, peers)
 
     def _dial(self, missing: tuple[bytes, ...]) -> None:
+        """Dial the `missing` nodes at their learned addresses, and stop dialling learned nodes that are not needed."""
         wanted = {address.node_id for address in self._transport.wanted}
         for node_id in missing:
             for record in reversed(self._known.get(node_id, [])):
@@ -173,15 +180,16 @@ class ValidatorAddresses:
             self._learned.discard(node_id)
             self._transport.unwant(node_id)
 
-    def _tell(self, record: PeerRecord | None, peers: tuple[bytes, ...]) -> None:
+    def _announce(self, record: PeerRecord | None, peers: tuple[bytes, ...]) -> None:
+        """Send the record to those of `peers` with which it has not been exchanged yet."""
         if record is None:
             return
-        owed = tuple(peer for peer in peers if record.signature not in self._told.setdefault(peer, set()))
-        for peer in owed:
-            self._told[peer].add(record.signature)
-        if owed:
+        due = tuple(peer for peer in peers if record.signature not in self._exchanged.setdefault(peer, set()))
+        for peer in due:
+            self._exchanged[peer].add(record.signature)
+        if due:
             frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
-            self._transport.send(owed, Lane.BLOCKS, frame, "whereabouts", Service.TRACKER)
+            self._transport.send(due, Lane.BLOCKS, frame, "whereabouts", Service.TRACKER)
 
     def _own_record(self) -> PeerRecord | None:
         """Return our record, signed anew if our address has changed; None if we cannot be dialled."""
@@ -200,16 +208,16 @@ class ValidatorAddresses:
         if record.address is None:
             return
         latest: dict[PeerAddress, PeerRecord] = {}
-        for known in sorted([record, *self._known.get(record.node_id, [])], key=lambda one: -one.sequence):
+        for known in sorted([record, *self._known.get(record.node_id, [])], key=lambda entry: -entry.sequence):
             if known.address is not None:
                 latest.setdefault(known.address, known)
-        kept = list(latest.values())[:PLACES_MAX]
-        if kept == self._known.get(record.node_id):
+        retained = list(latest.values())[:PLACES_MAX]
+        if retained == self._known.get(record.node_id):
             return
-        self._known[record.node_id] = kept
+        self._known[record.node_id] = retained
         _log.info("validator-found", peer=record.node_id.hex()[:16], name=record.name, address=str(record.address))
         batch = Batch()
-        value = rlp.encode([known.to_wire().SerializeToString() for known in kept])
+        value = rlp.encode([known.to_wire().SerializeToString() for known in retained])
         batch.put(Table.PEERS, KEY_PREFIX + record.node_id, value)
         self._store.write(batch)
 
