@@ -2,6 +2,11 @@
 
 Hashed keys have equal length. In sorted order a branch is complete as soon as a key leaves it, so only one path is held
 at a time and no node objects are created.
+
+The input is the flat state of `chain.storage_keys`: account records by address, contracts' storage slots, code (which
+is in no trie) and a ledger's other keys. A *row* is a hashed key followed by the RLP of its value. A *path* has one
+byte per nibble. A *ref* stands for a node in its parent: its encoding if short, else 33 bytes (0xa0 and its hash). Only
+roots and hashed nodes are *stored*; the others are embedded in their parents.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,10 +22,12 @@ from raclette.primitives.rlp import STRING_PREFIXES, encode_bytes, list_prefix
 
 KEY_BYTES = 32
 KEY_BITS = 8 * KEY_BYTES
-# Before a leaf's rest of the path: an even number of nibbles has a byte of its own, an odd one shares it.
+# Hex-prefix flags of a leaf's path. With an even number of nibbles the flag fills a byte; with an odd number it shares
+# its byte with the first nibble.
 _EVEN, _ODD = b"\x20", 0x30
 _NO_REFS = [EMPTY_REF] * WIDTH
-# What the last key has in common with the next: not even the root.
+# Stands for the differing bits between the last key and its missing successor. It gives -1 shared nibbles, which closes
+# every open branch.
 _LAST = (KEY_BITS + 4,)
 
 
@@ -29,9 +36,11 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
 
     Empty values are left out; an empty state has no nodes.
     """
-    # A million rows do not fit a processor's cache: sorted as one list, they take twice as long.
-    parts: list[list[bytes]] = [[] for _ in range(256)]
-    slots: dict[bytes, list[bytes]] = {}
+    # Rows by their first byte. A million rows do not fit a processor's cache: sorted as one list, they take twice as
+    # long.
+    buckets: list[list[bytes]] = [[] for _ in range(256)]
+    # By address: the rows of the account's storage trie, and the records whose storage root is still a placeholder.
+    slot_rows: dict[bytes, list[bytes]] = {}
     rootless: dict[bytes, bytes] = {}
     for key, value in state.items():
         if not value or (len(key) != ADDRESS_BYTES and is_code(key)):
@@ -40,17 +49,17 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
             rootless[key] = value
         elif len(key) != ADDRESS_BYTES and is_slot(key):
             slot = keccak256(key[1 + ADDRESS_BYTES :])
-            slots.setdefault(key[1 : 1 + ADDRESS_BYTES], []).append(slot + encode_bytes(value))
+            slot_rows.setdefault(key[1 : 1 + ADDRESS_BYTES], []).append(slot + encode_bytes(value))
         else:
             hashed = keccak256(key)
-            parts[hashed[0]].append(hashed + encode_bytes(value))
-    below: list[tuple[bytes, bytes]] = []
+            buckets[hashed[0]].append(hashed + encode_bytes(value))
+    storage_nodes: list[tuple[bytes, bytes]] = []
     for address, record in sorted(rootless.items()):
         hashed = keccak256(address)
-        nodes = nodes_of_rows(sorted(slots.get(address, ())))
-        below += [(path_of(hashed) + path, encoded) for path, encoded in nodes]
-        parts[hashed[0]].append(hashed + encode_bytes(with_root(record, root_of_nodes(nodes))))
-    return nodes_of_rows(chain.from_iterable(map(sorted, parts))) + below
+        nodes = nodes_of_rows(sorted(slot_rows.get(address, ())))
+        storage_nodes += [(path_of(hashed) + path, encoded) for path, encoded in nodes]
+        buckets[hashed[0]].append(hashed + encode_bytes(with_root(record, root_of_nodes(nodes))))
+    return nodes_of_rows(chain.from_iterable(map(sorted, buckets))) + storage_nodes
 
 
 def root_of_state(state: Mapping[bytes, bytes]) -> bytes:
@@ -65,51 +74,56 @@ def root_of_nodes(nodes: Sequence[tuple[bytes, bytes]]) -> bytes:
 
 def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
     """Return the trie nodes for sorted rows, each a hashed key followed by the RLP of its value."""
-    # Branches that are not complete, outermost first: how many nibbles lead to each, which, its refs, the nodes below.
+    # Stack of open branches, outermost first: (depth in nibbles, path, children's refs, stored nodes below it).
     branches: list[tuple[int, bytes, list[bytes], list[tuple[bytes, bytes]]]] = []
     nodes: list[tuple[bytes, bytes]] = []
-    rows, ahead = tee(rows)
-    numbers = (int.from_bytes(row[:KEY_BYTES]) for row in ahead)
-    differing = map(int.bit_length, starmap(xor, pairwise(numbers)))
-    before = -1
-    for row, bits in zip(rows, chain(differing, _LAST), strict=False):
-        after = (KEY_BITS - bits) >> 2  # nibbles that this key shares with the next; -1 after the last
-        if after > before:
-            branches.append((after, path_of(row[: (after + 1) >> 1])[:after], _NO_REFS.copy(), []))
+    rows, lookahead = tee(rows)
+    numbers = (int.from_bytes(row[:KEY_BYTES]) for row in lookahead)
+    # For each pair of neighbouring keys: the number of bits from their first difference to the end.
+    differing_bits = map(int.bit_length, starmap(xor, pairwise(numbers)))
+    shared_prev = -1
+    for row, bits in zip(rows, chain(differing_bits, _LAST), strict=False):
+        shared = (KEY_BITS - bits) >> 2  # nibbles that this key shares with the next; -1 after the last
+        if shared > shared_prev:
+            branches.append((shared, path_of(row[: (shared + 1) >> 1])[:shared], _NO_REFS.copy(), []))
         if not branches:
             return [(b"", _only_leaf(row))]
+        # Attach this row's leaf to the innermost open branch.
         depth, path, refs, nodes = branches[-1]
-        fork = depth >> 1
-        slot, step, head = _leaf_head(depth, row[fork], len(row))
-        encoded = head + row[fork + 1 :]
+        fork_byte = depth >> 1
+        slot, step, head = _leaf_head(depth, row[fork_byte], len(row))
+        encoded = head + row[fork_byte + 1 :]
         if len(encoded) >= EMBED_BELOW:
             refs[slot] = b"\xa0" + keccak256(encoded)
             nodes.append((path + step, encoded))
         else:
             refs[slot] = encoded
-        while branches and branches[-1][0] > after:
+        # Close the branches that the next key does not pass through, and attach each to its parent.
+        while branches and branches[-1][0] > shared:
             depth, path, refs, nodes = branches.pop()
-            if after >= 0 and (not branches or branches[-1][0] < after):
-                branches.append((after, path[:after], _NO_REFS.copy(), []))
-            above = branches[-1][0] + 1 if branches else 0
+            if shared >= 0 and (not branches or branches[-1][0] < shared):
+                branches.append((shared, path[:shared], _NO_REFS.copy(), []))
+            # The depth just below the parent's slot; 0 at the root. An extension covers any gap from there to `depth`.
+            start = branches[-1][0] + 1 if branches else 0
             payload = b"".join(refs)
             encoded = list_prefix(len(payload)) + payload
             ref = ref_of(encoded)
             if len(ref) == 33 or not depth:
                 nodes.insert(0, (path, encoded))
-            if depth > above:
-                extension = Extension(path[above:], None, ref)
+            if depth > start:
+                extension = Extension(path[start:], None, ref)
                 ref = extension.ref
-                if len(ref) == 33 or not above:
-                    nodes.insert(0, (path[:above], extension.encode()))
-            if above:
-                branches[-1][2][path[above - 1]] = ref
+                if len(ref) == 33 or not start:
+                    nodes.insert(0, (path[:start], extension.encode()))
+            if start:
+                branches[-1][2][path[start - 1]] = ref
                 branches[-1][3].extend(nodes)
-        before = after
+        shared_prev = shared
     return nodes
 
 
 def _only_leaf(row: bytes) -> bytes:
+    """Return the encoded root of a trie that has only this row."""
     payload = encode_bytes(_EVEN + row[:KEY_BYTES]) + row[KEY_BYTES:]
     return list_prefix(len(payload)) + payload
 
@@ -121,7 +135,7 @@ def _leaf_head(depth: int, byte: int, size: int) -> tuple[int, bytes, bytes]:
     `depth` is the branch's depth in nibbles, `byte` the key byte with the next nibble, `size` the row's length.
     """
     high, low = byte >> 4, byte & 0x0F
-    slot, mark = (low, _EVEN) if depth & 1 else (high, bytes((_ODD | low,)))
+    slot, flag = (low, _EVEN) if depth & 1 else (high, bytes((_ODD | low,)))
     rest = KEY_BYTES - (depth >> 1)  # bytes of the hex-prefixed rest of the key
     prefix = STRING_PREFIXES[rest] if rest > 1 else b""
-    return slot, bytes((slot,)), list_prefix(len(prefix) + rest + size - KEY_BYTES) + prefix + mark
+    return slot, bytes((slot,)), list_prefix(len(prefix) + rest + size - KEY_BYTES) + prefix + flag

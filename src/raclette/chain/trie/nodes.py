@@ -8,6 +8,8 @@ An unloaded child is None; nodes are immutable except for loading children.
 
 A branch is kept encoded, because one string is copied and hashed much faster than seventeen. Small subtrees are also
 packed into one string: see `subtrees`.
+
+RLP prefixes in this file: 0x80 is the empty string, 0xa0 begins a 32-byte hash, and 0xc0 or more begins a list.
 """
 
 from binascii import hexlify, unhexlify
@@ -25,6 +27,7 @@ EMPTY_REF = b"\x80"
 # A shorter encoding is embedded in its parent instead of its hash.
 EMBED_BELOW = 32
 
+# Tables for `bytes.translate`, between nibble values and ASCII hex digits.
 _TO_HEX = bytes(b"0123456789abcdef"[i] if i < 16 else 0 for i in range(256))
 _FROM_HEX = bytes(b"0123456789abcdef".find(bytes((i,))) & 0xFF for i in range(256))
 _NO_REFS = [EMPTY_REF] * WIDTH
@@ -46,6 +49,7 @@ def encode_path(path: bytes) -> bytes:
 
 def decode_path(data: bytes) -> bytes:
     """Decode a hex-prefix encoded path. Raises DecodeError."""
+    # Flags in the first byte: 0x20 marks a leaf, 0x10 an odd number of nibbles.
     if not data or data[0] >= 0x40:
         raise DecodeError("trie-path", data[:1].hex() or "empty")
     nibbles = data.hex().encode().translate(_FROM_HEX)
@@ -136,7 +140,10 @@ class Extension:
 
 
 class Branch:
-    """Sixteen children and the value of the key that ends here (child 16). `encoded` is the RLP of their refs."""
+    """Sixteen children and the value of the key that ends here (child 16). `encoded` is the RLP of their refs.
+
+    `kids` has the 17 children in memory. None means absent or not loaded; the child's ref tells which.
+    """
 
     __slots__ = ("encoded", "kids")
 
@@ -196,6 +203,7 @@ def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:
 
 
 def _check_child(ref: bytes) -> None:
+    """Raise DecodeError unless `ref` is empty, a hash, or a list that is short enough to be embedded."""
     if ref == EMPTY_REF or (len(ref) == 33 and ref[0] == 0xA0):
         return
     if ref[0] < 0xC0 or len(ref) >= EMBED_BELOW:
@@ -203,6 +211,7 @@ def _check_child(ref: bytes) -> None:
 
 
 def _string(item: bytes) -> bytes:
+    """Return the payload of an RLP string. Raises DecodeError."""
     is_list, start, end = header_at(item, 0, len(item))
     if is_list:
         raise DecodeError("trie-node", "expected a string, got a list")

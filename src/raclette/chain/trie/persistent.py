@@ -5,6 +5,13 @@ encoded and hashed once per block, not once per key. Nodes are loaded lazily fro
 in their parent. Small subtrees are packed into byte strings (`subtrees`) and unpacked when their shape changes.
 
 Keys may have any length; the state trie uses keccak256 of the ledger's keys ("secure" trie).
+
+Terms from `nodes` and `subtrees`:
+
+- A *path* has one byte per nibble of a key, then the terminator 16. A *slot* is a child's index in a branch.
+- A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash), or a short node's own RLP list.
+- `Kept` is a subtree in memory: a node object or packed bytes. A branch's `kids` are None if absent or not loaded.
+- `folded` packs a subtree if it can, `unfolded` unpacks its top node, and `subtrees.work` operates on encoded nodes.
 """
 
 from collections.abc import Mapping
@@ -96,11 +103,11 @@ class Trie:
         return Trie(_update(self.root, changes, 0, len(changes), 0, self.source), self.source)
 
     def _walk(self, path: bytes) -> tuple[list[Node], int]:
-        """Return the nodes along `path` and the number of nibbles that they cover."""
+        """Return the nodes along `path` and the number of nibbles that they cover, excluding a leaf's own path."""
         nodes: list[Node] = []
-        kept, depth = self.root, 0
-        while kept is not None:
-            node = unfolded(kept)
+        subtree, depth = self.root, 0
+        while subtree is not None:
+            node = unfolded(subtree)
             nodes.append(node)
             if isinstance(node, Leaf):
                 break
@@ -108,11 +115,11 @@ class Trie:
                 if not path.startswith(node.path, depth):
                     break
                 depth += len(node.path)
-                kept = child_of(node, path[:depth], self.source)
+                subtree = child_of(node, path[:depth], self.source)
             else:
                 slot = path[depth]
                 depth += 1
-                kept = kid_of(node, slot, path[:depth], self.source)
+                subtree = kid_of(node, slot, path[:depth], self.source)
         return nodes, depth
 
 
@@ -134,6 +141,7 @@ def child_of(extension: Extension, path: bytes, source: NodeSource) -> Kept:
 
 
 def _load(path: bytes, ref: bytes, source: NodeSource) -> Kept:
+    """Decode a node that is embedded in its ref, or else load it from `source`."""
     return folded(decode_node(ref)) if ref[0] >= 0xC0 else source.load(path, ref)
 
 
@@ -162,7 +170,11 @@ def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> 
 def _update(
     node: Kept | None, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Kept | None:
-    """Return the subtree `node` after changes[low:high], which share `depth` nibbles."""
+    """Return the subtree `node` after changes[low:high], which share `depth` nibbles.
+
+    None is the empty subtree. An unchanged subtree is returned as the same object, which callers test with `is`. The
+    `_update_*` functions below do the same for one kind of node each.
+    """
     if isinstance(node, bytes):
         return _update_subtree(node, changes, low, high, depth, source)
     if isinstance(node, Branch):
@@ -178,17 +190,20 @@ def _update(
 def _update_subtree(
     subtree: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Kept | None:
+    """Replace values in a packed subtree; unpack it if a change cannot be made in the packed form."""
     new, put_value = subtree, subtrees.work.put_value
-    more = b"\x01" if high - low > 1 else b"\x00"
-    for place in range(low, high):
-        path, value = changes[place]
-        new = put_value(new, path[depth:], value, more) if value else b""
+    # With several changes, `settle` computes the hashes once at the end.
+    defer_hashes = b"\x01" if high - low > 1 else b"\x00"
+    for index in range(low, high):
+        path, value = changes[index]
+        new = put_value(new, path[depth:], value, defer_hashes) if value else b""
+        # Empty bytes mean that it must be unpacked. Start again from the original, with all changes.
         if not new:
             node = unfolded(subtree)
-            other = _update(node, changes, low, high, depth, source)
-            if other is node:
+            updated = _update(node, changes, low, high, depth, source)
+            if updated is node:
                 return subtree
-            return other if other is None or isinstance(other, bytes) else folded(other)
+            return updated if updated is None or isinstance(updated, bytes) else folded(updated)
     if high - low > 1:
         new = subtrees.work.settle(new)
     return subtree if new == subtree else new
@@ -199,8 +214,9 @@ def _update_branch(
 ) -> Kept | None:
     encoded, kids = branch.encoded, branch.kids.copy()
     put_ref, path = subtrees.work.put_ref, b""
-    # Whether a child was removed, and whether a child's representation changed: only then can the branch be packed.
-    vanished = differs = False
+    # The branch may collapse only if a child was removed. Packing is tried only if a child was loaded, added or
+    # removed, or changed its type.
+    removed = may_pack = False
     while low < high:
         path = changes[low][0]
         slot = path[depth]
@@ -209,7 +225,7 @@ def _update_branch(
             end += 1
         kid = kids[slot]
         if kid is None:
-            differs = True
+            may_pack = True
             kid = kids[slot] = kid_of(branch, slot, path[: depth + 1], source)
         if type(kid) is bytes:
             new = _update_subtree(kid, changes, low, end, depth + 1, source)
@@ -217,15 +233,16 @@ def _update_branch(
             new = _update(kid, changes, low, end, depth + 1, source)
         if new is not kid:
             kids[slot] = new
-            vanished = vanished or new is None
-            differs = differs or type(new) is not type(kid)
+            removed = removed or new is None
+            may_pack = may_pack or type(new) is not type(kid)
             encoded = put_ref(encoded, path[depth : depth + 1], EMPTY_REF if new is None else ref_to(new))
         low = end
     if encoded is branch.encoded:
         return branch
-    if vanished and (refs := refs_in(encoded)).count(EMPTY_REF) >= TERMINATOR:
+    # With 16 of its 17 refs empty, the branch has at most one child.
+    if removed and (refs := refs_in(encoded)).count(EMPTY_REF) >= TERMINATOR:
         return _collapse(refs, kids, path[:depth], source)
-    return folded(Branch(encoded, kids)) if differs else Branch(encoded, kids)
+    return folded(Branch(encoded, kids)) if may_pack else Branch(encoded, kids)
 
 
 def _collapse(refs: list[bytes], kids: list[Kept | None], prefix: bytes, source: NodeSource) -> Kept | None:
@@ -238,16 +255,16 @@ def _collapse(refs: list[bytes], kids: list[Kept | None], prefix: bytes, source:
     return None
 
 
-def _prepend(path: bytes, kept: Kept) -> Kept:
-    """Return `kept` with `path` prepended to its own path."""
+def _prepend(path: bytes, subtree: Kept) -> Kept:
+    """Return `subtree` with `path` prepended to its own path."""
     if not path:
-        return kept
-    node = unfolded(kept)
+        return subtree
+    node = unfolded(subtree)
     if isinstance(node, Leaf):
         return folded(Leaf(path + node.path, node.value))
     if isinstance(node, Extension):
         return folded(Extension(path + node.path, node.child, node.child_ref))
-    return folded(Extension(path, kept, ref_to(kept)))
+    return folded(Extension(path, subtree, ref_to(subtree)))
 
 
 def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: int) -> Kept | None:
@@ -257,19 +274,20 @@ def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: 
         if value is None:
             return None
         return leaf if value == leaf.value else folded(Leaf(rest, value))
+    # Merge the leaf's own entry into the sorted changes, unless one of them replaces it, and rebuild from the result.
     items: list[tuple[bytes, bytes]] = []
-    whole = path[:depth] + rest
-    kept: tuple[bytes, bytes] | None = (whole, leaf.value)
+    leaf_path = path[:depth] + rest
+    unmerged: tuple[bytes, bytes] | None = (leaf_path, leaf.value)
     for path, value in changes[low:high]:
-        if kept is not None and path >= whole:
-            if path != whole:
-                items.append(kept)
-            kept = None
+        if unmerged is not None and path >= leaf_path:
+            if path != leaf_path:
+                items.append(unmerged)
+            unmerged = None
         if value is not None:
             items.append((path, value))
-    if kept is not None:
-        items.append(kept)
-    if len(items) == 1 and items[0][0] == whole and items[0][1] == leaf.value:
+    if unmerged is not None:
+        items.append(unmerged)
+    if len(items) == 1 and items[0][0] == leaf_path and items[0][1] == leaf.value:
         return leaf
     return build(items, 0, len(items), depth) if items else None
 
@@ -279,20 +297,20 @@ def _update_extension(
 ) -> Kept | None:
     path = extension.path
     first, last = changes[low][0], changes[high - 1][0]
-    # Sorted: what the first and the last share with our path, all between share as well.
+    # The changes are sorted, so all of them share at least the prefix that both the first and the last share.
     common = min(_common(path, first, depth), _common(path, last, depth))
     if common == len(path):
-        below = depth + common
-        child = child_of(extension, first[:below], source)
-        new = _update(child, changes, low, high, below, source)
+        child_depth = depth + common
+        child = child_of(extension, first[:child_depth], source)
+        new = _update(child, changes, low, high, child_depth, source)
         if new is child:
             return extension
         return None if new is None else _prepend(path, new)
-    # Removing what is not there must not split the path.
-    kept = [change for change in changes[low:high] if change[1] is not None or change[0].startswith(path, depth)]
-    if len(kept) < high - low:
-        return _update_extension(extension, kept, 0, len(kept), depth, source) if kept else extension
-    # Part of the path is no longer shared: make it a branch with one child, and let the branch's rules do the rest.
+    # Drop removals of keys outside the extension: those keys are absent, and must not split its path.
+    effective = [change for change in changes[low:high] if change[1] is not None or change[0].startswith(path, depth)]
+    if len(effective) < high - low:
+        return _update_extension(extension, effective, 0, len(effective), depth, source) if effective else extension
+    # A new key diverges inside the path. Put a branch with one child there, and apply the changes to that branch.
     refs, kids = new_branch()
     if common + 1 < len(path):
         shorter = Extension(path[common + 1 :], extension.child, extension.child_ref)

@@ -2,6 +2,9 @@
 
 Source: EIP-1186 (eth_getProof). Proofs are untrusted: sizes are bounded, every node must match the hash in its parent,
 and unused nodes are rejected.
+
+A proof lists the encoded nodes of a Merkle-Patricia trie from the root towards the key. A *ref* stands for a node in
+its parent: 0xa0 and the node's hash, or, for a short node, its RLP list itself (first byte 0xc0 or more).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -11,7 +14,7 @@ from raclette.chain.trie.nodes import EMPTY_REF, Extension, Leaf, decode_node, p
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.hashing import keccak256
 
-# One node a nibble of a 32-byte key, and the value: no honest proof is longer.
+# One node for each nibble of a 32-byte key, and one for the value: no honest proof is longer.
 PROOF_NODES_MAX = 65
 # A full branch has 532 bytes; the rest is room for a leaf with a large value.
 PROOF_NODE_BYTES_MAX = 64 * 1024
@@ -60,7 +63,7 @@ def value_among(root: bytes, key: bytes, nodes: Mapping[bytes, bytes]) -> bytes 
 
 
 def _follow(root: bytes, path: bytes, node_of: Callable[[bytes], bytes]) -> bytes | None:
-    """Return the value or None. `node_of` returns the encoded node with a hash."""
+    """Return the value at the nibble `path`, or None if it is absent. `node_of` maps a hash to the encoded node."""
     ref, depth = b"\xa0" + root, 0
     while ref != EMPTY_REF:
         try:
@@ -77,8 +80,8 @@ def _follow(root: bytes, path: bytes, node_of: Callable[[bytes], bytes]) -> byte
             continue
         slot = path[depth]
         depth += 1
-        kid = node.kids[slot]
-        if isinstance(kid, Leaf):  # the branch's own value
-            return kid.value
+        child = node.kids[slot]
+        if isinstance(child, Leaf):  # the branch's own value
+            return child.value
         ref = node.refs[slot]
     return None

@@ -1,7 +1,11 @@
 """The state trie together with the storage tries of its accounts.
 
-On disk, storage nodes are keyed by the account's full path followed by their own. An in-memory version holds only the
-storage tries that differ from the base's.
+Each block's state is one *version* of the trie. The *base* is the version on disk (`table`); later versions are in
+memory, and hold only the storage tries that differ from the base's. A *path* is a hashed key with one byte per nibble.
+On disk, storage nodes are keyed by the account's full path followed by their own.
+
+Ledgers write a flat state (`chain.storage_keys`), in which the record of an account with storage has a placeholder for
+its storage root. `updated` applies such writes to the tries and fills in the roots.
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,9 +34,9 @@ class StateTrie(Trie):
 
     def storage(self, path: bytes) -> Trie:
         """Return the storage trie of the account at `path` (its hashed address). Raises StoreDamaged."""
-        known = self.storages.get(path)
-        if known is not None:
-            return known
+        changed = self.storages.get(path)
+        if changed is not None:
+            return changed
         root = root_in(self.get_path(path))
         return Trie() if root == EMPTY_ROOT else _storage_of(self.source, path, root)
 
@@ -46,16 +50,20 @@ class StateTrie(Trie):
         return [storage.prove(keccak256(slot.to_bytes(HASH_BYTES))) for slot in slots]
 
     def settled(self, base: "StateTrie") -> None:
-        """Drop the storage tries that are shared with the new `base`."""
+        """Drop the storage tries that are shared with `base`, the version that has just become the base."""
         if self.storages and self is not base:
             self.storages = {path: trie for path, trie in self.storages.items() if base.storages.get(path) is not trie}
 
     def leave_accounts(self) -> None:
-        """Drop all storage tries. Call on the new base after `settled` has run on the other versions."""
+        """Drop all storage tries, which the table now supplies.
+
+        Call this on the new base, after `settled` has compared the other versions with it.
+        """
         self.storages = {}
 
 
 def _storage_of(source: NodeSource, path: bytes, root: bytes) -> Trie:
+    """Open a stored storage trie. Only a `TrieTable` can; with another source, `NoSource` raises InvariantBroken."""
     storage = getattr(source, "storage", None)
     return NoSource().load(path, root) if storage is None else storage(path, root)  # type: ignore[return-value]
 
@@ -78,26 +86,28 @@ class Paths:
 
 def updated(trie: StateTrie, changes: Changes, paths: Paths) -> StateTrie:
     """Return the trie after `changes`, which must include the account record of every changed slot."""
-    moves: list[Change] = []
+    # Writes to the state trie itself; slot writes by account path; and (path, record) of the accounts whose storage
+    # root must be filled in. Contract code is in no trie.
+    writes: list[Change] = []
     slots: dict[bytes, list[Change]] = {}
     rootless: list[tuple[bytes, bytes]] = []
     for key, value in changes.items():
         if len(key) == ADDRESS_BYTES:
             if value is None or not lacks_root(value):
-                moves.append((paths.of(key), value))
+                writes.append((paths.of(key), value))
             else:
                 rootless.append((paths.of(key), value))
         elif is_slot(key):
             owner, slot = key[1 : 1 + ADDRESS_BYTES], key[1 + ADDRESS_BYTES :]
             slots.setdefault(paths.of(owner), []).append((paths.of(slot), value))
         elif not is_code(key):
-            moves.append((paths.of(key), value))
+            writes.append((paths.of(key), value))
     storages = trie.storages
     if slots:
-        storages = {**storages} | {path: trie.storage(path).update_paths(own) for path, own in slots.items()}
+        storages = {**storages} | {path: trie.storage(path).update_paths(edits) for path, edits in slots.items()}
     for path, record in rootless:
         storage = storages.get(path) or trie.storage(path)
-        moves.append((path, with_root(record, storage.root_hash)))
-    trie = trie.update_paths(moves)
+        writes.append((path, with_root(record, storage.root_hash)))
+    trie = trie.update_paths(writes)
     trie.storages = storages
     return trie

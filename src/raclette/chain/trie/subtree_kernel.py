@@ -1,6 +1,15 @@
 """Compiled routines that read, update and hash small trie subtrees, each stored as one byte string.
 
-`subtrees` has the Python equivalents. Exported functions write their result to `to` and return its size.
+This is the kernel language (`primitives.kernel`): it is compiled to machine code and never runs as Python. `subtrees`
+has the Python equivalents.
+
+A packed subtree is the RLP encodings of its Merkle-Patricia nodes in pre-order, so a node's first child (*kid*) follows
+it directly. A *ref* is the item that stands for a child in its parent: EMPTY, HASH and 32 bytes, or a short node's own
+encoding. A *path* has one byte per nibble and ends with the terminator 16.
+
+Nodes, items and paths are passed as memory addresses. An exported function gets each byte string as two arguments,
+address and length, even if it ignores the length. The length is named `count`, `size` or `nibbles`, or `one` for a
+string of one byte. The function writes its result to the address `to` and returns the result's size.
 """
 
 from __future__ import annotations
@@ -8,12 +17,15 @@ from __future__ import annotations
 from raclette.primitives.kernel import copy, exported, fill, load8, load64, scratch, store8, store32, store64, u64
 from raclette.primitives.kernel.keccak import keccak
 
+# The lowest RLP prefixes of strings and lists. Up to 55 bytes, the length is added to the prefix; a longer length
+# follows in bytes of its own.
 _STRING, LIST = 0x80, 0xC0
 LEAF, EXTENSION, BRANCH = 0, 1, 2
-# A ref: none, or the first byte of a hash.
+# The first byte of a ref: an absent child, or a 32-byte hash.
 EMPTY, HASH = 0x80, 0xA0
-# Deepest packed subtree; hashed keys never nest deeper.
+# Most nodes above a leaf that `put_value` tracks; it gives up on a deeper leaf.
 DEPTH_MAX = 16
+# Size of the path buffer of `renewed`, in nibbles.
 STEPS_MAX = 64
 
 
@@ -32,8 +44,8 @@ def put_prefix(to: u64, count: u64, kind: u64) -> u64:
         return to + 1
     size = _size_bytes(count)
     store8(to, kind + 55 + size)
-    for place in range(size):
-        store8(to + size - place, count >> (8 * place))
+    for index in range(size):
+        store8(to + size - index, count >> (8 * index))
     return to + 1 + size
 
 
@@ -46,7 +58,7 @@ def _put_string(to: u64, source: u64, count: u64) -> u64:
 
 
 def _put_path(to: u64, path: u64, count: u64) -> None:
-    """Write a leaf's hex-prefixed path."""
+    """Write a leaf's path in hex-prefix form: the flag 0x20, or 0x30 and an odd nibble, then the pairs of nibbles."""
     if count == 0:
         store8(to, 0)
         return
@@ -55,25 +67,26 @@ def _put_path(to: u64, path: u64, count: u64) -> None:
     if odd:
         store8(to, 0x30 | load8(path))
     for pair in range((count - 1) // 2):
-        two = path + odd + 2 * pair
-        store8(to + 1 + pair, load8(two) << 4 | load8(two + 1))
+        source = path + odd + 2 * pair
+        store8(to + 1 + pair, load8(source) << 4 | load8(source + 1))
 
 
 @exported
 def encode_leaf(path: u64, nibbles: u64, value: u64, count: u64, to: u64) -> u64:
     """Write the RLP of [hex-prefixed path, value]. The payload is written first, then moved up to its prefix."""
-    head = to + 10
-    length = (nibbles + 1) // 2
+    # Leave room for the longest list prefix.
+    payload = to + 10
+    path_size = (nibbles + 1) // 2
     if nibbles == 0:
-        length = 1
-    end = head
-    if length > 1:
-        end = put_prefix(head, length, _STRING)
+        path_size = 1
+    end = payload
+    if path_size > 1:
+        end = put_prefix(payload, path_size, _STRING)
     _put_path(end, path, nibbles)
-    end = _put_string(end + length, value, count)
-    start = put_prefix(to, end - head, LIST)
-    copy(start, head, end - head)
-    return start + end - head - to
+    end = _put_string(end + path_size, value, count)
+    start = put_prefix(to, end - payload, LIST)
+    copy(start, payload, end - payload)
+    return start + end - payload - to
 
 
 @exported
@@ -107,8 +120,8 @@ def _after(item: u64) -> u64:
     if first - kind < 56:
         return item + 1 + first - kind
     count: u64 = 0
-    for place in range(first - kind - 55):
-        count = count << 8 | load8(item + 1 + place)
+    for index in range(first - kind - 55):
+        count = count << 8 | load8(item + 1 + index)
     return item + 1 + first - kind - 55 + count
 
 
@@ -158,17 +171,17 @@ def kind_of(subtree: u64, count: u64, to: u64) -> u64:
 
 def _end(node: u64) -> u64:
     """Return the end of the subtree that starts with this node."""
-    behind = _after(node)
+    end = _after(node)
     if not _is_branch(node):
         if _is_leaf(node):
-            return behind
-        return _end(behind)
+            return end
+        return _end(end)
     item = _inside(node)
     for _slot in range(16):
         if load8(item) != EMPTY:
-            behind = _end(behind)
+            end = _end(end)
         item = _after(item)
-    return behind
+    return end
 
 
 @exported
@@ -197,11 +210,11 @@ def _match(node: u64, path: u64, nibbles: u64) -> u64:
         return 0
     if odd and load8(start) & 15 != load8(path):
         return 0
-    for place in range(odd, covered):
-        pair = load8(start + 1 + (place - odd) // 2)
-        if (place - odd) & 1 == 0:
+    for index in range(odd, covered):
+        pair = load8(start + 1 + (index - odd) // 2)
+        if (index - odd) & 1 == 0:
             pair >>= 4
-        if pair & 15 != load8(path + place):
+        if pair & 15 != load8(path + index):
             return 0
     return covered
 
@@ -214,8 +227,9 @@ def put_value(
 
     If the byte at `more` is 1, the hashes along the path are zeroed for `settle` to compute.
     """
-    refs = scratch(8 * DEPTH_MAX)
-    kids = scratch(8 * DEPTH_MAX)
+    # Descend to the leaf. For each level, record the offsets of the child's hash and of the child itself.
+    hash_offsets = scratch(8 * DEPTH_MAX)
+    kid_offsets = scratch(8 * DEPTH_MAX)
     depth: u64 = 0
     node = subtree
     while _is_branch(node) or not _is_leaf(node):
@@ -234,33 +248,36 @@ def put_value(
             item = _after(item)
         if steps == 0 or load8(item) != HASH or depth == DEPTH_MAX:
             return 0
-        store64(refs + 8 * depth, item + 1 - subtree)
-        store64(kids + 8 * depth, kid - subtree)
+        store64(hash_offsets + 8 * depth, item + 1 - subtree)
+        store64(kid_offsets + 8 * depth, kid - subtree)
         depth += 1
         path += steps
         nibbles -= steps
         node = kid
-    before = node - subtree
-    copy(to, subtree, before)
-    length = encode_leaf(path, nibbles, value, count, to + before)
+    # Copy everything before the leaf, and write the new leaf. If its path differs from the old one's, the key is new.
+    leaf_at = node - subtree
+    copy(to, subtree, leaf_at)
+    leaf_size = encode_leaf(path, nibbles, value, count, to + leaf_at)
     old = _inside(node)
-    new = _inside(to + before)
-    for place in range(_after(new) - new):
-        if load8(old + place) != load8(new + place):
+    new = _inside(to + leaf_at)
+    for index in range(_after(new) - new):
+        if load8(old + index) != load8(new + index):
             return 0
-    if depth > 0 and length < 32:
+    # So short a leaf would be embedded in its parent instead of hashed.
+    if depth > 0 and leaf_size < 32:
         return 0
-    behind = _after(node)
-    copy(to + before + length, behind, subtree + size - behind)
+    tail = _after(node)
+    copy(to + leaf_at + leaf_size, tail, subtree + size - tail)
+    # Update the hashes from the leaf upwards.
     while depth > 0:
         depth -= 1
-        ref = to + load64(refs + 8 * depth)
+        ref = to + load64(hash_offsets + 8 * depth)
         if load8(more) != 0:
             fill(ref, 0, 32)
         else:
-            kid = to + load64(kids + 8 * depth)
+            kid = to + load64(kid_offsets + 8 * depth)
             keccak(kid, _after(kid) - kid, ref)
-    return before + length + subtree + size - behind
+    return leaf_at + leaf_size + subtree + size - tail
 
 
 def _settle_below(ref: u64, kid: u64) -> u64:
@@ -273,17 +290,18 @@ def _settle_below(ref: u64, kid: u64) -> u64:
 
 
 def _settle(node: u64) -> u64:
-    behind = _after(node)
+    """Compute the zeroed hashes in a subtree, in place and children first. Return the subtree's end."""
+    end = _after(node)
     item = _inside(node)
     if not _is_branch(node):
         if _is_leaf(node):
-            return behind
-        return _settle_below(_after(item), behind)
+            return end
+        return _settle_below(_after(item), end)
     for _slot in range(16):
         if load8(item) != EMPTY:
-            behind = _settle_below(item, behind)
+            end = _settle_below(item, end)
         item = _after(item)
-    return behind
+    return end
 
 
 @exported
@@ -299,60 +317,64 @@ def differing(old: u64, size: u64, new: u64, count: u64, to: u64) -> u64:
     """Write the nibbles at which two top branches differ; nothing if either top node is not a branch."""
     if not _is_branch(old) or not _is_branch(new):
         return 0
-    before = _inside(old)
-    after = _inside(new)
-    found: u64 = 0
+    old_ref = _inside(old)
+    new_ref = _inside(new)
+    written: u64 = 0
     for slot in range(16):
-        length = _after(before) - before
-        differs = length != _after(after) - after
-        for place in range(length):
-            differs = differs or load8(before + place) != load8(after + place)
+        length = _after(old_ref) - old_ref
+        differs = length != _after(new_ref) - new_ref
+        for index in range(length):
+            differs = differs or load8(old_ref + index) != load8(new_ref + index)
         if differs:
-            store8(to + found, slot)
-            found += 1
-        before = _after(before)
-        after = _after(after)
-    return found
+            store8(to + written, slot)
+            written += 1
+        old_ref = _after(old_ref)
+        new_ref = _after(new_ref)
+    return written
 
 
-def _are_equal(one: u64, other: u64) -> bool:
-    count = _after(one) - one
+def _are_equal(item: u64, other: u64) -> bool:
+    """Return whether two RLP items have the same bytes."""
+    count = _after(item) - item
     if count != _after(other) - other:
         return False
-    place: u64 = 0
-    while place < count and load8(one + place) == load8(other + place):
-        place += 1
-    return place == count
+    index: u64 = 0
+    while index < count and load8(item + index) == load8(other + index):
+        index += 1
+    return index == count
 
 
 def _put_renewed(old: u64, new: u64, path: u64, steps: u64, to: u64) -> u64:
-    """Write a record per changed node below `path`. Return their end, or 0 if the shapes differ."""
+    """Write the records of `renewed` for `new`, whose `path` has `steps` nibbles, and for its changed descendants.
+
+    Return the end of the records, or 0 if the subtrees cannot be compared in this way.
+    """
     size = _after(new) - new
     store8(to, steps)
     copy(to + 1, path, steps)
     store32(to + 1 + steps, size)
     copy(to + 5 + steps, new, size)
     to += 5 + steps + size
-    before, after = _inside(old), _inside(new)
+    old_item, new_item = _inside(old), _inside(new)
     old_kid, new_kid = _after(old), _after(new)
     if _is_branch(old) != _is_branch(new) or steps >= STEPS_MAX:
         return 0
     if not _is_branch(new):
-        if not _is_leaf(new) or not _are_equal(before, after):
+        if not _is_leaf(new) or not _are_equal(old_item, new_item):
             return 0
         return to
     for slot in range(16):
-        if not _are_equal(before, after):
-            if load8(before) != HASH or load8(after) != HASH:
+        if not _are_equal(old_item, new_item):
+            if load8(old_item) != HASH or load8(new_item) != HASH:
                 return 0
             store8(path + steps, slot)
             to = _put_renewed(old_kid, new_kid, path, steps + 1, to)
             if to == 0:
                 return 0
-        if load8(before) != EMPTY:
+        if load8(old_item) != EMPTY:
             old_kid = _end(old_kid)
             new_kid = _end(new_kid)
-        before, after = _after(before), _after(after)
+        old_item, new_item = _after(old_item), _after(new_item)
     return to
 
 
@@ -369,6 +391,7 @@ def renewed(old: u64, size: u64, new: u64, count: u64, to: u64) -> u64:
 
 
 def _child(branch: u64, slot: u64) -> u64:
+    """Return the address of a branch's ref at `slot`."""
     item = _inside(branch)
     for _before in range(slot):
         item = _after(item)
@@ -389,11 +412,11 @@ def put_ref(branch: u64, count: u64, slot: u64, one: u64, ref: u64, size: u64, t
     """Write the branch with the ref at `slot` replaced."""
     first = _inside(branch)
     item = _child(branch, load8(slot))
-    behind = _after(item)
-    before = item - first
-    after = branch + count - behind
-    place = put_prefix(to, before + size + after, LIST)
-    copy(place, first, before)
-    copy(place + before, ref, size)
-    copy(place + before + size, behind, after)
-    return place + before + size + after - to
+    tail = _after(item)
+    head_size = item - first
+    tail_size = branch + count - tail
+    payload = put_prefix(to, head_size + size + tail_size, LIST)
+    copy(payload, first, head_size)
+    copy(payload + head_size, ref, size)
+    copy(payload + head_size + size, tail, tail_size)
+    return payload + head_size + size + tail_size - to

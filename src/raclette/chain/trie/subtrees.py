@@ -3,6 +3,10 @@
 A block changes a few values in a thousand places. Copying a packed subtree costs less than one cache miss on a node
 object, and compiled code updates it in one call (`compiled_functions`). `work` holds the active implementation. The
 Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
+
+Terms from `nodes`: a *path* has one byte per nibble, and a *step* is a path of one nibble. A *ref* stands for a node in
+its parent: its hash as an RLP string, or its encoding if that is short. `Kept` is a node object or a packed subtree.
+The operations take and return only bytes, even for flags, like their compiled versions in `subtree_kernel`.
 """
 
 from collections.abc import Callable
@@ -28,8 +32,8 @@ from raclette.primitives.rlp import encode_bytes, header_at, list_prefix
 
 LEAF, EXTENSION, BRANCH = (bytes((kind,)) for kind in range(3))
 STEPS = [bytes((slot,)) for slot in range(WIDTH)]
-# Subtrees of machine code: a branch and up to fifteen accounts. Larger ones are quicker, by a fifth at four times the
-# size, but each version of the trie has its own copy of those that it has changed.
+# The packing limit when the compiled code is active: about a branch and fifteen accounts. Four times the size would be
+# a fifth faster, but each version of the trie has its own copy of the subtrees that it has changed.
 SUBTREE_BYTES_MAX = 2_048
 
 
@@ -68,8 +72,8 @@ def _end(subtree: bytes, start: int) -> int:
     """Return the end of the subtree that begins at `start`."""
     stop = after(subtree, start)
     node = decode_node(subtree[start:stop])
-    below = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
-    for ref in below:
+    refs = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
+    for ref in refs:
         if ref != EMPTY_REF:
             stop = _end(subtree, stop)
     return stop
@@ -81,6 +85,7 @@ def put_value(subtree: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
     If `more` (one byte) is 1, the hashes along the path may be deferred to `settle`.
     """
     head = encode_bytes(encode_path(path))
+    # Skip the RLP list prefix: one byte, followed by (first byte - 0xF7) length bytes if the list is long.
     if not subtree.startswith(head, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
         return b""  # a leaf with another path, or a branch, which starts with a child's hash or an empty child
     payload = head + encode_bytes(value)
@@ -88,7 +93,7 @@ def put_value(subtree: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
 
 
 def settle(subtree: bytes) -> bytes:
-    """Return the subtree with all hashes that `put_value` deferred."""
+    """Return the subtree unchanged: only the compiled `put_value` defers hashes."""
     return subtree
 
 
@@ -101,23 +106,23 @@ def differing(old: bytes, new: bytes) -> bytes:
 
 
 def renewed(old: bytes, new: bytes) -> bytes:
-    """Return no records, so that the caller compares node by node. See `subtree_kernel.renewed`."""
+    """Return empty bytes, so that the caller compares node by node. The compiled version lists the changed nodes."""
     return b""
 
 
 def ref_at(branch: bytes, step: bytes) -> bytes:
     """Return the ref of a branch's child at nibble `step`."""
-    _, start, stop = _place(branch, step)
+    _, start, stop = _ref_offsets(branch, step)
     return branch[start:stop]
 
 
 def put_ref(branch: bytes, step: bytes, ref: bytes) -> bytes:
     """Return the branch with the ref at nibble `step` replaced."""
-    first, start, stop = _place(branch, step)
+    first, start, stop = _ref_offsets(branch, step)
     return list_prefix(len(branch) - first + start - stop + len(ref)) + branch[first:start] + ref + branch[stop:]
 
 
-def _place(branch: bytes, step: bytes) -> tuple[int, int, int]:
+def _ref_offsets(branch: bytes, step: bytes) -> tuple[int, int, int]:
     """Return the offset of the first ref, and the start and end of the ref at `step`."""
     first = position = 1 if branch[0] < 0xF8 else branch[0] - 0xF6
     for _ in range(step[0]):
@@ -126,7 +131,10 @@ def _place(branch: bytes, step: bytes) -> tuple[int, int, int]:
 
 
 class SubtreeOperations(NamedTuple):
-    """An implementation of the subtree operations. `most` is the maximum of packed bytes below a node."""
+    """An implementation of the subtree operations; the defaults are the Python fallback.
+
+    `folded` packs a node only if its children's subtrees total at most `most` bytes. With 0, it packs only leaves.
+    """
 
     most: int = 0
     first_of: Callable[[bytes], bytes] = first_of
@@ -189,22 +197,23 @@ def _size_max(children: int) -> int:
 def folded(node: Node) -> Kept:
     """Pack the node's subtree if it is small and fully loaded; otherwise return the node."""
     if isinstance(node, Leaf):
+        # A leaf without a path is a branch's own value, which is not encoded as a node.
         return work.encode_leaf(node.path, node.value) if node.path else node
     if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.kids.count(None)):
-        return node  # some have never been loaded
-    room = work.most
+        return node  # too long for its loaded children alone, so it has unloaded ones
+    bytes_left = work.most
     subtrees: list[bytes] = []
     for kid in [node.child] if isinstance(node, Extension) else node.kids:
         if kid is not None:
-            if not isinstance(kid, bytes) or len(kid) > room:
+            if not isinstance(kid, bytes) or len(kid) > bytes_left:
                 return node
-            room -= len(kid)
+            bytes_left -= len(kid)
             subtrees.append(kid)
     encoded = node.encode()
     if isinstance(node, Extension):
         children = 1
     elif 32 * len(subtrees) + 20 < len(encoded):
-        return node  # more hashes than subtrees: not all is loaded
+        return node  # longer than `_size_max(len(subtrees))`, so a child is not loaded
     else:
         children = WIDTH - node.refs.count(EMPTY_REF)
     return b"".join([encoded, *subtrees]) if len(subtrees) == children else node

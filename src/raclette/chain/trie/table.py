@@ -3,6 +3,11 @@
 A node's key is its path from the root, one nibble per byte. Writing a version overwrites changed nodes and deletes
 removed ones, so no garbage collection is needed. The unloaded nodes of a later in-memory version are all in the base at
 the same path; each is checked against its hash when loaded.
+
+The *base* is the block whose state is on disk. A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash),
+or a short node's own RLP list. Only roots and hashed nodes are *stored*, that is, have a row in the table. `Kept` is a
+subtree in memory: a node object, or bytes that pack a small subtree. `subtrees.work` operates on such bytes, and
+`unfolded` unpacks their top node.
 """
 
 from collections.abc import Iterator
@@ -27,16 +32,16 @@ from raclette.store.contract import Batch, Reader, Table
 
 # Nodes of the base kept loaded, at about 300 bytes each; beyond it the lower levels are dropped and load again on use.
 LOADED_NODES_MAX = 300_000
-# Levels that stay: 16^3 branches at most.
+# Levels of branches below the root that stay loaded then; the lowest has at most 16^3 branches.
 LEVELS_KEPT = 3
 
 
-# Account tries of the base kept open.
+# Most storage tries of the base's accounts that are cached.
 STORAGES_OPEN_MAX = 1_024
 
 
-class _Below:
-    """The part of the table that belongs to one account's trie."""
+class _StorageSource:
+    """The node source of one account's storage trie, whose keys in the table begin with the account's path."""
 
     def __init__(self, table: "TrieTable", path: bytes) -> None:
         self._table = table
@@ -51,6 +56,7 @@ class TrieTable:
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
+        # Open storage tries by account path.
         self._storages: dict[bytes, Trie] = {}
         # Nodes loaded or written since the last `trim`: an upper bound of what the base trie holds in memory.
         self.resident = 0
@@ -76,31 +82,31 @@ class TrieTable:
 
     def storage(self, path: bytes, root: bytes) -> Trie:
         """Open the storage trie of the account at `path`, whose root must be `root`. Raises StoreDamaged."""
-        known = self._storages.get(path)
-        if known is None or known.root_hash != root:
-            source = _Below(self, path)
-            known = Trie(source.load(b"", b"\xa0" + root), source)
-            self._keep(path, known)
-        return known
+        trie = self._storages.get(path)
+        if trie is None or trie.root_hash != root:
+            source = _StorageSource(self, path)
+            trie = Trie(source.load(b"", b"\xa0" + root), source)
+            self._cache_storage(path, trie)
+        return trie
 
-    def _keep(self, path: bytes, storage: Trie) -> None:
+    def _cache_storage(self, path: bytes, storage: Trie) -> None:
         if len(self._storages) >= STORAGES_OPEN_MAX:
             self._storages.clear()
         self._storages[path] = storage
 
     def write(self, batch: Batch, old: StateTrie, new: StateTrie) -> None:
         """Add to `batch` what turns the stored `old` into `new`."""
-        found = difference(old, new)
+        writes = difference(old, new)
         for owner, storage in new.storages.items():
-            found += [(owner + path, encoded) for path, encoded in difference(old.storage(owner), storage)]
-        for path, encoded in found:
+            writes += [(owner + path, encoded) for path, encoded in difference(old.storage(owner), storage)]
+        for path, encoded in writes:
             if encoded is None:
                 batch.delete(Table.TRIE, path)
             else:
                 batch.put(Table.TRIE, path, encoded)
                 self.resident += 1
         for owner, storage in new.storages.items():
-            self._keep(owner, Trie(storage.root, _Below(self, owner)))
+            self._cache_storage(owner, Trie(storage.root, _StorageSource(self, owner)))
 
     def trim(self, trie: Trie, loaded_max: int = LOADED_NODES_MAX) -> None:
         """Forget the lower levels of the stored `trie` if too much of it may be in memory."""
@@ -111,6 +117,7 @@ class TrieTable:
 
 
 def _drop_below(node: Kept | None, levels: int) -> None:
+    """Unload everything below `node` except the next `levels` levels of branches and their extensions."""
     if isinstance(node, Extension):
         _drop_below(node.child, levels)
     elif isinstance(node, Branch):
@@ -123,15 +130,19 @@ def _drop_below(node: Kept | None, levels: int) -> None:
 
 
 def difference(old: Trie, new: Trie) -> list[tuple[bytes, bytes | None]]:
-    """Return (path, encoding or None) of each stored node that differs in `new`. A root is always stored."""
-    found: list[tuple[bytes, bytes | None]] = []
-    _Difference(old.source, new.source, found).compare(b"", _at(old.root), _at(new.root))
-    return found
+    """Return the writes that turn `old` into `new`: (path, encoding), or (path, None) to delete a node."""
+    writes: list[tuple[bytes, bytes | None]] = []
+    _Difference(old.source, new.source, writes).compare(b"", _root_cursor(old.root), _root_cursor(new.root))
+    return writes
 
 
-# A place in a trie: the node, and how many nibbles of its path (extension, leaf) lie above the place. `ref` names an
-# unloaded node; a place between two nodes has none.
-class _Place:
+class _Cursor:
+    """The position that a path reaches in one version of a trie.
+
+    `node` is None if it is absent or not yet loaded from `ref`. `stored` says whether the table has a row at this path.
+    `inside` is 0 at the start of a node. Within an extension it counts the nibbles already passed, and `ref` is empty.
+    """
+
     __slots__ = ("inside", "node", "ref", "stored")
 
     def __init__(self, node: Kept | None, ref: bytes, stored: bool, inside: int = 0) -> None:
@@ -141,83 +152,90 @@ class _Place:
         self.inside = inside
 
 
-_NOWHERE = _Place(None, EMPTY_REF, False)
+_NOWHERE = _Cursor(None, EMPTY_REF, stored=False)
 
 
-def _at(root: Kept | None) -> _Place:
-    return _NOWHERE if root is None else _Place(root, ref_to(root), True)
+def _root_cursor(root: Kept | None) -> _Cursor:
+    return _NOWHERE if root is None else _Cursor(root, ref_to(root), stored=True)
 
 
 class _Difference:
     """A simultaneous walk of two versions that descends only where they differ."""
 
-    def __init__(self, old: NodeSource, new: NodeSource, found: list[tuple[bytes, bytes | None]]) -> None:
+    def __init__(self, old: NodeSource, new: NodeSource, writes: list[tuple[bytes, bytes | None]]) -> None:
         self._old = old
         self._new = new
-        self._found = found
+        self._writes = writes
 
-    def compare(self, path: bytes, old: _Place, new: _Place) -> None:
-        """Collect the differences below `path`."""
+    def compare(self, path: bytes, old: _Cursor, new: _Cursor) -> None:
+        """Collect the differences at and below `path`."""
         if old.ref == new.ref and old.inside == new.inside == 0:
             return
-        before, after = _kept(old, path, self._old), _kept(new, path, self._new)
+        before, after = _loaded(old, path, self._old), _loaded(new, path, self._new)
+        # Fast path: `renewed` lists the changed nodes of two packed subtrees of equal shape, or returns nothing.
         if isinstance(before, bytes) and isinstance(after, bytes) and old.stored and new.stored:
             records = subtrees.work.renewed(before, after)
             if records:
                 self._add(path, records)
                 return
         if new.stored and after is not None and new.inside == 0:
-            self._found.append((path, subtrees.work.first_of(after) if isinstance(after, bytes) else after.encode()))
+            self._writes.append((path, subtrees.work.first_of(after) if isinstance(after, bytes) else after.encode()))
         elif old.stored and old.inside == 0:
-            self._found.append((path, None))
+            self._writes.append((path, None))
         if (
             isinstance(before, (bytes, Branch))
             and isinstance(after, (bytes, Branch))
             and (self._compare_branches(path, before, after) or (_is_leaf(before) and _is_leaf(after)))
         ):
             return
+        # General case: the shapes may differ, so advance both versions by one nibble at a time.
         was, now = before if before is None else unfolded(before), after if after is None else unfolded(after)
         for slot in sorted({*_steps(was, old.inside), *_steps(now, new.inside)}):
             self.compare(path + bytes((slot,)), _step(was, old.inside, slot), _step(now, new.inside, slot))
 
     def _add(self, path: bytes, records: bytes) -> None:
-        """Add the records that `renewed` returned for the subtrees at `path`."""
-        place = 0
-        while place < len(records):
-            size_at = place + 1 + records[place]
+        """Add the records that `renewed` returned for the subtrees at `path`.
+
+        A record is: length of the relative path (1 byte), that path, size of the node (4 bytes), the encoded node.
+        """
+        offset = 0
+        while offset < len(records):
+            size_at = offset + 1 + records[offset]
             start = size_at + 4
             stop = start + int.from_bytes(records[size_at:start], "little")
-            self._found.append((path + records[place + 1 : size_at], records[start:stop]))
-            place = stop
+            self._writes.append((path + records[offset + 1 : size_at], records[start:stop]))
+            offset = stop
 
     def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
         """Descend into the differing children of two branches (the hot path). Return False if there are none."""
-        old, new = _top(before), _top(after)
+        old, new = _encoding(before), _encoding(after)
         slots = subtrees.work.differing(old, new)
         for slot in slots:
             step = subtrees.STEPS[slot]
-            self.compare(path + step, _below(before, old, step), _below(after, new, step))
+            self.compare(path + step, _child_cursor(before, old, step), _child_cursor(after, new, step))
         return bool(slots)
 
 
-def _top(node: bytes | Branch) -> bytes:
+def _encoding(node: bytes | Branch) -> bytes:
+    """Return bytes that begin with the node's encoding."""
     return node if isinstance(node, bytes) else node.encoded
 
 
-def _below(branch: bytes | Branch, encoded: bytes, step: bytes) -> _Place:
+def _child_cursor(branch: bytes | Branch, encoded: bytes, step: bytes) -> _Cursor:
     ref = subtrees.work.ref_at(encoded, step)
     kid = (subtrees.work.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.kids[step[0]]
-    return _Place(kid, ref, len(ref) == 33)
+    return _Cursor(kid, ref, stored=len(ref) == 33)
 
 
 def _is_leaf(node: bytes | Branch) -> bool:
     return isinstance(node, bytes) and subtrees.work.kind_of(node) == subtrees.LEAF
 
 
-def _kept(place: _Place, path: bytes, source: NodeSource) -> Kept | None:
-    if place.node is None and place.ref != EMPTY_REF:
-        place.node = decode_node(place.ref) if place.ref[0] >= 0xC0 else source.load(path, place.ref)
-    return place.node
+def _loaded(cursor: _Cursor, path: bytes, source: NodeSource) -> Kept | None:
+    """Return the cursor's node, loading it if needed; None if the trie has nothing there."""
+    if cursor.node is None and cursor.ref != EMPTY_REF:
+        cursor.node = decode_node(cursor.ref) if cursor.ref[0] >= 0xC0 else source.load(path, cursor.ref)
+    return cursor.node
 
 
 def _steps(node: Node | None, inside: int) -> list[int]:
@@ -227,14 +245,15 @@ def _steps(node: Node | None, inside: int) -> list[int]:
     return [node.path[inside]] if isinstance(node, Extension) else []
 
 
-def _step(node: Node | None, inside: int, slot: int) -> _Place:
+def _step(node: Node | None, inside: int, slot: int) -> _Cursor:
+    """Return the position one nibble (`slot`) further down. A leaf has nothing stored below it."""
     if isinstance(node, Branch):
         ref = node.refs[slot]
-        return _Place(node.kids[slot], ref, len(ref) == 33)
+        return _Cursor(node.kids[slot], ref, stored=len(ref) == 33)
     if isinstance(node, Extension) and node.path[inside] == slot:
         if inside + 1 < len(node.path):
-            return _Place(node, EMPTY_REF, False, inside + 1)
-        return _Place(node.child, node.child_ref, len(node.child_ref) == 33)
+            return _Cursor(node, EMPTY_REF, stored=False, inside=inside + 1)
+        return _Cursor(node.child, node.child_ref, stored=len(node.child_ref) == 33)
     return _NOWHERE
 
 
@@ -257,6 +276,7 @@ def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
 
 
 def _peek(node: Kept | None, ref: bytes, path: bytes, source: NodeSource) -> Node:
+    """Return a child as a node object, loading it if needed without attaching it to its parent."""
     if node is not None:
         return unfolded(node)
     return decode_node(ref) if ref[0] >= 0xC0 else unfolded(source.load(path, ref))
