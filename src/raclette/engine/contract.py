@@ -3,6 +3,16 @@
 An engine is a deterministic state machine: the same events give the same effects everywhere. It uses no clock (events
 carry the time), socket, thread or float, takes randomness only from its seed or signatures, and iterates in a defined
 order. It queries the block tree synchronously through `ChainView`, which also executes transactions (`build`, `check`).
+
+Terms:
+
+- The *host* drives the engine and carries out its effects: a node, or a simulator of engines alone.
+- The *tree* holds the checked blocks from the last final one upwards, on all branches.
+- *Records* are the keys and values that an engine persists. Its *archive* is those that are read only on demand.
+- A `Claim` is a signature to verify: author, digest and signature. A *seal* is a proof of work.
+- A *seat* is a unit of voting weight, and a *term* the period of one validator set.
+
+FORK-n, TERM-n and REP-n are rules of forks.md, terms.md and repetition.md in spec/.
 """
 
 from collections.abc import Callable, Container, Mapping
@@ -24,6 +34,7 @@ from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim, Signer
 from raclette.primitives.units import SECOND
 
+# Finds a header by its block hash.
 Lookup: TypeAlias = Callable[[bytes], Header | None]
 
 
@@ -36,6 +47,7 @@ class Draft(NamedTuple):
     share. `mix_hash` (32 bytes) and `nonce` (8) are for nested engines (`nesting`); a seal replaces the nonce.
     """
 
+    # Seconds since 1970.
     timestamp: int
     beneficiary: bytes = ZERO_ADDRESS
     difficulty: int = 1
@@ -113,6 +125,7 @@ def time_of_day(chain: ChainView, now: int) -> int:
 
     Block timestamps use the wall clock. Durations use event time, which never goes back.
     """
+    # A chain may have `ahead`: the nanoseconds by which event time leads the wall clock.
     return now - getattr(chain, "ahead", 0)
 
 
@@ -176,10 +189,11 @@ class HealthReport(NamedTuple):
     seats: Mapping[bytes, int] | None = None
     # Whether seats are drawn, so that a working validator may cast no vote for many blocks.
     draws: bool = False
-    # Leaders abandoned for lack of progress, and the height at which that count began (None: with the term).
+    # The number of leaders abandoned for lack of progress, and the height at which that count began (None: at the start
+    # of the term).
     leaders_given_up: int = 0
     counted_from: int | None = None
-    # Whether it has abandoned a leader, and does not vote until the others do so too.
+    # Whether this node has abandoned a leader, and does not vote until the others do so too.
     stands_aside: bool = False
     # Where mining elects the committee: whether too few blocks are mined, and whether they contradict a final block.
     mines_slowly: bool = False
@@ -187,7 +201,7 @@ class HealthReport(NamedTuple):
     # If the engine needs a block that the node has not asked for: the wall-clock time (ns) that made it due, or 0 if
     # it is due whatever the clock says.
     due_since: int | None = None
-    # Nanoseconds that a due block may take on a working chain, beyond the node's own allowance. None: any time.
+    # Nanoseconds that a due block may take on a working chain, beyond the node's own allowance. None: no limit.
     patience: int | None = 0
 
 
@@ -200,7 +214,7 @@ class OptionalMembers(NamedTuple):
     carried: Callable[[bytes], Block | None] | None = None
     # Checks a header's work without its parent. Raises InvalidHeader.
     check_orphan: Callable[[Header], None] | None = None
-    # Whether a short wait for larger blocks pays (`node.consensus.block_batching`).
+    # Whether the node should wait briefly to gather transactions into larger blocks (`node.consensus.block_batching`).
     gathers: bool = False
     # For fork choice by `weight`: a branch that forks more than this many blocks below the head is fetched only if its
     # headers outweigh ours. None: every announced block is fetched.
@@ -215,12 +229,15 @@ class OptionalMembers(NamedTuple):
     finalises: bool = True
     # Returns the number of the lowest block that pruning must keep, if the last 2,048 final ones may not be enough.
     oldest_needed: Callable[[], int] | None = None
-    # What a block pays, if not `reward` to its beneficiary. The parent is in the chain; roots and nonce may be missing.
+    # Returns what a block pays, if that is not simply `reward` to its beneficiary. The header's parent is in the chain;
+    # its roots and nonce may still be missing.
     payments: Callable[[Header], Reward] | None = None
-    # What its records and signed messages promise. None: the node checks only the blocks that it adopts and finalises.
+    # Extracts votes and locks from the engine's records and signed messages, so that the node can stop it from
+    # contradicting itself. None: the node checks only the blocks that the engine adopts and finalises.
     promise_reader: PromiseReader | None = None
-    # If `check_certificate` cannot tell who may sign: given a header, its verified certificate, and the final block
-    # whose sibling the header is or descends from, whether the signers could decide there (FORK-4).
+    # For engines whose `check_certificate` cannot tell who may sign. Takes a header, its verified certificate, and a
+    # local final block; the header is a sibling of that block or descends from one. Returns whether the signers were
+    # entitled to decide there (FORK-4).
     certifies_rival: Callable[[Header, bytes, Header], bool] | None = None
     # The stake or seats of each of `validators`, if they differ and the protocol has no terms (FORK-8).
     voting_power: Callable[[], Mapping[bytes, int]] | None = None
@@ -228,8 +245,9 @@ class OptionalMembers(NamedTuple):
     breaks_ties: bool = False
     # Called about once a second; changes nothing. None: the health checks read the usual keys of `status`.
     health_report: Callable[[], HealthReport] | None = None
-    # Given a verified message with a block, before the engine handles it, and this node's id: whether it has a vote of
-    # that key which the records cannot have cast (TERM-58). A synced block comes as `protocols.certified.Synced`.
+    # Detects lost records (TERM-58). Takes a verified message with a block, before the engine handles it, and this
+    # node's id. Returns whether the message has a vote by that key which the records rule out. A synced block comes as
+    # `protocols.certified.Synced`.
     shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
     # The validators that this node would abandon as leaders if they lacked a transaction that it has (REP-11). None:
     # the node relays everything to all peers, however many validators there are.
@@ -243,13 +261,13 @@ def optional_members(engine: Engine) -> OptionalMembers:
 
 
 def shows_unknown_vote(engine: Engine, message: Message, node_id: bytes) -> bool:
-    """Call the optional member of this name without looking up the others: each block needs it."""
+    """Call the engine's `shows_unknown_vote`; False if it has none. Faster than `optional_members`, for each block."""
     shows = getattr(engine, "shows_unknown_vote", None)
     return shows is not None and bool(shows(message, node_id))
 
 
 def awaited_leaders(engine: Engine) -> tuple[bytes, ...] | None:
-    """Call the optional member of this name, if there is one, without looking up the others: gossip needs it."""
+    """Call the engine's `awaited_leaders`; None if it has none. Faster than `optional_members`, for gossip."""
     leaders = getattr(engine, "awaited_leaders", None)
     return None if leaders is None else tuple(leaders())
 
@@ -299,7 +317,8 @@ class EngineSetup(NamedTuple):
     # Reads a record whose key begins with `effects.ARCHIVE`, as the effects of all earlier events left it; `records`
     # then omits those. None: they are in `records`. `protocols.records.Archive` serves both cases.
     archive: Callable[[bytes], bytes | None] | None = None
-    # A final block that lies further below the one that was voted for gets no certificate of its own.
+    # A final block that lies more than this many blocks below the one that was voted for gets no certificate of its
+    # own.
     descendants_max: int = DESCENDANTS_MAX
 
 

@@ -1,4 +1,9 @@
-"""Effects that an engine requests. The host runs them in order: a `Persist` is on disk before a later `Send` leaves."""
+"""Effects: the actions that a consensus engine returns from `handle`, since it does no input or output itself.
+
+The *host* (a node or a simulator) runs them in order, so a `Persist` is on disk before a later `Send` leaves. Results
+come back as events (`engine.events`). A *record* is a key and value that the engine persists. A *certificate* is a
+quorum's signatures on a block. Peers are named by their node ids.
+"""
 
 from typing import NamedTuple, TypeAlias
 
@@ -14,7 +19,7 @@ TERMS = b"~terms/"
 class Persist(NamedTuple):
     """Write of `value` under `key` (None deletes). It and all earlier effects are durable before a later send.
 
-    Without one, a message may leave before a power cut undoes a `Finalize`.
+    A `Finalize` alone has no such guarantee: a later message may leave, and a power cut then undo the finalisation.
     """
 
     key: bytes
@@ -37,7 +42,11 @@ class Publish(NamedTuple):
 
 
 class Send(NamedTuple):
-    """A message to one peer. Without a link, own messages go to all relayed peers; others are lost."""
+    """A message to one peer.
+
+    Without a direct link to that peer, a message that this node authored goes to all peers that are reached by relay;
+    any other message is lost.
+    """
 
     peer: bytes
     message: Message
@@ -57,7 +66,10 @@ class CancelTimer(NamedTuple):
 
 
 class Seal(NamedTuple):
-    """A search for a nonce with sha256d(prehash || nonce) <= target; replaces a running one. Result: `Sealed`."""
+    """A search for a nonce with sha256d(prehash || nonce) <= target; replaces a running one. Result: `Sealed`.
+
+    This is mining. The prehash is the hash of the header without `mix_hash` and nonce.
+    """
 
     header: Header
     target: int

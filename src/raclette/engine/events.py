@@ -1,4 +1,8 @@
-"""Events that an engine handles. Each carries `now`, in nanoseconds since 1970 (virtual time in the simulator)."""
+"""Events: the inputs of a consensus engine, which answers each with effects (`engine.effects`).
+
+They come from the *host*, the node or simulator that drives the engine. Each carries `now`, in nanoseconds since 1970
+(virtual time in the simulator). A *certificate* is a quorum's signatures that prove a block final.
+"""
 
 from typing import NamedTuple, TypeAlias
 
@@ -24,14 +28,17 @@ class Received(NamedTuple):
 
 
 class Gathered(NamedTuple):
-    """Votes held by a counting host (`vote_counting`), each received from its author, in order of arrival."""
+    """A batch of votes that the host held back and counted for the engine (`vote_counting`).
+
+    They are in order of arrival, and each was received directly from its author.
+    """
 
     now: int
     votes: tuple[Message, ...]
 
 
 class BlockReceived(NamedTuple):
-    """A block with a known parent. `certificate` is empty or verified; `peer` is None for the own store."""
+    """A block with a known parent. `certificate` is empty or verified; `peer` is None if it is from the local store."""
 
     now: int
     peer: NodeId | None
@@ -40,7 +47,11 @@ class BlockReceived(NamedTuple):
 
 
 class AncestorReceived(BlockReceived):
-    """A decided block without a certificate: it lies below a certified one, or ends at a reset (`ends_term`)."""
+    """A decided block without a certificate of its own.
+
+    It is an ancestor of a certified block, or its branch ends at a *reset*, where operators replaced the validators
+    without a vote (see `OptionalMembers.ends_term`).
+    """
 
     __slots__ = ()
 

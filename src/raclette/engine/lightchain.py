@@ -2,6 +2,9 @@
 
 A transaction is any non-empty byte string, valid once per branch. The state root is a running hash, so two chains agree
 on it exactly if they include the same transactions in the same order.
+
+`engine.contract.ChainView` documents the methods that a consensus engine calls. The *host* is the test or simulator
+that carries out the engine's effects; *exams* are the conformance tests of protocols.
 """
 
 from collections.abc import Callable, Container, Mapping, Sequence
@@ -62,11 +65,13 @@ class LightChain:
         self._blocks: dict[bytes, Block] = {self.genesis.hash: Block(self.genesis)}
         self._certificates: dict[bytes, bytes] = {}
         self._canonical: dict[int, Header] = {self.genesis.number: self.genesis}
-        # Members at every block; set it before the engine starts. `rolls` overrides it from a block number on.
+        # The validator registry, the same at every block; set it before the engine starts. Each entry of `rolls`
+        # replaces it from the block number in its key onwards.
         self.roll: tuple[Member, ...] = ()
         self.rolls: Mapping[int, tuple[Member, ...]] = {}
-        # Transactions on the adopted branch, and those that wait, in order of arrival.
+        # The block number of each transaction on the head's branch.
         self.included: dict[bytes, int] = {}
+        # The mempool, as an ordered set in order of arrival.
         self.pool: dict[bytes, None] = {}
 
     # --- ChainView ------------------------------------------------------------------------------------------------
@@ -110,8 +115,8 @@ class LightChain:
         if draft.transactions is None:
             transactions = tuple(self._candidates(parent, draft.transactions_max or LIGHT_BLOCK_TRANSACTIONS))
         else:
-            before = self._executed_before(parent)
-            transactions = tuple(item for item in dict.fromkeys(draft.transactions) if item and not before(item))
+            executed = self._executed_before(parent)
+            transactions = tuple(item for item in dict.fromkeys(draft.transactions) if item and not executed(item))
         root = light_root(transactions)
         header = Header(
             parent_hash=parent.hash,
@@ -142,9 +147,9 @@ class LightChain:
             raise FalseBody("block-root", "the header does not match the body")
         if block.header.state_root != keccak256(parent.state_root + root):
             raise InvalidBlock("state-root", "the state is another")
-        before = self._executed_before(parent)
-        for place, transaction in enumerate(block.transactions):
-            if not transaction or before(transaction) or transaction in block.transactions[:place]:
+        executed = self._executed_before(parent)
+        for index, transaction in enumerate(block.transactions):
+            if not transaction or executed(transaction) or transaction in block.transactions[:index]:
                 raise InvalidBlock("block-transaction", "empty or executed before")
         self._blocks[block.hash] = block
 
@@ -162,6 +167,7 @@ class LightChain:
         while not self._is_canonical(block.header):
             added.append(block)
             block = self._blocks[block.parent_hash]
+        # `block` is now the common ancestor. The old branch's transactions go back to the mempool.
         for number in range(self.head.number, block.number, -1):
             for transaction in self._blocks[self._canonical.pop(number).hash].transactions:
                 del self.included[transaction]
@@ -194,33 +200,35 @@ class LightChain:
         """Return a copy with only the branch of `head` and its certificates, final up to `final`."""
         copy = LightChain(self.chain_id, self.genesis)
         copy.roll, copy.rolls = self.roll, self.rolls
-        step = head
-        while step.number > self.genesis.number:
-            copy._blocks[step.hash] = self._blocks[step.hash]
-            if step.hash in certificates:
-                copy._certificates[step.hash] = certificates[step.hash]
-            step = self._blocks[step.parent_hash].header
+        ancestor = head
+        while ancestor.number > self.genesis.number:
+            copy._blocks[ancestor.hash] = self._blocks[ancestor.hash]
+            if ancestor.hash in certificates:
+                copy._certificates[ancestor.hash] = certificates[ancestor.hash]
+            ancestor = self._blocks[ancestor.parent_hash].header
         if head.number > self.genesis.number:
             copy.adopt(head.hash)
         copy.finalized = final
         return copy
 
     def _is_canonical(self, header: Header) -> bool:
-        found = self._canonical.get(header.number)
-        return found is not None and found.hash == header.hash
+        canonical = self._canonical.get(header.number)
+        return canonical is not None and canonical.hash == header.hash
 
     def _executed_before(self, parent: Header) -> Callable[[bytes], bool]:
         """Return a test for whether a transaction is in `parent` or its ancestors."""
-        beside: set[bytes] = set()
-        step: Block | None = self._blocks[parent.hash]
-        while step is not None and not self._is_canonical(step.header):
-            beside.update(step.transactions)
-            step = self._blocks.get(step.parent_hash)
-        fork = step.number if step is not None else 0
+        # Collect the transactions between `parent` and the height `fork`, where it joins the head's branch.
+        side_branch: set[bytes] = set()
+        ancestor: Block | None = self._blocks[parent.hash]
+        while ancestor is not None and not self._is_canonical(ancestor.header):
+            side_branch.update(ancestor.transactions)
+            ancestor = self._blocks.get(ancestor.parent_hash)
+        fork = ancestor.number if ancestor is not None else 0
         included = self.included
-        return lambda transaction: transaction in beside or included.get(transaction, fork + 1) <= fork
+        return lambda transaction: transaction in side_branch or included.get(transaction, fork + 1) <= fork
 
     def _candidates(self, parent: Header, count: int) -> list[bytes]:
+        """Return up to `count` transactions for a block on `parent`, from the mempool and higher adopted blocks."""
         if not self.pool and parent.number >= self.head.number:
             return []
         reverted = (
@@ -230,11 +238,11 @@ class LightChain:
         )
         if parent.hash == self.head.hash:
             return list(islice(self.pool, count))  # `adopt` has removed what the head's branch includes
-        before = self._executed_before(parent)
-        found: list[bytes] = []
+        executed = self._executed_before(parent)
+        candidates: list[bytes] = []
         for transaction in chain(self.pool, reverted):
-            if not before(transaction):
-                found.append(transaction)
-                if len(found) == count:
+            if not executed(transaction):
+                candidates.append(transaction)
+                if len(candidates) == count:
                     break
-        return found
+        return candidates

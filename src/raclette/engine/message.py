@@ -1,4 +1,9 @@
-"""Interfaces of consensus messages."""
+"""Interfaces of consensus messages, and functions that inspect a message of any protocol.
+
+The functions read optional attributes, so that the node and the tools need not know a protocol's classes. A `Claim` is
+a signature to verify: author, digest and signature. An *outer* engine runs an *inner* one (`nesting`), for example for
+one *term*, the period of one validator set. It wraps the inner engine's messages in envelopes, as `inner`.
+"""
 
 from typing import Any, ClassVar, NamedTuple, Protocol, TypeGuard, runtime_checkable
 
@@ -43,15 +48,15 @@ class CarriesBlock(Message, Protocol):
 
 
 # Cache by class: isinstance with a protocol takes ten microseconds.
-_ABOUT_BLOCKS: dict[type, bool] = {}
+_CARRIES_BLOCK: dict[type, bool] = {}
 
 
 def carries_block(message: Message) -> TypeGuard[CarriesBlock]:
     """Return whether the message carries a block."""
-    known = _ABOUT_BLOCKS.get(type(message))
-    if known is None:
-        known = _ABOUT_BLOCKS[type(message)] = isinstance(message, CarriesBlock)
-    return known
+    carries = _CARRIES_BLOCK.get(type(message))
+    if carries is None:
+        carries = _CARRIES_BLOCK[type(message)] = isinstance(message, CarriesBlock)
+    return carries
 
 
 def author_of(message: Message) -> bytes | None:
@@ -102,10 +107,11 @@ class Place(NamedTuple):
 
 
 def place_of(message: Message) -> Place:
-    """Return what the message's attributes name, or else those of the part that it declares as `refers_to`.
+    """Return the view, height and block that the message is about.
 
-    The view is `view`, `round` or `iteration`; the height `height`, `number` or that of `header`; the block
-    `block_hash` or that of `header`. A hash of zeros names no block.
+    The view is the attribute `view`, `round` or `iteration`. Height and block come from `header` if there is one, else
+    from `height` or `number`, and `block_hash`. A hash of zeros names no block. Attributes that the message lacks are
+    looked up on its `refers_to`, if it has one.
     """
     parts = (message, getattr(message, "refers_to", None))
 

@@ -2,6 +2,10 @@
 
 It expects one kind byte followed by RLP, as this project's codecs write; other encodings yield nothing. Mutants that do
 not decode or need another node's signature are dropped.
+
+Only simulations and conformance tests use it; `relabelled` is the main entry. A *mutant* is a changed message. A
+*claim* is a signature in a message, with its author and digest. `IdealSignatures` is the simulator's scheme: `tag`
+signs and `holds` verifies.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,10 +24,11 @@ from raclette.primitives.signing import Claim, IdealSignatures
 
 # Longer strings are not treated as integers.
 NUMBER_BYTES = 8
-# Maximum nesting of signatures.
+# Passes of `signed_as`. A new signature can invalidate another that covers it, and the last pass only verifies.
 LAYERS = 3
+# Levels of nested RLP lists whose items are mutated.
 DEPTH_MAX = 3
-# Larger than any committee, chain or list; and the largest number that fits.
+# Extreme values for integer fields: one larger than any committee, chain or list, and the largest that fits.
 FAR = (10**9, (1 << 8 * NUMBER_BYTES) - 1)
 
 
@@ -43,23 +48,23 @@ def relabelled(
     """
     if is_closed(message) or author not in [claim.author for claim in message.claims()]:
         return []
-    found: list[Message] = []
+    mutants: list[Message] = []
     payload = engine.encode(message)
     for changed, block in (
         *_other_blocks(payload, message, chain),
-        *((one, None) for one in _changed(payload, hashes, FAR if far else ())),
+        *((mutated, None) for mutated in _mutated_payloads(payload, hashes, FAR if far else ())),
     ):
-        lie = signed_as(engine, signatures, author, changed)
-        if lie is None:
+        mutant = signed_as(engine, signatures, author, changed)
+        if mutant is None:
             continue
-        if carries_block(lie) and carries_block(message):
+        if carries_block(mutant) and carries_block(message):
             body = block if block is not None else message.block
-            if body is None or body.header != lie.header:
+            if body is None or body.header != mutant.header:
                 continue
-            lie = lie.with_block(body)
-        if lie != message and lie not in found:
-            found.append(lie)
-    return found
+            mutant = mutant.with_block(body)
+        if mutant != message and mutant not in mutants:
+            mutants.append(mutant)
+    return mutants
 
 
 def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payload: bytes) -> Message | None:
@@ -67,16 +72,16 @@ def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payloa
     try:
         for _ in range(LAYERS):
             message = engine.decode(payload)
-            false: list[Claim] = [claim for claim in message.claims() if not signatures.holds(claim)]
-            if not false:
+            invalid: list[Claim] = [claim for claim in message.claims() if not signatures.holds(claim)]
+            if not invalid:
                 return message
-            if any(claim.author != author for claim in false):
+            if any(claim.author != author for claim in invalid):
                 return None
-            for claim in false:
-                true = signatures.tag(author, claim.digest)
-                if len(true) != len(claim.signature):
+            for claim in invalid:
+                signature = signatures.tag(author, claim.digest)
+                if len(signature) != len(claim.signature):
                     return None
-                payload = payload.replace(claim.signature, true)
+                payload = payload.replace(claim.signature, signature)
     except (DecodeError, PeerFault):
         pass
     return None
@@ -96,15 +101,15 @@ def _other_headers(header: Header, transactions: Sequence[bytes], chain: LightCh
     """Yield the header one second later (equivocation), on its grandparent, and with corrupt consensus fields."""
     yield replace(header, timestamp=header.timestamp + 1)
     parent = chain.header(header.parent_hash) if chain is not None else None
-    below = chain.header(parent.parent_hash) if chain is not None and parent is not None else None
-    if below is not None:
-        yield moved(header, below, transactions)
-    for extra in _false_extras(header.extra_data):
+    grandparent = chain.header(parent.parent_hash) if chain is not None and parent is not None else None
+    if grandparent is not None:
+        yield moved(header, grandparent, transactions)
+    for extra in _corrupt_extras(header.extra_data):
         yield replace(header, extra_data=extra)
     yield replace(header, mix_hash=flipped(header.mix_hash))
 
 
-def _false_extras(extra: bytes) -> Iterator[bytes]:
+def _corrupt_extras(extra: bytes) -> Iterator[bytes]:
     """Yield the extra data with one bit flipped, in each item if it is an RLP list."""
     try:
         items = rlp.decode(extra)
@@ -113,7 +118,7 @@ def _false_extras(extra: bytes) -> Iterator[bytes]:
     if not isinstance(items, list):
         yield from [flipped(extra)] if extra else []
         return
-    for put, item in _parts(items, 1):
+    for put, item in _nested_items(items, 1):
         if isinstance(item, bytes) and item:
             put(flipped(item))
             yield rlp.encode(items)
@@ -125,7 +130,7 @@ def flipped(data: bytes) -> bytes:
     return data[:-1] + bytes((data[-1] ^ 1,))
 
 
-def _changed(payload: bytes, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[bytes]:
+def _mutated_payloads(payload: bytes, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[bytes]:
     """Yield the payload with another kind, number or block hash, or with a list emptied."""
     for kind in (payload[0] - 1, payload[0] + 1):
         if 0 <= kind < 256:
@@ -134,28 +139,29 @@ def _changed(payload: bytes, hashes: Sequence[bytes], numbers: Sequence[int]) ->
         items = rlp.decode(payload[1:])
     except DecodeError:
         return
-    for put, item in _parts(items, DEPTH_MAX):
-        for other in _others(item, hashes, numbers):
+    for put, item in _nested_items(items, DEPTH_MAX):
+        for other in _replacements(item, hashes, numbers):
             before = put(other)
             yield payload[:1] + rlp.encode(items)
             put(before)
 
 
-def _parts(items: Any, depth: int) -> Iterator[tuple[Callable[[Any], Any], Any]]:
+def _nested_items(items: Any, depth: int) -> Iterator[tuple[Callable[[Any], Any], Any]]:
     """Yield (setter, item) for each item of nested lists. The setter returns the previous value."""
     if not isinstance(items, list) or not depth:
         return
-    for place, item in enumerate(items):
+    for index, item in enumerate(items):
 
-        def put(other: Any, place: int = place) -> Any:
-            before, items[place] = items[place], other
+        def put(other: Any, index: int = index) -> Any:
+            before, items[index] = items[index], other
             return before
 
         yield put, item
-        yield from _parts(item, depth - 1)
+        yield from _nested_items(item, depth - 1)
 
 
-def _others(item: Any, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[Any]:
+def _replacements(item: Any, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[Any]:
+    """Yield other values for an RLP item: an empty list, an integer's neighbours and `numbers`, or another hash."""
     if isinstance(item, list):
         if item:
             yield []
@@ -179,18 +185,22 @@ def items_of(payload: bytes) -> list[Any]:
 
 
 def exchange(items: list[Any], donors: Sequence[list[Any]]) -> Iterator[None]:
-    """Yield after emptying each nested item in place or replacing it with a donor's; restore it afterwards."""
-    for place, item in enumerate(items):
-        there = [donor[place] for donor in donors if place < len(donor)]
+    """Mutate `items` in place, one nested item at a time, and yield while each mutation is in effect.
+
+    An item is emptied, then replaced with the item at the same position in each of `donors`, the fields of other
+    messages. `items` is as before once the iterator is exhausted.
+    """
+    for index, item in enumerate(items):
+        donated = [donor[index] for donor in donors if index < len(donor)]
         tried = [item]
-        for other in (type(item)(), *there):
+        for other in (type(item)(), *donated):
             if other not in tried:
                 tried.append(other)
-                items[place] = other
+                items[index] = other
                 yield
-        items[place] = item
+        items[index] = item
         if isinstance(item, list):
-            yield from exchange(item, [other for other in there if isinstance(other, list)])
+            yield from exchange(item, [other for other in donated if isinstance(other, list)])
 
 
 __all__ = ["exchange", "flipped", "items_of", "relabelled", "signed_as"]

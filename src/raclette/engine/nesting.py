@@ -1,17 +1,20 @@
 """Nested engines: the interface through which an outer engine controls the blocks of an inner BFT engine.
 
+An *engine* is a consensus protocol's state machine. A *frame* is the outer engine as the inner one sees it, and a
+*mark* is the data that the outer engine puts into each block's header.
+
 The outer engine elects a committee (by proof of work, say) and starts a new inner engine for each period, with its own
 `ChainView`: chain id, first block, pending transactions. Votes and certificates do not carry over; proposals in flight
-are made again. Reconfiguring the inner engine instead would need a separate design and proof for each BFT protocol.
+are made again. Reconfiguring the inner engine instead would need a separate design and proof for each BFT protocol. A
+member that wins several seats casts one weighted vote: separate identities would multiply its messages and signatures.
 
-The outer engine's mark is in `mix_hash` and nonce: every header has them, BFT chains leave them at zero, and every vote
-covers them. Wrapping only messages would not let a syncing node verify it, and a new field would burden all chains. A
-member with several seats casts one weighted vote: separate identities would multiply its messages and signatures.
+The mark is in `mix_hash` and nonce: every header has them, BFT chains leave them at zero, and every vote covers them. A
+syncing node could not verify a mark that is only in messages, and a new header field would burden all chains.
 
-Honest frames may disagree for a while. On `NotYet` the inner engine keeps the proposal and asks again at the next event
-while its timer runs, so an undecidable mark costs one view. The outer engine must send an event (such as `Pending`)
-when its knowledge changes, and all nodes must eventually judge a wanted block alike. Rejections must be the same
-everywhere.
+The frames of honest nodes may disagree for a while. A frame that cannot judge a block yet raises `NotYet`. The inner
+engine then keeps the proposal and asks again at the next event while its timer runs, so an undecidable mark costs one
+view. The outer engine must send an event (such as `Pending`) when its knowledge changes, and all nodes must eventually
+judge a wanted block alike. Rejections must be the same everywhere.
 """
 
 from typing import NamedTuple, Protocol

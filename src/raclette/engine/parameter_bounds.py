@@ -16,29 +16,33 @@ TRIES = 40
 
 @cache
 def border_values(model: type[BaseModel]) -> Mapping[str, tuple[Any, ...]]:
-    """Return the values to try for each integer, boolean or enumerated parameter."""
-    described = model.model_json_schema()["properties"]
-    found = {name: _values_of(schema) for name, schema in described.items()}
-    return {name: values for name, values in found.items() if values}
+    """Return the boundary values to try, by name, for each integer, boolean or enumerated parameter."""
+    schemas = model.model_json_schema()["properties"]
+    by_name = {name: _values_of(schema) for name, schema in schemas.items()}
+    return {name: values for name, values in by_name.items() if values}
 
 
 def _values_of(schema: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the values for one parameter's JSON schema; for an integer, ascending and near its limits and default."""
     if "enum" in schema:
         return tuple(schema["enum"])
     if schema.get("type") == "boolean":
         return (False, True)
     if schema.get("type") != "integer":
         return ()
-    usual = schema.get("default", 0)
-    low, high = schema.get("minimum", min(0, usual)), schema.get("maximum", max(1 << 32, usual))
-    near = (low, low + 1, low + 2, *ODD, usual - 1, usual, usual + 1, high // 2, high - 1, high)
-    return tuple(sorted({value for value in near if low <= value <= high}))
+    default = schema.get("default", 0)
+    low, high = schema.get("minimum", min(0, default)), schema.get("maximum", max(1 << 32, default))
+    values = (low, low + 1, low + 2, *ODD, default - 1, default, default + 1, high // 2, high - 1, high)
+    return tuple(sorted({value for value in values if low <= value <= high}))
 
 
 def draw_parameters(
     model: type[BaseModel], given: Mapping[str, Any], random: Random, most: int, fixed: tuple[str, ...] = ()
 ) -> dict[str, Any]:
-    """Return `given` with up to `most` parameters changed, none of them `fixed`, valid for the model."""
+    """Return the parameters `given` with up to `most` of them set to random boundary values.
+
+    Those named in `fixed` stay as they are. If the model rejects all `TRIES` draws, nothing is changed.
+    """
     values = border_values(model)
     names = [name for name in values if name not in fixed]
     for _ in range(TRIES):
@@ -51,13 +55,13 @@ def draw_parameters(
 
 def at_the_end(model: type[BaseModel], given: Mapping[str, Any], *, highest: bool) -> dict[str, Any]:
     """Return `given` with every parameter at its lowest or highest value, as far as the model accepts."""
-    drawn = dict(given)
+    extreme = dict(given)
     # Two passes: a later parameter may constrain an earlier one.
     for name, values in 2 * list(border_values(model).items()):
-        changed = {**drawn, name: values[-1 if highest else 0]}
+        changed = {**extreme, name: values[-1 if highest else 0]}
         if accepts(model, changed):
-            drawn = changed
-    return drawn
+            extreme = changed
+    return extreme
 
 
 def accepts(model: type[BaseModel], parameters: Mapping[str, Any]) -> bool:

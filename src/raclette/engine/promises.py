@@ -1,7 +1,11 @@
-"""What an engine's records and signed messages bind it to, so that the node can check it.
+"""Promises: the votes and locks to which a consensus engine has bound itself, in a form common to all protocols.
 
-`kind` names a promise in errors; promises of different kinds are unrelated. The classes are not frozen, since
-a node makes several for each vote, and frozen ones take three times as long.
+A protocol's `PromiseReader` extracts them from the engine's *records* (the keys and values that it persists) and from
+its signed messages. The node then checks that its own engine never votes for two values in one slot, never lowers a
+lock, and stores each promise before sending it (spec/self-checks.md).
+
+`kind` names a promise in errors; promises of different kinds are unrelated. The classes are not frozen, since a node
+makes several for each vote, and frozen ones take three times as long.
 """
 
 from collections.abc import Callable, Sequence
@@ -29,7 +33,7 @@ class VotePromise:
 class LockPromise:
     """A `rank` that never falls, such as that of a lock or view. A rank of zeros needs no record.
 
-    A message shows exactly the stored rank; with `or_higher`, it only needs a stored rank that is at least as high.
+    A message's rank must equal the stored rank; with `or_higher`, the stored rank may also be higher.
     """
 
     kind: str
@@ -39,7 +43,10 @@ class LockPromise:
 
 @dataclass(slots=True)
 class InnerPromises:
-    """The promises of an inner engine. `scope` names its term or day; those of other scopes do not bind it."""
+    """The promises of an engine that another engine runs for one committee's period (`nesting`).
+
+    `scope` identifies that period. Promises of different scopes never conflict.
+    """
 
     scope: bytes
     promises: Sequence["Promise"]
@@ -59,12 +66,15 @@ class PromiseReader(NamedTuple):
 
 
 def first_strings(data: bytes, count: int, start: int = 0) -> list[bytes]:
-    """Return up to `count` strings of the RLP at `start`, at any depth. The RLP must be valid."""
+    """Return up to `count` strings of the RLP at `start`, at any depth. The RLP must be valid.
+
+    Promise readers use it to get a record's leading fields without decoding the rest.
+    """
     strings: list[bytes] = []
     end = len(data)
     while count and start < end:
         prefix = data[start]
-        # Fast paths for short strings and lists, the common case.
+        # By RLP prefix: a single byte, a short string, a list (step inside it), or a long string.
         if prefix < 0x80:
             stop = start + 1
         elif prefix < 0xB8:

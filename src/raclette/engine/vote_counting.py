@@ -13,6 +13,9 @@ An engine opts in with `ballot(message)`, which may depend only on the message a
 - only votes that can no longer change anything are dropped (`useless_from`, `spent_from`).
 
 A host may also deliver every vote singly. The engine must be correct either way.
+
+The *host* is the code that feeds events to a consensus engine. A vote's *place* is its phase, view and height; its
+*statement* is the value that it supports there, such as a block hash.
 """
 
 from collections.abc import Hashable
@@ -22,20 +25,19 @@ from raclette.engine.message import Message
 
 
 class VoteInfo(NamedTuple):
-    """A message described as a vote. Votes add up if `place` (phase, view, height) and `statement` are equal.
-
-    `author` (node id) must be among the message's claims. `acts_at` lists the ascending counts of distinct authors,
-    this node included, at which the engine may act. Votes at this place are irrelevant once block `useless_from` is
-    final, or once block `spent_from` is final and the last count was reached; both are the same for all votes of a
-    place. `alone` marks a message that contains more than the vote and must be delivered at once.
-    """
+    """A message described as a vote. Votes add up if their `place` and `statement` are equal."""
 
     place: Hashable
     statement: bytes
+    # The voter's node id. The message must carry that node's signature.
     author: bytes
+    # The ascending counts of distinct authors, this node included, at which the engine may act.
     acts_at: tuple[int, ...]
+    # Two block numbers, the same for all votes of a place. The votes are irrelevant once block `useless_from` is final,
+    # or once block `spent_from` is final and the last count of `acts_at` was reached.
     useless_from: int
     spent_from: int
+    # True if the message contains more than the vote, and so must be delivered at once.
     alone: bool = False
 
 
