@@ -13,6 +13,10 @@ Every package in this folder except `kit`, `mining` and `terms` is a built-in pr
 imported on first use, and imports no other protocol, except for `hybrid`, which is made of others. `MINING_RULES` has
 the published variants of `nakamoto` on the kit `mining`. A user's own protocol has the same interface and is found by
 `store.extensions`; `find_protocol` and `protocol_names` know all three kinds.
+
+A *kit* is a set of base classes for writing protocols: `kit` for voting protocols, and `mining` for *mining rules*,
+variants of proof of work. The *exam* is a protocol's conformance test, and the *hunt* is randomised testing with faults
+and *liars* (Byzantine nodes). An *enrolled* node is registered on the chain to vote with an account's stake.
 """
 
 from collections.abc import Callable, Mapping
@@ -49,21 +53,22 @@ class Protocol:
     @property
     def module(self) -> ModuleType:
         """The protocol's module, imported on first use."""
-        inside = f"mining.{self.name.replace('-', '_')}" if self.name in MINING_RULES else self.name
-        return self.own or import_module(f"{__name__}.{inside}")
+        submodule = f"mining.{self.name.replace('-', '_')}" if self.name in MINING_RULES else self.name
+        return self.own or import_module(f"{__name__}.{submodule}")
 
     @cached_property
     def declared(self) -> Declaration:
-        """The protocol's declaration, with a description in any case."""
+        """The protocol's declaration. Its description defaults to the first line of the module's docstring."""
         module = self.module
-        found = getattr(module, "DECLARATION", module.make_engine.declaration if self.has_mining_rule else None)
-        if not isinstance(found, Declaration):
+        declared = getattr(module, "DECLARATION", module.make_engine.declaration if self.has_mining_rule else None)
+        if not isinstance(declared, Declaration):
+            # Build one from loose attributes; those of the module override those of the engine's class.
             keys = ("description", "seals", "enrolls", "liars")
-            said = {key: getattr(at, key) for at in (module.make_engine, module) for key in keys if hasattr(at, key)}
+            traits = {key: getattr(at, key) for at in (module.make_engine, module) for key in keys if hasattr(at, key)}
             exam = getattr(module, "exam", {})
-            found = Declaration(**said, exam=[exam] if isinstance(exam, Mapping) else exam)
+            declared = Declaration(**traits, exam=[exam] if isinstance(exam, Mapping) else exam)
         summary = (module.__doc__ or "").strip().partition("\n")[0].rstrip(".")
-        return replace(found, description=found.description or summary)
+        return replace(declared, description=declared.description or summary)
 
     @property
     def description(self) -> str:
@@ -82,26 +87,26 @@ class Protocol:
 
     @property
     def has_fixed_committee(self) -> bool:
-        """Whether genesis lists the (first) validators: it declares so, or it is built with the kit."""
+        """Whether genesis lists the first validators: the protocol declares so, or is a user's own built on `kit`."""
         return self.declared.fixed_committee or (self.own is not None and self.is_of_kit)
 
     @property
     def liars(self) -> Callable[[int], int]:
-        """The function that says how many of so many nodes may be Byzantine; a declared `claim` is more exact."""
+        """A function from the number of nodes to how many may be Byzantine. `Declaration.claim` is more exact."""
         return self.declared.liars or self._liars_by_parameters
 
     def _liars_by_parameters(self, nodes: int) -> int:
         if not self.parameters.bears_liars:
             return 0
-        stated = self.parameters.faults_and_quorum(nodes)
-        return (nodes - 1) // 3 if stated is None else stated[0]
+        faults_and_quorum = self.parameters.faults_and_quorum(nodes)
+        return (nodes - 1) // 3 if faults_and_quorum is None else faults_and_quorum[0]
 
     @property
     def fewest_nodes(self) -> int:
         """The committee size that tools start from: four, or more if the protocol needs that to tolerate a fault."""
         for nodes in TOOL_SIZES:
-            stated = self.parameters.faults_and_quorum(nodes)
-            if stated is None or stated[0] > 0:
+            faults_and_quorum = self.parameters.faults_and_quorum(nodes)
+            if faults_and_quorum is None or faults_and_quorum[0] > 0:
                 return nodes
         return TOOL_SIZES[0]
 
@@ -111,10 +116,10 @@ class Protocol:
         That package holds what only the simulator and the hunt need, so a node never loads it. A protocol of a user's
         own can have one, too, if it is a package. Mining rules share that of their kit.
         """
-        found = extensions.lab_module(self.module, part)
-        if found is None and self.has_mining_rule:
+        module = extensions.lab_module(self.module, part)
+        if module is None and self.has_mining_rule:
             return extensions.lab_module(import_module(f"{__name__}.mining"), part)
-        return found
+        return module
 
     @property
     def parameters(self) -> type[ProtocolParameters]:
@@ -125,11 +130,11 @@ class Protocol:
 
     @property
     def has_mining_rule(self) -> bool:
-        """Whether it is a rule on the kit for proof of work."""
+        """Whether the protocol is a mining rule, whose `make_engine` is a factory object of `mining.engine`."""
         return type(self.module.make_engine).__module__ == f"{__name__}.mining.engine"
 
     def mining_rule(self, parameters: Mapping[str, Any]) -> "Rule | None":
-        """Return its rule on the kit for proof of work, or None. Raises ConfigError."""
+        """Return the mining rule with these parameters; None for another kind of protocol. Raises ConfigError."""
         return self.module.make_engine.rule(parameters) if self.has_mining_rule else None
 
     @property
@@ -156,8 +161,8 @@ class Protocol:
 
 
 def _built_in() -> list[str]:
-    found = extensions.packages_beside(__file__, _LISTED_FIRST)
-    return [name for name in found if name not in ("kit", "mining", "terms")]
+    packages = extensions.packages_beside(__file__, _LISTED_FIRST)
+    return [name for name in packages if name not in ("kit", "mining", "terms")]
 
 
 PROTOCOLS: dict[str, Protocol] = {name: Protocol(name) for name in _built_in()}
@@ -189,23 +194,24 @@ def unknown_protocol(name: str) -> str:
 
 def find_protocol(name: str) -> Protocol:
     """Return a protocol. Raises ConfigError, listing the known names, if there is none."""
-    found = known_protocol(name)
-    if found is None:
+    protocol = known_protocol(name)
+    if protocol is None:
         raise ConfigError(f"config.protocol.name: {unknown_protocol(name)}")
-    return found
+    return protocol
 
 
 def _find_own(name: str) -> Protocol | None:
+    """Load a user's own protocol; return None if there is none of this name. Raises ConfigError if it is unusable."""
     module = extensions.find(extensions.PROTOCOL, name)
     if module is None:
         return None
-    found = Protocol(name, module)
-    if not hasattr(module, "Parameters") and not found.has_mining_rule:
+    protocol = Protocol(name, module)
+    if not hasattr(module, "Parameters") and not protocol.has_mining_rule:
         raise ConfigError(
             f"{module.__file__} has no Parameters: expected a model of the genesis parameters, derived from "
             f"{ProtocolParameters.__module__}.{ProtocolParameters.__name__}"
         )
-    return found
+    return protocol
 
 
 def declaration_of(name: str) -> Declaration:
@@ -213,14 +219,14 @@ def declaration_of(name: str) -> Declaration:
 
     Raises ConfigError for a user's own protocol that cannot be used.
     """
-    found = known_protocol(name)
-    return Declaration() if found is None else found.declared
+    protocol = known_protocol(name)
+    return Declaration() if protocol is None else protocol.declared
 
 
 def has_mining_rule(name: str) -> bool:
     """Return whether a protocol is a mining rule; False for an unknown name. Raises ConfigError as `declaration_of`."""
-    found = known_protocol(name)
-    return found is not None and found.has_mining_rule
+    protocol = known_protocol(name)
+    return protocol is not None and protocol.has_mining_rule
 
 
 def make_engine(name: str, setup: EngineSetup, *, seal_check: SealCheck | None = None) -> Engine:

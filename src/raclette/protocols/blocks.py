@@ -1,6 +1,10 @@
-"""Building and receiving blocks, for the protocols that finalise them with certificates.
+"""Building and receiving blocks, for the protocols that finalise them with certificates (a quorum's signatures).
 
-These are functions, not methods of a core, so that they cannot clash with the names in a subclass of the kit.
+A *core* is the shared state of a consensus engine (`protocols.core`): `core.final` is its last final header, and
+`core.wanted` has its open block requests. `core.frame` is the outer engine, if this one is nested in another; its
+*mark* is the two header fields that it controls.
+
+These are functions, not methods of a core, so that they cannot clash with names in users' subclasses (`protocols.kit`).
 """
 
 from collections.abc import Callable

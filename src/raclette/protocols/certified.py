@@ -1,4 +1,8 @@
-"""Messages, header checks and the engine interface shared by protocols that finalise blocks with certificates."""
+"""Messages, header checks and the engine interface shared by protocols that finalise blocks with certificates.
+
+A *certificate* holds a quorum's signatures on a block, or on a descendant together with the headers that link the two.
+A `Claim` is one signature with its author and digest. Engines only extract claims; the node verifies them.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -17,7 +21,11 @@ from raclette.protocols.wire import expect
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """Announcement of a final block. `certificate` is the proof that the chain stores with it."""
+    """Announcement of a final block. `certificate` is the proof that the chain stores with it.
+
+    `proof` holds the signatures extracted from the certificate. `block` is None until the node attaches the body, which
+    travels separately. Each protocol subclasses this message and gives it a `kind`.
+    """
 
     header: Header
     certificate: bytes
@@ -35,7 +43,10 @@ class Decided:
 
 
 class Synced(Decided):
-    """A header from sync and its verified certificate, for `shows_unknown_vote`. It is never sent."""
+    """A header from sync and its verified certificate, in the form of a message. It is never sent.
+
+    The node passes it to an engine's `shows_unknown_vote`, which looks for votes of this node that it has no record of.
+    """
 
     kind: ClassVar[str] = "synced"
 

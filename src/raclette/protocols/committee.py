@@ -7,6 +7,9 @@ floor((n-1)/2) and a majority is a quorum.
 A replica may hold several seats. It then votes with that weight and leads that often per rotation (consecutively, or
 evenly spread with `alternate`), and all its seats fail together. A certificate is a quorum of signatures over one
 statement. Its signers are encoded as a bit field, which cannot express a duplicate.
+
+A *replica* is a validator, and a *seat* one unit of voting weight. A *term* is the period of one validator set. The
+file also has the genesis parameters that define a committee.
 """
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
@@ -32,7 +35,8 @@ from raclette.primitives.rlp import (
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, parse_node_id
 from raclette.protocols.parameters import ProtocolParameters
 
-# Votes, and proofs with several certificates, grow quadratically with the committee; more would exceed a frame.
+# Votes, and proofs with several certificates, grow quadratically with the committee. More validators would exceed the
+# size limit of a network frame.
 VALIDATORS_MAX = 128
 # Total seats. Byzantine leaders may hold a third of a rotation in a row; with more seats that could last for days.
 SEATS_MAX = 1_024
@@ -42,18 +46,21 @@ BFT_MIN = 4
 # (replica number, signature), numbers ascending and distinct.
 Votes: TypeAlias = tuple[tuple[int, bytes], ...]
 _NUMBER, _SIGNATURE = itemgetter(0), itemgetter(1)
-# Equal votes differ only in their last bytes: replica number (one byte below 128), length prefix (two), signature.
+# Length of the sender's own part of an encoded vote. Votes for the same statement differ only in these last bytes:
+# replica number (one byte below 128), length prefix (two), signature.
 OWN_BYTES = 1 + 2 + SIGNATURE_BYTES
 # By number, a replica's bit in the field of signers.
 _BITS = [1 << number for number in range(VALIDATORS_MAX)]
 
 
 class Committee(Immutable):
-    """Replicas in genesis order; a replica's number is its index. Raises Misuse for invalid weights.
+    """Replicas in genesis order; a replica's number is its index.
 
     `size` counts replicas; `seats`, `faults` and `quorum` count seats. `weights` gives each replica's seats (empty: one
-    each, `equal`), `turns` the leader of each seat. With `lies` False, a majority is a quorum. `faults_and_quorum` is
-    the method of `ProtocolParameters`; raises ConfigError if its values are out of range.
+    each). `lies` says whether faults may be Byzantine; if not, a majority is a quorum. `faults_and_quorum(seats)` may
+    return a protocol's own thresholds, or None for the standard ones.
+
+    Raises Misuse for invalid weights, and ConfigError for thresholds that are out of range.
     """
 
     __slots__ = ("chain_id", "equal", "faults", "ids", "numbers", "quorum", "seats", "size", "turns", "weights")
@@ -76,20 +83,21 @@ class Committee(Immutable):
         if len(self.weights) != self.size or min(self.weights, default=1) < 1:
             raise Misuse(f"{len(self.weights)} weights for {self.size} replicas, or one below 1")
         self.equal = all(weight == 1 for weight in self.weights)
+        # The leaders' replica numbers for one rotation, which has one turn for each seat.
         self.turns = _alternating(self.weights) if alternate else _in_a_row(self.weights)
         self.seats = len(self.turns)
         self.faults = (self.seats - 1) // (3 if lies else 2)
         self.quorum = (self.seats + (self.faults if lies else 0) + 2) // 2
-        if (stated := faults_and_quorum(self.seats)) is not None:
-            faults, quorum = stated
-            # The node relies on the usual values as bounds.
+        if (thresholds := faults_and_quorum(self.seats)) is not None:
+            faults, quorum = thresholds
+            # The node relies on the standard values as bounds: a protocol may only lower `faults` or raise `quorum`.
             if not (0 <= faults <= self.faults and self.quorum <= quorum <= self.seats - faults):
                 raise ConfigError(
                     f"`faults_and_quorum` gives {faults} faults and a quorum of {quorum} for {self.seats} seats; "
                     f"accepted are 0 to {self.faults} faults, and a quorum from {self.quorum} to the seats minus the "
                     "faults"
                 )
-            self.faults, self.quorum = stated
+            self.faults, self.quorum = thresholds
 
     @property
     def unequal(self) -> dict[str, int]:
@@ -103,6 +111,8 @@ class Committee(Immutable):
 
     def may_be_offline_besides(self, absent: Container[bytes]) -> int:
         """Return how many replicas may be offline in addition to those with the `absent` node ids."""
+        # In the worst case the heaviest replicas fail. Each proper prefix that is still a quorum allows one more
+        # failure.
         lightest = sorted(self.weights[number] for node_id, number in self.numbers.items() if node_id not in absent)
         return sum(sum(lightest[:count]) >= self.quorum for count in range(len(lightest)))
 
@@ -119,7 +129,7 @@ class Committee(Immutable):
         }
 
     def health_report(self, leaders_given_up: int) -> HealthReport:
-        """Return the health report of an engine with this committee."""
+        """Return the health report of an engine that has abandoned `leaders_given_up` leaders for lack of progress."""
         seats = None if self.equal else dict(zip(self.ids, self.weights, strict=True))
         return HealthReport(self.quorum, seats, leaders_given_up=leaders_given_up)
 
@@ -157,7 +167,7 @@ class Committee(Immutable):
         return tuple(vote for vote in votes if vote[0] in chosen)
 
     def claims(self, digest: bytes, votes: Iterable[tuple[int, bytes]]) -> tuple[Claim, ...]:
-        """Return one claim over `digest` per (replica number, signature)."""
+        """Return each (replica number, signature) over `digest` as a `Claim`, the form that the node verifies."""
         return tuple(Claim(self.ids[number], digest, signature) for number, signature in votes)
 
     @property
@@ -174,7 +184,7 @@ def _alternating(weights: Sequence[int]) -> tuple[int, ...]:
     """Spread seats by nginx's smooth weighted round robin, so that another leader soon follows a crashed one."""
     points, total, turns = [0] * len(weights), sum(weights), list[int]()
     for _ in range(total):
-        points = [had + weight for had, weight in zip(points, weights, strict=True)]
+        points = [current + weight for current, weight in zip(points, weights, strict=True)]
         turns.append(points.index(max(points)))
         points[turns[-1]] -= total
     return tuple(turns)
@@ -217,7 +227,7 @@ WeightList: TypeAlias = Annotated[
 
 
 def with_even_turns(parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the parameters of a new genesis or term: with a weight above 1, leaders alternate unless they say no."""
+    """Return the parameters of a new genesis or term, in which `alternate` defaults to true if a weight is above 1."""
     weights = parameters.get("weights")
     is_weighted = isinstance(weights, list | tuple) and any(weight != 1 for weight in weights)
     return {**parameters, "alternate": parameters.get("alternate", True)} if is_weighted else dict(parameters)
@@ -275,16 +285,16 @@ class CommitteeParameters(ProtocolParameters):
         return len(self.validators)
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """Return 1 if the remaining seats are no quorum, else 0. Stakes are ignored."""
+        """Return the halt probability with the `offline` heaviest validators down: 1 or 0. Stakes are ignored."""
         return Fraction(offline > self.committee(0).may_be_offline)
 
     def cautions(self) -> Iterator[str]:
         """Warn of too few validators, of one with too many seats, and of one that leads many turns in a row."""
         weights = self.weights or [1] * len(self.validators)
-        if (stated := self.faults_and_quorum(sum(weights))) is not None:
-            if max(weights) > stated[0]:
+        if (thresholds := self.faults_and_quorum(sum(weights))) is not None:
+            if max(weights) > thresholds[0]:
                 cause = f"weights {max(weights)}" if max(weights) > 1 else f"validators {len(weights)}"
-                tolerated = f"this protocol tolerates {stated[0]} faulty of {sum(weights)} seats"
+                tolerated = f"this protocol tolerates {thresholds[0]} faulty of {sum(weights)} seats"
                 yield f"{cause}: one faulty validator can split or stop the chain; {tolerated}"
         elif self.bears_liars:
             yield from cautions_of(weights)
@@ -296,12 +306,12 @@ class CommitteeParameters(ProtocolParameters):
 
 def cautions_of(weights: Sequence[int]) -> Iterator[str]:
     """Yield a warning if a single Byzantine validator can break a committee with these seats."""
-    seats, most = sum(weights), max(weights)
+    seats, largest = sum(weights), max(weights)
     faults = (seats - 1) // 3
     if len(weights) < BFT_MIN:
         yield f"validators {len(weights)}: one faulty validator can split or stop the chain; {BFT_MIN} tolerate one"
-    elif most > faults:
-        yield f"weights {most}: one validator can split or stop the chain; up to {faults} of {seats} seats are safe"
+    elif largest > faults:
+        yield f"weights {largest}: one validator can split or stop the chain; up to {faults} of {seats} seats are safe"
 
 
 # --- the wire ---------------------------------------------------------------------------------------------------------
@@ -334,8 +344,8 @@ def decode_votes(committee: Committee, signers: Item, signatures: Item) -> Votes
         raise DecodeError("certificate-quorum", f"signers with {seats} seats where {committee.quorum} are needed")
     joined = as_bytes(signatures, SIGNATURE_BYTES * len(numbers))
     return tuple(
-        (number, joined[place * SIGNATURE_BYTES : (place + 1) * SIGNATURE_BYTES])
-        for place, number in enumerate(numbers)
+        (number, joined[index * SIGNATURE_BYTES : (index + 1) * SIGNATURE_BYTES])
+        for index, number in enumerate(numbers)
     )
 
 

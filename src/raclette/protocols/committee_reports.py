@@ -1,6 +1,11 @@
 """What a protocol reports about committees that change, for commands, the explorer and simulations.
 
 A protocol offers these through `Declaration.draw` or `Declaration.rotation`. No consensus rule reads them.
+
+Committees change in two ways. Stake draws one for each block (`Draw`, as in `senate`). Or a separate mined chain elects
+one for each *day*, a committee's period of office (`Rotation`, as in `hybrid`). A *seat* is one unit of voting weight.
+A *fruit* is a small proof of work that a mined block includes. An *enrolled* node is in the validator registry
+(*roll*), which links it to the account whose stake it votes with.
 """
 
 from collections import Counter
@@ -15,7 +20,10 @@ DayState = Literal["elected", "in charge", "handed over", "closed by force"]
 
 
 class History(Protocol):
-    """The part of `node.view.NodeView` from which the reports are made."""
+    """The part of `node.view.NodeView` from which the reports are made.
+
+    Blocks below the number `first` are pruned, except block 0. `consensus` returns the engine's status.
+    """
 
     ledger: Ledger
 
@@ -36,8 +44,8 @@ class History(Protocol):
 class Draw(NamedTuple):
     """The committee that was drawn by stake for one block.
 
-    `needed` of the `seats` decide. `leader` led the deciding round; it is empty if unknown. The stakes are those after
-    the block with the number `staked_at`.
+    `seats` has the number of seats by node id, and `needed` is the quorum in seats. `leader` is the node id of the
+    deciding round's leader, or empty if unknown. The stakes are those after the block with the number `staked_at`.
     """
 
     seats: Mapping[bytes, int]
@@ -47,18 +55,19 @@ class Draw(NamedTuple):
 
 
 class ElectedDay(NamedTuple):
-    """A committee that mining elected, and its term of office.
-
-    `owners` has a node id for each seat, and `needed` seats prove a block. `mined` are the numbers of the mined blocks
-    that elected it, none for the committee of genesis. Each of them gave its miner one seat, in the order of `owners`,
-    unless the seats were drawn `by_fruits` in them. `blocks` are the numbers of the blocks that it has ordered.
-    """
+    """A committee that mining elected, and the day for which it holds office."""
 
     number: int
+    # The node id of each seat's holder.
     owners: Sequence[bytes]
+    # The number of seats whose signatures prove a block.
     needed: int
+    # The numbers of the mined blocks that elected the committee; empty for the committee of genesis.
     mined: range
+    # True: the seats went to fruits in those blocks. False: each block gave its miner one seat, in the order of
+    # `owners`.
     by_fruits: bool
+    # The numbers of the transaction blocks that the committee has ordered.
     blocks: range
     state: DayState
 
@@ -75,16 +84,16 @@ class ElectedDay(NamedTuple):
 
 
 class Rotation(NamedTuple):
-    """The latest elected committees, oldest first, and the day `in_charge` with its `leader` (empty if unknown).
-
-    The mined chain has the height `mined`. At the height `due` the newest committee takes over if it is only elected;
-    otherwise the next election is due there.
-    """
+    """The latest elected committees, oldest first, and the progress towards the next change."""
 
     days: Sequence[ElectedDay]
+    # The number of the day whose committee orders blocks now, and its leader's node id (empty if unknown).
     in_charge: int
     leader: bytes
+    # The height of the mined chain.
     mined: int
+    # The mined height at which the newest committee takes over if its state is "elected"; otherwise the height of the
+    # next election.
     due: int
 
     def find(self, number: int) -> ElectedDay | None:

@@ -3,6 +3,10 @@
 `EngineCore` serves every engine, `FinalisingCore` those that finalise block by block, `CommitteeCore` those whose
 validators are a fixed list. Engines do not import each other. Votes, timers, certificates and the event loop are
 deliberately not shared, so that each protocol can be read in its own folder.
+
+An *engine* is a protocol's state machine. It answers each event with *effects*, such as `Persist` and `Fetch`, which
+the node carries out in order. *Records* are the keys and values that it persists. An *enclosing* engine may run it
+(`engine.nesting`), for example for one *term*, the period of one validator set. A *seat* is a unit of voting weight.
 """
 
 from collections.abc import Callable, Container
@@ -50,7 +54,7 @@ class EngineCore:
         return effects
 
     def sign(self, digest: bytes) -> Claim:
-        """Sign `digest` and return the claim."""
+        """Sign `digest` and return the signature together with its author and digest."""
         return Claim(self.node_id, digest, self.signer.sign(digest))
 
 
@@ -61,12 +65,13 @@ class FinalisingCore(EngineCore):
         super().__init__(setup)
         self.beneficiary = setup.beneficiary
         self.final = setup.chain.finalized
-        # hash -> peer we asked last.
+        # Open block requests, oldest first: block hash -> the peer that was asked last.
         self.wanted: dict[bytes, bytes] = {}
-        # hash -> the latest round that a requested block can have.
+        # Block hash -> the latest round that a requested block can have. A request without an entry does not expire.
         self._wanted_until: dict[bytes, int] = {}
         # hash -> position (height or round) of each unfinalised block whose body is in the records.
         self.bodies: dict[bytes, int] = {}
+        # Keys of the records that the next `persist` deletes.
         self._forgotten: list[bytes] = []
 
     def broadcast(self, message: Message) -> None:
@@ -85,7 +90,7 @@ class FinalisingCore(EngineCore):
         self._forgotten.append(key)
 
     def persist_body(self, block: Block, place: int) -> None:
-        """Store a block body unless it is stored already."""
+        """Store a block body unless it is stored already. `place` is its height or round, for `forget_bodies`."""
         block_hash = block.header.hash
         if block_hash not in self.bodies:
             self.bodies[block_hash] = place
@@ -98,11 +103,14 @@ class FinalisingCore(EngineCore):
 
     def forget_bodies(self, last: int) -> None:
         """Delete the stored bodies up to position `last`."""
-        for block_hash in [known for known, place in self.bodies.items() if place <= last]:
+        for block_hash in [stored for stored, position in self.bodies.items() if position <= last]:
             self.forget_body(block_hash)
 
     def want(self, block_hash: bytes, peer: bytes) -> None:
-        """Request a block from `peer` unless it is already requested. Retries go to other peers."""
+        """Request a block from `peer` unless it is already requested; either way, the request no longer expires.
+
+        At `WANTED_MAX` open requests, the oldest is dropped. Retries go to other peers (`ask_again`).
+        """
         self._wanted_until.pop(block_hash, None)
         if block_hash in self.wanted or peer == self.node_id:
             return
@@ -113,14 +121,18 @@ class FinalisingCore(EngineCore):
 
     def want_until(self, block_hash: bytes, peer: bytes, round: int) -> None:
         """Request a block that a message of `round` names. The request ends when that round is final."""
-        ends = {block: last for block, last in self._wanted_until.items() if block in self.wanted}
-        if block_hash in ends or block_hash not in self.wanted:
-            ends[block_hash] = max(round, ends.get(block_hash, 0))
+        expiries = {block: last for block, last in self._wanted_until.items() if block in self.wanted}
+        # An open request without an expiry must not get one.
+        if block_hash in expiries or block_hash not in self.wanted:
+            expiries[block_hash] = max(round, expiries.get(block_hash, 0))
         self.want(block_hash, peer)
-        self._wanted_until = ends
+        self._wanted_until = expiries
 
     def end_requests(self, final_round: int, decided: Container[bytes] = ()) -> None:
-        """Stop asking for blocks up to this round, which are final or abandoned, unless they are `decided`."""
+        """Drop the requests that expire by `final_round`, since their blocks are final or abandoned.
+
+        Requests for the hashes in `decided` stay open, and no longer expire.
+        """
         for block_hash in [block for block, last in self._wanted_until.items() if last <= final_round]:
             del self._wanted_until[block_hash]
             if block_hash not in decided:
@@ -142,6 +154,7 @@ class CommitteeCore(FinalisingCore):
         self.start = setup.chain.genesis.number
         self.frame = setup.frame
         self.descendants_max = setup.descendants_max
+        # The round-robin counter of `next_asked`.
         self._asked = 0
 
     def is_worth(self, block: Block) -> bool:
@@ -178,27 +191,27 @@ class CommitteeCore(FinalisingCore):
         final = self.chain.finalized
         if final.hash == self.final.hash:
             return None
-        is_news = final.number >= self.final.number or self.chain.header(self.final.hash) is None
-        return final if is_news else None
+        is_overtaken = final.number >= self.final.number or self.chain.header(self.final.hash) is None
+        return final if is_overtaken else None
 
     def path_from_final(self, header: Header) -> list[Header] | None:
         """Return the headers after `final` up to `header`, oldest first; None if no known path links them."""
         path: list[Header] = []
-        step: Header | None = header
-        while step is not None and step.number > self.final.number:
-            path.append(step)
-            step = self.chain.header(step.parent_hash)
-        if step is None or step.hash != self.final.hash:
+        ancestor: Header | None = header
+        while ancestor is not None and ancestor.number > self.final.number:
+            path.append(ancestor)
+            ancestor = self.chain.header(ancestor.parent_hash)
+        if ancestor is None or ancestor.hash != self.final.hash:
             return None
         path.reverse()
         return path
 
     def persist_branch(self, top: Header, place: Callable[[Header], int]) -> None:
-        """Store all unfinalised blocks up to `top`, including fetched ones.
+        """Store all unfinalised blocks up to `top`, including fetched ones. `place` gives a block's height or round.
 
         A vote also covers the ancestors: after all replicas crash, any single voter must be able to supply the branch.
         """
-        for step in self.path_from_final(top) or ():
-            block = None if step.hash in self.bodies else self.chain.block(step.hash)
+        for ancestor in self.path_from_final(top) or ():
+            block = None if ancestor.hash in self.bodies else self.chain.block(ancestor.hash)
             if block is not None:
-                self.persist_body(block, place(step))
+                self.persist_body(block, place(ancestor))

@@ -2,6 +2,15 @@
 
 A protocol's module exports one as `DECLARATION`. Every field has a default. Other packages read these fields and do not
 compare protocol names.
+
+Terms:
+
+- A *liar* is a Byzantine node, and a *claim* a protocol's statement of how many it tolerates.
+- A *seat* is a unit of voting weight. An *enrolled* node (`Member`) is registered to vote with an account's stake.
+- A *scenario* describes a simulated run. The *exam* is a protocol's conformance test.
+- The *explorer* is the web interface of a chain. It passes the engine's status as `consensus_state`.
+- `hybrid` is the protocol in which mining elects committees, each of which runs a BFT protocol for one *day*.
+- `Pending` is the event that asks an engine for a block; a *patient* one says not to suspect the leader yet.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -16,6 +25,7 @@ from raclette.primitives.signing import NODE_ID_BYTES
 if TYPE_CHECKING:  # a validator with a fixed committee does not load it
     from raclette.protocols.committee_reports import Draw, History, Rotation
 
+# Protocol parameters, or an engine's status, by name.
 Values: TypeAlias = Mapping[str, Any]
 Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
 
@@ -131,12 +141,13 @@ class Declaration:
 
 
 def check_third(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
-    """Check that fewer than a third of the validators are Byzantine."""
-    first = parameters.get("validators")
-    voters = first if isinstance(first, int) else voters
+    """Return an error text unless fewer than a third of the validators are Byzantine; see `FaultTolerance.check`."""
+    # A scenario may give `validators` as a count: only that many nodes, the first ones, are then validators.
+    validators = parameters.get("validators")
+    voters = validators if isinstance(validators, int) else voters
     faults = (voters - 1) // 3
-    found = sum(1 for node in liars if node < voters)
-    return f"{found} of {voters} replicas lie; accepted are at most f = {faults}" if found > faults else ""
+    faulty = sum(1 for node in liars if node < voters)
+    return f"{faulty} of {voters} replicas lie; accepted are at most f = {faults}" if faulty > faults else ""
 
 
 def less_than_a_third(source: str) -> FaultTolerance:
@@ -145,15 +156,19 @@ def less_than_a_third(source: str) -> FaultTolerance:
 
 
 def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultTolerance:
-    """Return the claim that 1 / `parts` of the voting power may be Byzantine; the texts name voters and bound."""
+    """Return the claim that 1 / `parts` of the voting power may be Byzantine.
+
+    The other arguments are phrases for messages: `nodes` names the voters ("holders"), `bound` the fraction ("a sixth
+    of the stake"), and `condition` qualifies the claim.
+    """
 
     def check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
         amounts = power[:voters] or (1,) * voters
-        theirs = [amounts[node] for node in liars if node < len(amounts)]
-        if parts * sum(theirs) <= sum(amounts):
+        faulty = [amounts[node] for node in liars if node < len(amounts)]
+        if parts * sum(faulty) <= sum(amounts):
             return ""
-        held = f", with {100 * sum(theirs) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
-        return f"{len(theirs)} of {voters} {nodes} lie{held}; accepted is at most {bound}"
+        held = f", with {100 * sum(faulty) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
+        return f"{len(faulty)} of {voters} {nodes} lie{held}; accepted is at most {bound}"
 
     return FaultTolerance(f"{bound}, {condition}", check)
 

@@ -1,9 +1,12 @@
-"""The time after which a missing mined block is a stall, and no longer bad luck. Only health checks use it."""
+"""The *patience* of a proof-of-work chain: the time after which a missing block is a stall, and no longer bad luck.
+
+Only the node's health checks use it. All durations are in nanoseconds.
+"""
 
 from raclette.engine.contract import ChainView, HealthReport
 from raclette.primitives.units import HOUR, SECOND
 
-# Block times are exponential: one in 2**30 exceeds so many medians.
+# The patience as a multiple of the median block time. Block times are exponential, so one in 2**30 is longer.
 BLOCK_TIMES = 30
 # Recent blocks that are measured, and how many make their median reliable.
 SAMPLES, SAMPLES_MIN = 32, 8
@@ -16,19 +19,21 @@ def mining_report(
 ) -> HealthReport:
     """Return the health report of a chain whose parameters aim at one block in `interval` nanoseconds.
 
-    The miners may be slower than that, so recent blocks count too, scaled to the next one's `difficulty` if given.
-    Their median ignores single outages. `is_searching`: this node mines now, so a block will come in the end.
+    The miners may be slower than that, so the times of recent blocks count too, scaled to the next block's `difficulty`
+    if it is given. Their median ignores single outages. `mines_empty` says that blocks are mined even without
+    transactions. `is_searching` says that this node is mining now, so a block will come in the end.
     """
     times: list[int] = []
     header = chain.head
     # The time of genesis says nothing about mining.
     while len(times) < SAMPLES and header.number > 1 and (parent := chain.header(header.parent_hash)) is not None:
-        taken = (header.timestamp - parent.timestamp) * SECOND
-        times.append(taken if difficulty is None else taken * difficulty // header.difficulty)
+        elapsed = (header.timestamp - parent.timestamp) * SECOND
+        times.append(elapsed if difficulty is None else elapsed * difficulty // header.difficulty)
         header = parent
     patience = BLOCK_TIMES * sorted(times)[len(times) // 2] if times else 0
     if not mines_empty:
         patience = min(patience, UNMEASURED)  # the times include pauses without transactions
     if is_searching and len(times) < SAMPLES_MIN:
         patience = max(patience, UNMEASURED)
+    # `due_since` 0 means that a block is always due; None, that one is due only when the node asks for it.
     return HealthReport(due_since=0 if mines_empty else None, patience=max(patience, BLOCK_TIMES * interval))

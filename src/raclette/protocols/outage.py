@@ -1,4 +1,8 @@
-"""Outage tolerance of a chain: how many nodes may be offline, and how soon it halts with more."""
+"""Outage tolerance of a chain: how many nodes may be offline, and how soon it halts with more.
+
+A fixed committee halts as soon as it lacks a quorum. Where committees are drawn at random, each block has some
+probability of a halt (`ProtocolParameters.outage`), which is converted here to a mean time.
+"""
 
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
@@ -22,15 +26,16 @@ class Tolerance(NamedTuple):
     nodes: int
     offline: int
     halts_after_s: int | None
+    # Whether the protocol sets its own fault bound and quorum instead of the standard ones, such as f of 3f + 1.
     has_own_thresholds: bool = False
 
     @property
     def warning(self) -> str | None:
         """Warning text if the chain tolerates fewer offline nodes than other parameters would, else None."""
-        usual = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
-        if self.nodes == 1 or self.halts_after_s is None or self.offline >= usual:
+        expected = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
+        if self.nodes == 1 or self.halts_after_s is None or self.offline >= expected:
             return None
-        soon = f"within {_spelled(self.halts_after_s)} on average" if self.halts_after_s else "at once"
+        soon = f"within {_format_duration(self.halts_after_s)} on average" if self.halts_after_s else "at once"
         advice = "this protocol needs more nodes" if self.has_own_thresholds else "four equal nodes tolerate one"
         safe = f"{self.offline} may be offline" if self.offline else advice
         are = "are" if self.offline else "is"
@@ -41,6 +46,7 @@ def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:
     """Return the tolerance of `nodes` nodes under this genesis; None if unknown. Raises ConfigError."""
     protocol = find_protocol(genesis.protocol)
     parameters = parse_parameters(protocol.parameters, genesis.protocol_parameters)
+    # A protocol that `enrolls` weights votes by stake. Otherwise each listed validator, or else each node, counts once.
     stakes = _stakes(genesis.alloc) if protocol.enrolls else [1] * getattr(parameters, "voters", nodes)
     return tolerance(parameters, stakes)
 
@@ -64,7 +70,7 @@ def _stakes(alloc: Mapping[str, Mapping[str, object]]) -> list[int]:
     return [balance if isinstance(balance, int) else int(str(balance), 0) for balance in balances]
 
 
-def _spelled(seconds: int) -> str:
+def _format_duration(seconds: int) -> str:
     """Format a duration with a single unit."""
     for name, size in (("days", 86_400), ("hours", 3_600), ("minutes", 60)):
         if seconds >= 2 * size:

@@ -1,4 +1,8 @@
-"""Base model and validation of protocol parameters (`config.protocol` in genesis)."""
+"""Base model and validation of protocol parameters (`config.protocol` in genesis).
+
+Each consensus protocol subclasses `ProtocolParameters`. A *caution* is a warning about a valid but risky value. A
+*seat* is a unit of voting weight in a committee. REP-9 is a rule of spec/repetition.md.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -17,12 +21,13 @@ PATH = "config.protocol"
 IDLE_INTERVAL_LEAST_MS = 200
 # A timeout below this, and below a tenth of its default, was probably meant as seconds, as other clients count them.
 TIMEOUT_LEAST_MS = 100
-# REP-9: faster repetition would leave a slow machine no time for the messages that make progress.
+# The shortest retransmission interval, in ns (REP-9). Faster repetition would leave a slow machine no time for the
+# messages that make progress.
 REPEAT_LEAST = 20 * MILLISECOND
 
 
 def repeat_interval(ms: int, times: int = 1) -> int:
-    """Return the nanoseconds between repetitions that are to happen so many `times` in `ms` milliseconds (REP-9)."""
+    """Return the interval (ns) that fits `times` retransmissions into `ms` milliseconds, within the limit of REP-9."""
     return max(REPEAT_LEAST, ms * MILLISECOND // times)
 
 
@@ -34,12 +39,13 @@ class ProtocolParameters(BaseModel):
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True, strict=True)
+    # Recommended values by parameter name, which a new genesis file states explicitly.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({})
-    # Timeouts that are written out like `fresh`, except by the library (`library.genesis`).
+    # Timeouts that a new genesis gets like `fresh`, unless the library for small programs makes it (`library.genesis`).
     deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({})
-    # False: tolerates crash faults only; hunts and scenarios then use no Byzantine nodes.
+    # Whether the protocol tolerates Byzantine nodes. If it tolerates only crashes, simulations use no Byzantine nodes.
     bears_liars: ClassVar[bool] = True
-    # The parameters after whose milliseconds a leader or a round is given up.
+    # The names of the parameters that are timeouts (ms) for a leader or a round.
     timeout_names: ClassVar[tuple[str, ...]] = ()
 
     # Common to all protocols: see `node.consensus.idle`.
@@ -123,11 +129,11 @@ def accepts(detail: ErrorDetails) -> str:
     context = detail.get("ctx", {})
     if detail["type"] == "value_error":
         return str(context["error"])
-    return _WORDS.get(detail["type"], detail["msg"]).format(**context)
+    return _MESSAGES.get(detail["type"], detail["msg"]).format(**context)
 
 
 # Messages by pydantic error type.
-_WORDS: Mapping[str, str] = {
+_MESSAGES: Mapping[str, str] = {
     "int_type": "accepted is an integer",
     "int_from_float": "accepted is an integer",
     "int_parsing": "accepted is an integer",
@@ -151,11 +157,12 @@ _WORDS: Mapping[str, str] = {
 
 
 def _describe(model: type[ProtocolParameters], detail: ErrorDetails) -> str:
+    """Return the message for one validation error: the key's path, what is wrong, and what is accepted."""
     location = ".".join(str(part) for part in detail["loc"])
     path = f"{PATH}.{location}" if location else PATH
     if detail["type"] == "extra_forbidden":
-        question = did_you_mean(str(detail["loc"][-1]), model.model_fields)
-        return f"{path}: unknown key; {question}accepted: {', '.join(model.names())}"
+        suggestion = did_you_mean(str(detail["loc"][-1]), model.model_fields)
+        return f"{path}: unknown key; {suggestion}accepted: {', '.join(model.names())}"
     field = model.model_fields.get(str(detail["loc"][0])) if detail["loc"] else None
     choices = get_args(field.annotation) if field is not None and detail["type"] == "literal_error" else ()
     accepted = "accepted: " + ", ".join(map(str, choices)) if choices else accepts(detail)

@@ -3,6 +3,9 @@
 The values are too small to sample, so they are computed, as exact fractions where possible. No block's validity may
 depend on a result that is a float. The attacker holds a share of the stake (seats drawn independently) or of the hash
 power (seats go to the miners of consecutive blocks, and it withholds blocks).
+
+A *seat* is one vote in a committee. `share` is always the attacker's fraction, from 0 to 1. Each function `by_X`
+returns the probability that the attacker succeeds by means of X.
 """
 
 from collections.abc import Callable
@@ -13,9 +16,9 @@ from math import comb, exp
 
 def by_lot(share: Fraction, seats: int, wanted: int) -> Fraction:
     """Return the probability of winning at least `wanted` of `seats` independent draws (binomial)."""
-    evil, whole = share.numerator, share.denominator
-    ways = sum(comb(seats, k) * evil**k * (whole - evil) ** (seats - k) for k in range(wanted, seats + 1))
-    return Fraction(ways, whole**seats)
+    attacker, total = share.numerator, share.denominator
+    ways = sum(comb(seats, k) * attacker**k * (total - attacker) ** (seats - k) for k in range(wanted, seats + 1))
+    return Fraction(ways, total**seats)
 
 
 def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
@@ -27,21 +30,23 @@ def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
     wanted + 1` above `kept` within `blocks` honest blocks. The ballot theorem counts the first-passage paths; `kept`
     follows the stationary distribution of an M/M/1 queue.
     """
-    evil, whole = share.numerator, share.denominator
-    good = whole - evil
-    if evil >= good:
+    attacker, total = share.numerator, share.denominator
+    honest = total - attacker
+    if attacker >= honest:
         return Fraction(1)
-    ratio, fails = Fraction(evil, good), Fraction(0)
+    ratio, failure = Fraction(attacker, honest), Fraction(0)
     for kept in range(wanted):
         level = blocks - wanted + 1 + kept
+        # The probability that the walk first reaches `level` with its `up`-th honest block, summed over `up`. The terms
+        # are integers over the common denominator that is applied below.
         reached = sum(
             level * comb(2 * up - level, up) // (2 * up - level)
-            * good**up * evil ** (up - level) * whole ** (2 * (blocks - up))
+            * honest**up * attacker ** (up - level) * total ** (2 * (blocks - up))
             for up in range(level, blocks + 1)
         )  # fmt: skip
-        chance = 1 - ratio**2 if kept == 0 else (1 - ratio) * ratio ** (kept + 1)
-        fails += chance * Fraction(reached, whole ** (2 * blocks - level))
-    return 1 - fails
+        kept_chance = 1 - ratio**2 if kept == 0 else (1 - ratio) * ratio ** (kept + 1)
+        failure += kept_chance * Fraction(reached, total ** (2 * blocks - level))
+    return 1 - failure
 
 
 def by_reorganisation(share: Fraction, blocks: int) -> Fraction:
@@ -54,13 +59,14 @@ def by_reorganisation(share: Fraction, blocks: int) -> Fraction:
     ratio = share / (1 - share)
     if ratio >= 1:
         return Fraction(1)
-    fails = Fraction(0)
+    failure = Fraction(0)
     for ahead in range(blocks):
-        # Before and after together, in ahead + 1 ways.
+        # The initial lead and the later catching up total `ahead` blocks, which can be split in ahead + 1 ways.
         lead = (1 - ratio) ** 2 * (ahead + 1) * ratio**ahead
-        meanwhile = sum(_ways(found, blocks - 1) * share**found for found in range(blocks - ahead))
-        fails += lead * (1 - share) ** (blocks - 1) * meanwhile
-    return 1 - fails
+        # The attack fails if these and the blocks mined meanwhile (negative binomial) are fewer than `blocks`.
+        meanwhile = sum(_ways(mined, blocks - 1) * share**mined for mined in range(blocks - ahead))
+        failure += lead * (1 - share) ** (blocks - 1) * meanwhile
+    return 1 - failure
 
 
 def by_private_branch(
@@ -74,41 +80,49 @@ def by_private_branch(
     """
     if share >= 1 / 2:
         return 1.0
-    ratio, most = share / (1 - share), max(own, replaced)
-    works = [work(number) for number in range(3 * most + 30)]
-    mined = poisson(share * unheard, most)
-    lead = [(1 - ratio) * sum(mined[j] * ratio ** (ahead - j) for j in range(ahead + 1)) for ahead in range(most)]
-    # Beginning with `most` blocks, of either side, counts as a win.
-    lead_beyond = ratio * (lead[-1] / (1 - ratio)) + poisson_tail(share * unheard, most)
+    ratio, cutoff = share / (1 - share), max(own, replaced)
+    # The race is computed block by block for this many blocks; `_race` estimates the rest.
+    works = [work(number) for number in range(3 * cutoff + 30)]
+    mined = poisson(share * unheard, cutoff)
+    # lead[k] is the probability that the attacker starts with k blocks: a geometric lead plus those that it mined
+    # during the partition.
+    lead = [(1 - ratio) * sum(mined[j] * ratio ** (ahead - j) for j in range(ahead + 1)) for ahead in range(cutoff)]
+    # A start with `cutoff` or more blocks, of either side, counts as a win.
+    lead_beyond = ratio * (lead[-1] / (1 - ratio)) + poisson_tail(share * unheard, cutoff)
+    # One race for each number of honest blocks from the partition, which both branches share.
     races = [
         chance * (lead_beyond + _race(share, works, lead, own - shared, replaced - shared))
-        for shared, chance in enumerate(poisson((1 - share) * unheard, most))
+        for shared, chance in enumerate(poisson((1 - share) * unheard, cutoff))
     ]
-    return min(1.0, sum(races) + poisson_tail((1 - share) * unheard, most))
+    return min(1.0, sum(races) + poisson_tail((1 - share) * unheard, cutoff))
 
 
 def _race(share: float, works: list[float], lead: list[float], own: int, replaced: int) -> float:
     """Return the probability of a win, summed over the attacker's `lead` at the first honest block."""
-    totals = [0.0, *accumulate(works)]
-    finds = [share / (share + (1 - share) * work) for work in works]
+    # These lists are indexed by the length of the attacker's branch: its work, the probability that the attacker finds
+    # the next block, and the probability that the race is still open at that length.
+    total_work = [0.0, *accumulate(works)]
+    finds_next = [share / (share + (1 - share) * work) for work in works]
     chances, won = lead + [0.0] * (len(works) - len(lead)), 0.0
     for honest in range(1, len(works)):
+        # Before the next honest block, the attacker may find several: `arriving` is the probability carried over from
+        # the previous length. A branch that outgrows the lists counts as a win.
         arriving = 0.0
-        for found, waiting in enumerate(chances):
+        for length, waiting in enumerate(chances):
             here = arriving + waiting
-            if found >= own and totals[found] >= max(honest, replaced):
+            if length >= own and total_work[length] >= max(honest, replaced):
                 won, here = won + here, 0.0
-            arriving, chances[found] = here * finds[found], here * (1 - finds[found])
+            arriving, chances[length] = here * finds_next[length], here * (1 - finds_next[length])
         won += arriving
     # From here on the attacker catches up with blocks of the usual work.
-    for chance, total in zip(chances, totals, strict=False):
+    for chance, total in zip(chances, total_work, strict=False):
         won += chance * (share / (1 - share)) ** max(0.0, len(works) - total)
     return won
 
 
 def poisson(mean: float, count: int) -> list[float]:
     """Return the probabilities of 0 to `count` - 1 blocks where `mean` (below 700) are expected."""
-    return list(accumulate(range(1, count), lambda chance, found: chance * mean / found, initial=exp(-mean)))
+    return list(accumulate(range(1, count), lambda chance, mined: chance * mean / mined, initial=exp(-mean)))
 
 
 def poisson_tail(mean: float, count: int) -> float:
@@ -116,9 +130,9 @@ def poisson_tail(mean: float, count: int) -> float:
     return 1 - sum(poisson(mean, count)) if mean >= count else sum(poisson(mean, 3 * count + 30)[count:])
 
 
-def _ways(found: int, honest: int) -> int:
-    """Count the orderings of `found` attacker blocks and `honest` honest blocks that end with an honest one."""
-    return comb(found + honest - 1, found) if honest else int(not found)
+def _ways(mined: int, honest: int) -> int:
+    """Count the orderings of `mined` attacker blocks and `honest` honest blocks that end with an honest one."""
+    return comb(mined + honest - 1, mined) if honest else int(not mined)
 
 
 __all__ = ["by_blocks", "by_lot", "by_private_branch", "by_reorganisation", "poisson", "poisson_tail"]

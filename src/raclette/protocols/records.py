@@ -1,4 +1,9 @@
-"""Helpers for reading an engine's persisted records after a restart, and its archive at any time."""
+"""Helpers for reading an engine's persisted records after a restart, and its archive at any time.
+
+A *record* is a key and value that a consensus engine writes by returning a `Persist` effect; its *host* (a node or a
+simulator) carries out the write after the event. Ordinary records are all loaded at the start. The *archive* is the
+records whose keys begin with `effects.ARCHIVE`: they may grow with the chain, so they are read one at a time.
+"""
 
 from collections.abc import Callable, Mapping
 
@@ -28,13 +33,14 @@ def read_records(records: Mapping[bytes, bytes], read: Callable[[bytes, bytes], 
 class Archive:
     """An engine's records under `effects.ARCHIVE`, including writes that the host has not carried out yet.
 
-    If the host has no `EngineSetup.archive`, as in worlds of engines, all writes stay in memory.
+    If the host has no `EngineSetup.archive`, as in simulations of engines without nodes, all writes stay in memory.
     """
 
     def __init__(self, setup: EngineSetup | None = None) -> None:
         """Open the archive of this setup, or an empty one."""
         self._read = setup.archive if setup is not None else None
         self._loaded = setup.records if setup is not None and self._read is None else {}
+        # Writes that take precedence over the host's values; None is a deletion.
         self._written: dict[bytes, bytes | None] = {}
         self._effects: list[Persist] = []
 

@@ -1,6 +1,10 @@
 """Status-based retransmission: a lagging replica sends its status, and peers answer with what it lacks.
 
 Source: the BFT library in Castro's thesis (2001, section 5.2).
+
+A *status* is a protocol's own message that says how far a replica has got. `StatusBackoff` decides when to send one,
+and each protocol's subclass of `Helping` answers it. A replica is *stalled* if it waits for progress that does not
+come. `core` is the engine's shared state; `core.me` is this replica's number, or None on a node without a vote.
 """
 
 from abc import ABC, abstractmethod
@@ -35,7 +39,7 @@ class StatusBackoff:
 
     @property
     def pause(self) -> int:
-        """Ticks between statuses while stalled. Doubles after every four, to spare slow links and processors."""
+        """Ticks between statuses while stalled. Doubles every four statuses, to spare slow links and processors."""
         return min(1 << self._sent // 4, STALLED_TICKS_MAX)
 
     def tick(self, *, stalled: bool) -> bool:
@@ -56,7 +60,7 @@ class Helping(ABC, Generic[StatusT]):
     def __init__(self, core: CommitteeCore, period: int) -> None:
         self.period = period
         self.core = core
-        # replica -> when we last answered its status.
+        # Replica number -> the time (ns) at which its status was last answered.
         self._helped: dict[int, int] = {}
 
     @abstractmethod
@@ -81,7 +85,11 @@ class Helping(ABC, Generic[StatusT]):
         finality_claims: Callable[[Header, bytes], tuple[Claim, ...]],
         header: Header | None = None,
     ) -> DecidedT | None:
-        """Return the announcement of `header` (default: the last final block); None without body or certificate."""
+        """Return the announcement of `header` (default: the last final block); None without body or certificate.
+
+        `make` is the protocol's message class, and `finality_claims` extracts the signatures from a certificate. The
+        result is also None if that fails, and for the engine's first block, which was never voted on.
+        """
         core = self.core
         final = header or core.final
         if final.number == core.start:

@@ -3,6 +3,10 @@
 A turn fails if it is too short or its leader is down. The timeout grows until blocks become final, and shrinks only if
 they would also have become final within the shorter one. Two rules hold for every protocol that uses it: f faulty
 replicas cannot supply the evidence of a slow network, and growth never depends on such evidence alone.
+
+The *cap* is the configured maximum of the timeout. The *ceiling* is the maximum in force: it starts at the cap and
+rises on a slow network. A leader *loses* a turn that fails although the leader is alive, which is evidence of delay.
+Leaders are replica numbers, and count towards f+1 with their voting weight.
 """
 
 from raclette.protocols.committee import Committee
@@ -10,23 +14,23 @@ from raclette.protocols.committee import Committee
 # No timeout grows beyond four minutes, unless its cap is higher: enough for hops of 20 s in every protocol. After an
 # outage, an absent leader may cost one such turn.
 LONGEST_MS = 240_000
-# As often as a timeout can double at most: a bound for shifts, far above any cap.
+# Most doublings that are applied. It only bounds the shift: the result is far above any cap.
 DOUBLINGS_MAX = 32
 # The timeout is halved if blocks used at most this percentage of it, which leaves a quarter of the half in reserve.
 USED_MAX = 37
 # After this many slow final blocks in a row the timeout is halved anyway. Otherwise a slow Byzantine leader could keep
 # it as long as an outage made it.
 SLOW_MAX = 16
-# After this many times f+1 turns at the cap without a final block, the cap doubles without evidence: a slow network may
-# prevent the very messages whose lateness would show it.
+# After STALLED_MAX * (f+1) turns at the ceiling without a final block, the ceiling doubles without evidence: a slow
+# network may prevent the very messages whose lateness would show it.
 STALLED_MAX = 16
 
 
 class Patience:
     """Timeout in milliseconds that doubles when turns fail and halves when blocks become final.
 
-    The configured cap itself doubles once f+1 live leaders have failed at the cap. One of them is honest, so f faulty
-    replicas alone cannot raise it. Callers must not report turns that a faulty replica can take from an honest leader.
+    The ceiling doubles once f+1 leaders have lost a turn at the ceiling. One of them is honest, so f faulty replicas
+    alone cannot supply that evidence. Callers must not report an honest leader's turn that a faulty replica can spoil.
     """
 
     def __init__(self, committee: Committee, base_ms: int, cap_ms: int) -> None:
@@ -37,12 +41,14 @@ class Patience:
         self.ceiling_ms = self._cap_ms = cap_ms
         self._base_ms = base_ms
         self._committee = committee
-        # Leaders that are alive and have lost turns as long as the ceiling.
+        # Leaders that have lost a turn whose timeout was at the ceiling.
         self._lost: set[int] = set()
         # Leaders that are alive and have lost any turn since blocks were last final with time to spare.
         self._late: set[int] = set()
         # Turns that failed at the ceiling since the last final block.
         self._stalled = 0
+        # `_used` is the highest percentage of its timeout that a turn took since the last final block. `_slow` counts
+        # the consecutive final blocks for which that was above USED_MAX.
         self._slow = self._used = 0
 
     @property
@@ -73,7 +79,7 @@ class Patience:
             self._raise_ceiling()
 
     def confirms_delay(self, leader: int) -> bool:
-        """Record that a live leader lost a turn; return whether f+1 have since blocks were last final quickly."""
+        """Record that `leader` lost a turn; return whether f+1 leaders have since the last fast final block."""
         self._late.add(leader)
         return self._committee.weigh(self._late) > self._committee.faults
 
@@ -92,6 +98,7 @@ class Patience:
         self._used = self._stalled = 0
         if not self._slow:
             self._late.clear()
+        # This holds after a fast block (`_slow` is 0), and after every SLOW_MAX slow ones.
         if self._slow % SLOW_MAX == 0:
             self.doublings = max(0, self.doublings - 1)
             self._lost.clear()
