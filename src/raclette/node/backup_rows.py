@@ -1,4 +1,8 @@
-"""The rows of a database that a backup has, for `raclette db backup` and the simulator."""
+"""Selection of the database rows that go into a backup, for `raclette db backup` and the simulator.
+
+A backup has the chain, but not what is particular to one node: its votes, the transactions that it holds for clients
+(table OUTBOX), and its peers.
+"""
 
 import re
 
@@ -7,18 +11,20 @@ from raclette.chain.indexing import REACHED_KEY
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.store.contract import Table
 
-# The real host's rows on genesis (`live/open_database.py`).
-_OF_GENESIS = b"live/genesis-file", b"live/genesis-header"
-# The grants of the real host's faucet (`live/faucet/grants.py`), whose payments the chain has.
+# The keys under which a real node records its genesis (`live/open_database.py`).
+_GENESIS_KEYS = b"live/genesis-file", b"live/genesis-header"
+# The key prefix of the faucet's record of its payouts (`live/faucet/grants.py`). Those payments are in the chain.
 GRANTS = b"faucet/"
-# The key prefixes that a backup has of these tables; see `belongs` for the others.
+# Table -> the key prefixes to back up; an empty tuple excludes the table. Unlisted tables are copied whole, except
+# CONSENSUS. The imported keys hold the block tree, the progress of the address index, and the head's total weight.
 _PARTS: dict[Table, tuple[bytes, ...]] = {
-    Table.META: (b"store/", b"chain/", TREE_PREFIX, *_OF_GENESIS, REACHED_KEY, WEIGHT_KEY, GRANTS),
+    Table.META: (b"store/", b"chain/", TREE_PREFIX, *_GENESIS_KEYS, REACHED_KEY, WEIGHT_KEY, GRANTS),
     Table.OUTBOX: (),
     Table.PEERS: (),
 }
-# Matches the keys of the engine's records that belong to the chain and hold no promise of this node.
-# `hybrid` has the last two: its recent snail blocks, and a day's last certificate, without which no view changes.
+# Matches the keys of the consensus engine's records that describe the chain and hold no vote of this node: its archive,
+# and its records on changes of the validator set (terms). The last two patterns belong to the protocol `hybrid`: its
+# recent mined (snail) blocks, and the last certificate of a committee's period (day), which a view change needs.
 _CHAIN_RECORD = re.compile(rb"~archive/|~terms/(reset/|begun)|snail/|day/.{16}certified\Z", re.DOTALL)
 
 
@@ -26,4 +32,5 @@ def belongs(table: Table, key: bytes) -> bool:
     """Return whether a backup has this row."""
     if table is Table.CONSENSUS:
         return _CHAIN_RECORD.match(key) is not None
+    # BORROWED_KEY exists only in a chain that was forked from another. The prefix "chain/" would match it.
     return key.startswith(_PARTS.get(table, b"")) and (table, key) != (Table.META, BORROWED_KEY)

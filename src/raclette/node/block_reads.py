@@ -1,4 +1,8 @@
-"""Block queries shared by all implementations of `view.NodeView`."""
+"""Block queries shared by all implementations of `view.NodeView`.
+
+RPC and the explorer read blocks through these. `Chain` returns None both for an unknown block and for one that pruning
+has deleted; this layer raises `Pruned` for the latter. Block 0 is never pruned.
+"""
 
 from collections.abc import Callable, Sequence
 
@@ -21,6 +25,8 @@ def require_kept(first: int, low: int, high: int) -> None:
 class BlockReads:
     """The part of `view.NodeView` that needs only a chain. A query of a pruned block raises Pruned, not None."""
 
+    # Defaults for `NodeView`: the customary tip in wei per gas, and whether RPC's "pending" block must reflect the
+    # whole mempool at once.
     usual_tip = 0
     pending_is_exact = False
 
@@ -83,7 +89,7 @@ class BlockReads:
         return ()
 
     def cautions(self) -> Sequence[str]:
-        """Return no risks: for chains whose genesis has no protocol parameters."""
+        """Return warnings about risky genesis parameters; none by default."""
         return ()
 
     def beside(self) -> Sequence[Header]:
@@ -92,10 +98,10 @@ class BlockReads:
 
     def locate(self, transaction_hash: bytes) -> Located | None:
         """Find a transaction in the canonical chain."""
-        found = self._chain.locate(transaction_hash)
-        if found is None:
+        location = self._chain.locate(transaction_hash)
+        if location is None:
             return None
-        header, index = found
+        header, index = location
         block = self._chain.block(header.hash)
         if block is None:
             return None

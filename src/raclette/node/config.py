@@ -1,4 +1,9 @@
-"""Settings of a node, and the one function that makes them for every host."""
+"""Settings of a node, and the one function that makes them for every host.
+
+A *host* runs the node: a real process or the simulator. The *engine* is the node's consensus protocol. Lowercase names
+in parentheses are modules in `node` or `node/consensus`. REP-n and TERM-n are rules of spec/repetition.md and
+spec/terms.md.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -16,13 +21,13 @@ from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.signing import Signer, Verifier
 from raclette.primitives.units import MILLISECOND, SECOND, Nanoseconds
 
-# Longest batching delay of a block under load: hardly noticeable to users.
+# The longest time that a proposer under load waits to gather more transactions. Users hardly notice it.
 GATHER = 200 * MILLISECOND
 # How long a miner that has peers to find waits for the first of them: a few attempts to reach one. The first node of a
 # network begins by itself after that.
 LISTEN_FIRST = 10 * SECOND
-# Most linked validators, with the node itself, among which it relays everything to all (REP-10).
-# Among so few, a thin relay gains less, and the copies bridge a broken link at once (`performance.md`).
+# Up to this many linked validators, counting itself, a node floods: it relays everything to all (REP-10). Among so few,
+# relaying to a subset saves little, and the extra copies bridge a broken link at once (`performance.md`).
 FLOOD_MAX = 15
 
 
@@ -81,9 +86,9 @@ def node_config(
     genesis: Genesis, signer: Signer, beneficiary: bytes, verifier: Verifier, *, has_peers: bool, **own: Any
 ) -> NodeConfig:
     """Return the settings of a deployed node, with the fields that its host or operator has chosen (`own`)."""
-    deployed: dict[str, Any] = {
+    defaults: dict[str, Any] = {
         "gather": GATHER,
         "listen_first": LISTEN_FIRST if has_peers else 0,
         "restarts_engine": True,
     }
-    return NodeConfig(genesis, signer, beneficiary, verifier=verifier, **(deployed | own))
+    return NodeConfig(genesis, signer, beneficiary, verifier=verifier, **(defaults | own))

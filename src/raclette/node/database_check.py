@@ -1,7 +1,10 @@
 """Consistency check of a node's database, for `raclette db check`.
 
-The chain cross-checks its records, the engine verifies certificates and its own records, and the node's tables are read
-as at startup.
+`open_subject` opens the database without writing to it, and `examine` yields its problems. The chain cross-checks its
+records, the consensus engine verifies certificates and its own records, and the node's tables are read as at startup.
+
+A *term* is the period of one validator set. A *claim* is a signature to verify, with its author and message. A
+*mention* is an entry of the explorer's index, which lists the transactions that concern each address.
 """
 
 from collections.abc import Generator, Iterable, Iterator
@@ -40,7 +43,7 @@ class CheckedChain(NamedTuple):
     sides: bool = True
 
 
-class _Unwritten:
+class _ReadOnlyStore:
     """A `Store` that ignores writes, since a starting node may clean up."""
 
     def __init__(self, store: Store) -> None:
@@ -70,7 +73,7 @@ def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedC
     """Start a node that only reads. Raises ConfigError (genesis), StoreRefused, StoreDamaged."""
     signer = Ed25519Signer(bytes(HASH_BYTES))  # it signs nothing
     config = NodeConfig(genesis, signer, bytes(20), active=False, first_block=first_block)
-    node = Node(config, _Unwritten(store))
+    node = Node(config, _ReadOnlyStore(store))
     return CheckedChain(node.chain, store, node.engine)
 
 
@@ -83,9 +86,10 @@ def examine(
     yield from chain.verify(None if engine is None else chain.reward_of, sides=sides, plan=plan)
     plan.progress("the node's records", 0, None)
     if isinstance(engine, TermsEngine):
-        anchors = {term.base.number for term in engine.terms.all}
+        # Below the first kept header, pruning leaves only the blocks after which a term began.
+        term_bases = {term.base.number for term in engine.terms.all}
         for key, _ in store.scan(Table.CANONICAL, number_key(1), number_key(max(1, chain.kept.header))):
-            if int.from_bytes(key) not in anchors:
+            if int.from_bytes(key) not in term_bases:
                 yield problem(Table.CANONICAL, key, "below the first header, and no term began there")
     if engine is not None and (check_archive := optional_members(engine).check_archive) is not None:
         try:
@@ -93,8 +97,9 @@ def examine(
         except StoreDamaged as damage:
             yield damage.what
     yield from _verify_evidence(store)
+    # Loading the stored transactions of this node's clients verifies their hashes.
     try:
-        PromisedTransactions(_Unwritten(store)).recover(0)
+        PromisedTransactions(_ReadOnlyStore(store)).recover(0)
     except StoreDamaged as damage:
         yield damage.what
 
@@ -111,7 +116,7 @@ class _Inspector:
         chain, store, self._engine, _ = subject
         self._chain, self._store, self._verifier = chain, store, verifier
         self._mentions = mention_finder(chain.ledger)
-        self._indexed = Index(chain, chain.ledger, store).reached
+        self._indexed_height = Index(chain, chain.ledger, store).reached
 
     def added_to(self, plan: CheckPlan) -> CheckPlan:
         """Return the plan with these checks."""
@@ -138,7 +143,7 @@ class _Inspector:
 
     def _verify_mentions(self, number: int, transactions: Iterable[tuple[bytes, Receipt]]) -> Iterator[str]:
         """Check that the explorer's index has every transaction up to its height. Extra rows are harmless."""
-        if number > self._indexed:
+        if number > self._indexed_height:
             return
         for index, (raw, receipt) in enumerate(transactions):
             try:
@@ -152,6 +157,7 @@ class _Inspector:
 
 
 def _verify_evidence(store: Reader) -> Iterator[str]:
+    """Check the proofs of misbehaviour. A row maps (accused id, SHA-256 of proof) to (reason, zero byte, proof)."""
     for key, value in store.scan(Table.EVIDENCE):
         reason, _, proof = value.partition(b"\0")
         if key[HASH_BYTES:] != sha256(proof).digest() or not reason.isascii():

@@ -1,7 +1,8 @@
-"""Bounded cache of decoded transactions, so that each sender is recovered once.
+"""Bounded cache of decoded transactions, so that each sender is recovered from its signature only once.
 
-Gate threads fill it and the chain reads it. It has two generations: a full young one becomes the old one, and a hit
-promotes the entry. Every step is a single dictionary operation, atomic in CPython.
+The threads that decode peers' frames (`gate.py`) fill it, and the chain reads it when it executes blocks. It has two
+generations, keyed by the raw transaction: a full young one replaces the old one, and a hit in the old one copies the
+entry to the young one. It needs no lock, since every step is a single dictionary operation, atomic in CPython.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -10,11 +11,11 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import recover_ahead
 from raclette.primitives.units import MEBIBYTE
 
-# Two generations of this many: enough for every transaction of the blocks in flight and of a full mempool's busy part.
+# Most transactions in one generation: enough for the blocks in flight and the busy part of a full mempool.
 GENERATION = 32_768
-# ... and of about this many bytes: a transaction may be a thousand times as large as a payment.
+# Approximate limit of one generation in bytes, since a transaction may be a thousand times as large as a payment.
 GENERATION_BYTES = 32 * MEBIBYTE
-# Senders that are recovered in a row: 3 ms.
+# The number of senders that `ahead` recovers in one batch, which takes 3 ms.
 TOGETHER = 64
 
 
@@ -31,27 +32,27 @@ class DecodeMemo:
         self._bytes = 0
 
     def __call__(self, raw: bytes) -> Transaction:
-        found = self._young.get(raw)
-        if found is not None:
-            return found
-        found = self._old.get(raw) or self._decode(raw)
-        self.remember(found)
-        return found
+        transaction = self._young.get(raw)
+        if transaction is not None:
+            return transaction
+        transaction = self._old.get(raw) or self._decode(raw)
+        self.remember(transaction)
+        return transaction
 
     def ahead(self, raws: Sequence[bytes]) -> Iterator[bytes]:
-        """Yield `raws`, which the caller decodes in turn, and recover the senders of each few together beforehand."""
+        """Yield `raws` unchanged for the caller to decode; before each batch, recover its uncached senders at once."""
         for start in range(0, len(raws), TOGETHER):
-            part = raws[start : start + TOGETHER]
-            if len(part) > 1:
-                recover_ahead([raw for raw in part if raw not in self._young and raw not in self._old])
-            yield from part
+            batch = raws[start : start + TOGETHER]
+            if len(batch) > 1:
+                recover_ahead([raw for raw in batch if raw not in self._young and raw not in self._old])
+            yield from batch
 
     def known(self, raw: bytes) -> Transaction | None:
         """Return a cached transaction without promoting it."""
         return self._young.get(raw) or self._old.get(raw)
 
     def remember(self, transaction: Transaction) -> None:
-        """Keep one that was decoded elsewhere."""
+        """Cache a decoded transaction. A full young generation first replaces the old one."""
         if len(self._young) >= GENERATION or self._bytes >= GENERATION_BYTES:
             self._old, self._young, self._bytes = self._young, {}, 0
         self._young[transaction.raw] = transaction

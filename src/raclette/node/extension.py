@@ -1,4 +1,8 @@
-"""The interface by which the library adds to a node. With `Mempool` and `TransactionHandler`, it is the whole joint."""
+"""Hooks by which `raclette.library`, the API for small programs, customises a node.
+
+The library passes a subclass of `Extension` to `Node`. These hooks and subclasses of `Mempool` and `TransactionHandler`
+are its only ways to change the node's behaviour.
+"""
 
 from typing import Generic, TypeVar
 
@@ -8,31 +12,34 @@ from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.wire import Status
 from raclette.primitives.randomness import Random
 
-# The class `Node`, which imports this module.
+# Stands for the class `Node`, which cannot be imported here because it imports this module.
 N = TypeVar("N")
 
-# The owner of an extension's timers.
+# The node routes a timer that is set with `node.out.set_timer(OWNER, name, delay)` to `Extension.fired`.
 OWNER = "extension"
 
 
 class Extension(Generic[N]):
-    """Calls from a node, which by default do nothing. An extension uses only the node's public members."""
+    """Hooks that a node calls; by default they do nothing. An extension uses only the node's public members."""
 
     def make_mempool(self, node: N, random: Random) -> Mempool | None:
-        """Return a mempool instead of the usual one. The node has only its ledger and settings so far."""
+        """Return a custom mempool, or None for the default. The node has only its ledger and settings so far."""
 
     def make_handler(self, node: N) -> TransactionHandler | None:
-        """Return a handler of transactions instead of the usual one."""
+        """Return a custom transaction handler, or None for the default."""
 
     def head_moved(self, moved: Reorganisation) -> None:
-        """Follow a new head, after the node's components have."""
+        """React to a new head of the chain. The node's own components have already handled it."""
 
     def status_heard(self, peer: bytes, said: Status, *, is_first: bool) -> None:
-        """Follow a peer's status, which may be the first of its link."""
+        """React to the status `said`, in which a peer reports its head. `is_first` marks a connection's first one."""
 
     def fired(self, name: str) -> None:
         """Handle a timer of `OWNER`."""
 
     def end_turn(self) -> bool:
-        """Act once the engine has no more events. Return whether that may have given it a transaction."""
+        """Act at the end of the node's handling of one input, when the consensus engine has no more events.
+
+        Return True if this may have added a transaction. The node then runs the engine and calls this hook again.
+        """
         return False

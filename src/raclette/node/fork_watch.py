@@ -1,7 +1,12 @@
-"""Comparison of this node's final blocks with those of each peer (`spec/forks.md`).
+"""Fork detection: comparison of this node's final blocks with those of each peer.
 
-It searches for the first block in which a peer differs, since both histories name the same signers up to there. The
-requests are ordinary ones, so peers of any version answer. Only the health checks read the findings.
+The sync handler calls `ForkWatch.look` every few seconds. If a peer's head stays off this node's branch, a comparison
+runs in two phases. First it searches for the first block that differs, since both histories name the same validators up
+to there. Each request has a *locator*, a list of our block hashes, and the peer returns its header after the highest
+one that it shares. Then it follows the peer's branch to the first certificate, which proves the fork.
+
+The requests are ordinary ones, so peers of any version answer. Only the health checks read the findings. Times are in
+nanoseconds. FORK-n are rules of spec/forks.md.
 """
 
 from collections.abc import Mapping
@@ -21,7 +26,8 @@ from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders, Hea
 from raclette.node.trusted_block import FIRST_REQUEST
 from raclette.primitives.units import HOUR, SECOND
 
-# The numbers of its requests; the gate reads their answers up to the first certificate.
+# The request ids reserved for comparisons. In their answers, `gate.py` verifies the first certificate and drops the
+# headers after it.
 FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
 # FORK-6: comparisons that one look starts, requests in each, and the time until the next with the same peer.
 COMPARISONS_MAX, REQUESTS_MAX, PAUSE = 4, 16, 30 * SECOND
@@ -32,7 +38,11 @@ ABSENCE_MAX, ABSENT_PEERS_MAX = HOUR, 256
 
 
 class Finding(NamedTuple):
-    """A peer has this node's block `number`; or another one at that height, which `signers` have certified."""
+    """The result of comparing chains with one peer.
+
+    If `signers` is None, the peer agrees up to block `number`. Otherwise it has another, certified block at that
+    height, and `signers` says whether those who signed were entitled to.
+    """
 
     number: int
     signers: Signers | None = None
@@ -40,10 +50,11 @@ class Finding(NamedTuple):
 
 @dataclass
 class _Comparison:
-    """A search on the way to the peer's head `target`, up to the `common` final height."""
+    """A running comparison. `target` is the peer's head hash, and `common` the lower of the two final heights."""
 
     target: bytes
     common: int
+    # The id of the last request, and the number of requests so far.
     request: int = 0
     requests: int = 0
     # The heights of the hashes in the last request.
@@ -97,17 +108,17 @@ class ForkWatch:
         suspects = []
         for peer in self._links:
             self._absent.pop(peer, None)
-            if (said := self._links.status(peer)) is None:
+            if (status := self._links.status(peer)) is None:
                 continue
             link = self._watched.setdefault(peer, _Link(self._out.now))
-            if (shared := self._on_branch(said.head_hash) or self._on_branch(link.head)) is not None:
+            if (shared := self._on_branch(status.head_hash) or self._on_branch(link.head)) is not None:
                 link.comparison = None
                 self._agrees(peer, shared.number)
             elif link.head and link.due <= self._out.now:
-                suspects.append((link.due, peer, said))
-            link.head = said.head_hash
-        for _, peer, said in sorted(suspects)[:COMPARISONS_MAX]:
-            self._begin(peer, said)
+                suspects.append((link.due, peer, status))
+            link.head = status.head_hash
+        for _, peer, status in sorted(suspects)[:COMPARISONS_MAX]:
+            self._begin(peer, status)
         self._forget_absent()
 
     def answered(self, peer: bytes, answer: Headers) -> None:
@@ -129,11 +140,11 @@ class ForkWatch:
         header = self._chain.header(block_hash) if block_hash else None
         return header if header is not None and self._chain.is_canonical(header) else None
 
-    def _begin(self, peer: bytes, said: wire.Status) -> None:
+    def _begin(self, peer: bytes, status: wire.Status) -> None:
         self._watched[peer].due = self._out.now + PAUSE
-        common = min(said.finalized, self._chain.finalized.number)
-        lowest = max(self._chain.kept.header, said.first - 1)
-        self._search(peer, _Comparison(said.head_hash, common), lowest, common)
+        common = min(status.finalized, self._chain.finalized.number)
+        lowest = max(self._chain.kept.header, status.first - 1)
+        self._search(peer, _Comparison(status.head_hash, common), lowest, common)
 
     def _search(self, peer: bytes, comparison: _Comparison, low: int, high: int) -> None:
         """Ask for the peer's header after the last shared one among samples from `low` to below `high` (FORK-2)."""
@@ -145,7 +156,7 @@ class ForkWatch:
         self._ask(peer, comparison, tuple(header.hash for header in headers if header is not None), 1)
 
     def _narrow(self, peer: bytes, comparison: _Comparison, theirs: Header) -> None:
-        """Note the first block that differs, or that none does, or search on above the peer's header."""
+        """Use the peer's header to record the first block that differs, record agreement, or search a smaller range."""
         own = self._chain.canonical(theirs.number) if theirs.number - 1 in comparison.samples else None
         if own is None:
             return
@@ -177,8 +188,8 @@ class ForkWatch:
         link = self._watched[peer]
         link.comparison = comparison
         link.owed += 1
-        ask = GetHeaders(self._request, locator, count, comparison.target)
-        self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(ask), "get-headers")
+        request = GetHeaders(self._request, locator, count, comparison.target)
+        self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
     def _agrees(self, peer: bytes, number: int) -> None:
         if peer in self._findings and self._findings[peer].signers is not None:
@@ -192,9 +203,10 @@ class ForkWatch:
             self._out.note("fork-found", peer=peer.hex(), number=own.number, hash=own.hash.hex())
 
     def _forget_absent(self) -> None:
+        """Drop the findings of disconnected non-validators after a time, or if there are too many."""
         validators = set(self._port.engine.validators()) if self._absent else set()
         others = [peer for peer in reversed(self._absent) if peer not in validators]
-        for place, peer in enumerate(others):
-            has_left = self._out.now - self._absent[peer] > ABSENCE_MAX and not self._penalties.banned_for(peer)
-            if has_left or place >= ABSENT_PEERS_MAX:
+        for index, peer in enumerate(others):
+            has_expired = self._out.now - self._absent[peer] > ABSENCE_MAX and not self._penalties.banned_for(peer)
+            if has_expired or index >= ABSENT_PEERS_MAX:
                 del self._absent[peer], self._findings[peer]

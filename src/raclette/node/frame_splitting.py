@@ -1,7 +1,8 @@
-"""Splitting of large frames from non-validators, so that votes can be handled in between.
+"""Splitting of large received frames from non-validators, so that the node can handle votes between the portions.
 
-A thousand transactions or four thousand announced ids take up to a third of a second. Each portion is itself a valid
-frame.
+A *frame* is one protobuf message from a peer. Two kinds are split: lists of transactions, and gossip announcements,
+which list ids. Handling a thousand transactions or four thousand ids takes up to a third of a second. Each portion is
+itself a valid frame. An invalid frame stays whole, so that the decoder (`gate.py`) rejects it.
 """
 
 from collections.abc import Sequence
@@ -24,6 +25,7 @@ TRANSACTIONS, IDS = 50, 200
 
 def cut(frame: bytes) -> Sequence[bytes]:
     """Return equivalent smaller frames, or the frame itself if it is small, of another kind, or invalid."""
+    # The first byte shows whether the frame is an answer to a request. Answers are not parsed here.
     if len(frame) <= WHOLE_BYTES or frame[:1] in ANSWERS:  # an unrequested answer is refused unread
         return (frame,)
     try:
@@ -40,9 +42,9 @@ def cut(frame: bytes) -> Sequence[bytes]:
 
 
 def _cut_announcement(parsed: Frame) -> list[bytes]:
-    said = parsed.announcement
-    ids, sizes, portions = list(said.ids), list(said.sizes), []
-    for at in range(0, len(ids), IDS):
-        said.ids[:], said.sizes[:] = ids[at : at + IDS], sizes[at : at + IDS]
+    announcement = parsed.announcement
+    ids, sizes, portions = list(announcement.ids), list(announcement.sizes), []
+    for start in range(0, len(ids), IDS):
+        announcement.ids[:], announcement.sizes[:] = ids[start : start + IDS], sizes[start : start + IDS]
         portions.append(parsed.SerializeToString())
     return portions

@@ -1,4 +1,7 @@
-"""A node's horizon: the part of the chain that its answers cover. Commands, exports and pages all word this record."""
+"""A node's horizon: the range of blocks that its answers to clients cover, and whether later blocks may exist.
+
+`health/lag_watch.py` computes it. Commands, exports and web pages use it to warn that their data may be out of date.
+"""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -25,11 +28,11 @@ class Horizon(NamedTuple):
 
     @property
     def note(self) -> str:
-        """The sentences that name what the node lacks of the present; empty if it lacks nothing."""
+        """A warning for users that the node is or may be behind; empty if it is current."""
         why = f" ({self.doubt})" if self.doubt else ""
         if self.is_behind:
-            place = f"at block {self.head:,} of {self.highest:,}"
-            return f"This node is behind, {place}{why}. Its answers lack the later blocks."
+            position = f"at block {self.head:,} of {self.highest:,}"
+            return f"This node is behind, {position}{why}. Its answers lack the later blocks."
         return f"This node may be behind{why}. Its answers end at block {self.head:,}." if why else ""
 
     def to_json(self) -> dict[str, Any]:

@@ -6,6 +6,9 @@ and thread-safe) and delivers the resulting parcel.
 
 `Flush` is the durability barrier: no later effect may leave the process before `store.sync()` has returned. Hosts
 commit in groups: many effects, one fsync.
+
+A *frame* is one encoded message between peers, and a *claim* is a signature to verify, with its author and message.
+`now` is always the host's time in nanoseconds, and `peer` is a node's public key.
 """
 
 from collections.abc import Sequence
@@ -32,10 +35,11 @@ class Lane(IntEnum):
     TRANSACTIONS = 2
 
 
-_LOWEST = tuple(Lane)
-# Lane priority for received frames, turn by turn. One turn in eight favours each higher lane: a node that returns gets
-# a long backlog of consensus messages, and can use them only once blocks arrive too.
-TURNS = (_LOWEST,) * 3 + ((Lane.BLOCKS, *_LOWEST),) + (_LOWEST,) * 3 + ((Lane.TRANSACTIONS, *_LOWEST),)
+_BY_RANK = tuple(Lane)
+# The orders in which a host searches the lanes for the next received frame; it cycles through them. Of eight turns, one
+# puts BLOCKS first and one TRANSACTIONS: a node that reconnects gets a long backlog of consensus messages, and can use
+# them only once blocks arrive too.
+TURNS = (_BY_RANK,) * 3 + ((Lane.BLOCKS, *_BY_RANK),) + (_BY_RANK,) * 3 + ((Lane.TRANSACTIONS, *_BY_RANK),)
 
 
 class Parcel(NamedTuple):
@@ -131,7 +135,7 @@ class Fired(NamedTuple):
 
 
 class NonceFound(NamedTuple):
-    """Answer to `Seal`."""
+    """The result of a `Seal` effect, which starts a proof-of-work search: the header with its nonce."""
 
     now: int
     header: Header
@@ -145,7 +149,10 @@ class ClockSet(NamedTuple):
 
     @staticmethod
     def is_due(ahead: int, told: int) -> bool:
-        """Return whether a host must report a lead: in steps of a second like block times, and when it has ended."""
+        """Return whether a host must report the lead `ahead`, if it last reported `told`.
+
+        It reports a change of at least a second, the resolution of block times, and the end of the lead.
+        """
         return ahead != told and (not ahead or abs(ahead - told) >= SECOND)
 
 
@@ -230,7 +237,7 @@ class DefersVotes(Protocol):
 
 
 class Gains(NamedTuple):
-    """What peers' frames have contributed since the start: new `transactions` for blocks, and `answers` with news."""
+    """Counts of peers' useful input since the start: new `transactions`, and sync `answers` with new data."""
 
     transactions: int
     answers: int

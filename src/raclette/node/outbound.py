@@ -1,4 +1,10 @@
-"""Buffer of the effects of one turn of the node; inserts the durability barrier before frames that need it."""
+"""Buffer of the effects of one turn of the node; inserts the durability barrier before frames that need it.
+
+A *turn* is the node's handling of one event. The node does no network I/O itself: it returns *effects*, which its host
+(a real process or the simulator) executes in order. The barrier is the effect `Flush`, which holds back all later
+effects until the store is synced to disk. A component calls `promise` after it has stored a vote, so that no peer sees
+a vote that a crash could make this node forget. Times are in nanoseconds.
+"""
 
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -17,7 +23,7 @@ class Outbound:
         # Bytes of frames since the start, once for each receiver.
         self.transmitted = 0
         self._effects: list[HostEffect] = []
-        self._undurable = False
+        self._needs_flush = False
 
     def begin(self, now: int) -> None:
         """Start a turn. The node's time is monotonic, whatever the host's clock does."""
@@ -42,25 +48,25 @@ class Outbound:
 
     def promise(self) -> None:
         """Require earlier writes to be durable before the next frame leaves."""
-        self._undurable = True
+        self._needs_flush = True
 
     def barrier(self) -> None:
         """Make earlier writes durable before any later effect, such as the answer to a client."""
         self._effects.append(Flush())
-        self._undurable = False
+        self._needs_flush = False
 
     def keep_promise(self) -> None:
-        """Add the barrier that a promise still waits for, although no frame follows."""
-        if self._undurable:
+        """Add the barrier now if `promise` was called since the last one, instead of waiting for the next frame."""
+        if self._needs_flush:
             self.barrier()
 
     def transmit(self, peers: tuple[bytes, ...], lane: Lane, frame: bytes, kind: str) -> None:
-        """Send a frame, behind a `Flush` if something was promised."""
+        """Send a frame, behind a `Flush` if one is due. `lane` is its send queue; `kind` labels it in statistics."""
         if not peers:
             return
-        if self._undurable:
+        if self._needs_flush:
             self._effects.append(Flush())
-            self._undurable = False
+            self._needs_flush = False
         self.transmitted += len(frame) * len(peers)
         self._effects.append(Transmit(peers, lane, frame, kind))
 
@@ -81,7 +87,7 @@ class Outbound:
         self._effects.append(CancelTimer(f"{owner}/{name}"))
 
     def drop(self, peer: bytes, reason: str, ban: int) -> None:
-        """Cut a link."""
+        """Disconnect a peer, and refuse it for `ban` nanoseconds."""
         self._effects.append(Drop(peer, reason, ban))
 
     def note(self, what: str, **detail: Any) -> None:

@@ -1,4 +1,9 @@
-"""Background pruning for `NodeConfig.keep_blocks`: one bounded step for each timer event (`chain.pruning`)."""
+"""Background pruning for `NodeConfig.keep_blocks`: one bounded step for each timer event (`chain.pruning`).
+
+The node calls `look` after every event. Once the head has advanced enough, a *round* of steps runs until a step finds
+no work. A step deletes old blocks, and continues the *sweep*: a scan of the address index (each address's transactions)
+that deletes the rows of pruned blocks.
+"""
 
 from raclette.chain.chain import Chain
 from raclette.chain.limits import RETENTION, Retention
@@ -12,15 +17,19 @@ from raclette.primitives.units import MILLISECOND
 from raclette.protocols.terms import TermsEngine
 from raclette.store.contract import Store
 
+# The prefix by which the node routes timers to this handler.
 OWNER = "prune"
 # The pause between the steps of a round.
 PAUSE = 20 * MILLISECOND
-# The address index is swept whenever this part of `keep_blocks` has been pruned, and is larger by as much.
+# A sweep begins whenever `keep_blocks / SWEEPS` more blocks are pruned, so the index has stale rows of about that many.
 SWEEPS = 8
 
 
 def check_keep_blocks(keep_blocks: int, history: int, windows: Retention = RETENTION) -> None:
-    """Raise ConfigError unless the number is 0, or covers what protocols need and the states of `history`."""
+    """Raise ConfigError unless `keep_blocks` is 0 (keep all), or at least the protocols' minimum and `history`.
+
+    `history` is the number of blocks whose states can be queried.
+    """
     if keep_blocks and keep_blocks < windows.keep_min:
         raise ConfigError(f"keep_blocks is {keep_blocks}; accepted: at least {windows.keep_min}, or 0 to keep all")
     if 0 < keep_blocks < history:
@@ -36,10 +45,11 @@ class PruningHandler:
     def __init__(self, port: EnginePort, chain: Chain, store: Store, out: Outbound, keep: int) -> None:
         self._port, self._chain, self._store, self._out, self._keep = port, chain, store, out, keep
         self._is_running = False
-        # The head from which the next round is due.
+        # The head's height from which the next step is due.
         self._due = keep
-        # The first block when the last sweep began, and the key at which it continues; None between sweeps.
+        # The number of the first unpruned block when the last sweep began.
         self._swept = 0
+        # The index key at which the running sweep continues; None between sweeps.
         self._cursor: bytes | None = None
 
     def look(self) -> None:
@@ -49,7 +59,7 @@ class PruningHandler:
             self._out.set_timer(OWNER, "step", PAUSE)
 
     def fired(self, _: str) -> None:
-        """Take one step, and ask for the next if it found work."""
+        """Take one step. If any of its three parts found work, the next `look` schedules another."""
         chain = self._chain
         self._is_running, self._due = False, chain.head.number + chain.retention.round_blocks
         if any([self._finalise(), self._prune(), self._sweep()]):
@@ -63,21 +73,25 @@ class PruningHandler:
         number = min(
             chain.head.number - self._keep,
             chain.finalized.number + chain.retention.step_blocks,
+            # Stay close to pruning, since finalising a block deletes its undo records.
             chain.first + self._keep + chain.retention.final_ahead,
         )
         header = chain.canonical(number) if number > chain.finalized.number else None
         return header is not None and chain.finalize(header.hash)
 
     def _prune(self) -> bool:
+        """Delete some old blocks that the consensus engine no longer needs; return whether there was work."""
         engine, below = self._port.engine, self._chain.finalized.number + 1 - self._keep
         if below <= max(1, self._chain.first):
             return False
         if (needed := optional_members(engine).oldest_needed) is not None:
             below = min(below, needed())
+        # A term is the period of one validator set. The header after which each term began is kept.
         terms = engine.terms.all if isinstance(engine, TermsEngine) else ()
         return self._chain.prune(below, {term.base.number for term in terms})
 
     def _sweep(self) -> bool:
+        """Begin a sweep if one is due, or continue the running one; return whether there was work."""
         first = self._chain.first
         if self._cursor is None:
             if first - self._swept < max(1, self._keep // SWEEPS):

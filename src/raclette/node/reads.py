@@ -1,4 +1,8 @@
-"""The node's implementation of `view.NodeView`: queries of chain, mempool, peers and engine."""
+"""The node's implementation of `view.NodeView`: queries of chain, mempool, peers and engine.
+
+RPC, the explorer and the health checks read the node through it. The *engine* runs the consensus protocol. A *term* is
+the period of one validator set, and its *border* is its last block.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -47,9 +51,9 @@ class NodeReads(BlockReads):
         self.ledger: Ledger = node.ledger
         # The time in ns. A live host sets its own clock, since that of an idle node's last event is seconds old.
         self.clock: Callable[[], int] = lambda: node.out.now
-        # Cumulative rewards at each multiple of that; they never change.
+        # Entry i is the sum of the rewards of blocks 1 to i * REWARDS_PER_SUM, where rewards depend only on height.
         self._issued = [0]
-        # The same where payments depend on the branch, from the first multiple on, each with its last block.
+        # Where rewards depend on the branch: entry i is block (i + 1) * REWARDS_PER_SUM with the sum up to it.
         self._paid: list[tuple[Header, int]] = []
 
     @property
@@ -59,7 +63,7 @@ class NodeReads(BlockReads):
 
     @property
     def safe(self) -> Header:
-        """Final where the engine finalises, six blocks back where it does not."""
+        """The last final block; without certificates, the block SAFE_DEPTH below the head if that is higher."""
         if self._node.engine.needs_certificate:
             return self.finalized
         return self._chain.canonical(max(self.finalized.number, self.head.number - SAFE_DEPTH)) or self.finalized
@@ -78,6 +82,8 @@ class NodeReads(BlockReads):
         except (InvalidCertificate, NotYet):  # of a committee that is no longer known
             return ()
         if self._node.terms is not None and header.nonce == BORDER:
+            # A border's certificate ends with the approvals of the next validator set, which are not votes for the
+            # block.
             claims = claims[: -len(read_border(header, certificate).approvals.signed)]
         return tuple(sorted({claim.author for claim in claims}))
 
@@ -120,8 +126,8 @@ class NodeReads(BlockReads):
         if optional_members(self._node.engine).payments is not None:
             return self._paid_up_to(number)
         sums, reward = self._issued, self._node.engine.reward
-        for known in range((len(sums) - 1) * REWARDS_PER_SUM, number - REWARDS_PER_SUM + 1, REWARDS_PER_SUM):
-            sums.append(sums[-1] + sum(map(reward, range(known + 1, known + 1 + REWARDS_PER_SUM))))
+        for start in range((len(sums) - 1) * REWARDS_PER_SUM, number - REWARDS_PER_SUM + 1, REWARDS_PER_SUM):
+            sums.append(sums[-1] + sum(map(reward, range(start + 1, start + 1 + REWARDS_PER_SUM))))
         nearest = number // REWARDS_PER_SUM
         return sums[nearest] + sum(map(reward, range(nearest * REWARDS_PER_SUM + 1, number + 1)))
 
@@ -134,9 +140,9 @@ class NodeReads(BlockReads):
         sums, chain = self._paid, self._chain
         while sums and not chain.is_canonical(sums[-1][0]):
             sums.pop()
-        known = min(number // REWARDS_PER_SUM, len(sums))
-        total = sums[known - 1][1] if known else 0
-        for header in filter(None, map(self.canonical, range(known * REWARDS_PER_SUM + 1, number + 1))):
+        sum_count = min(number // REWARDS_PER_SUM, len(sums))
+        total = sums[sum_count - 1][1] if sum_count else 0
+        for header in filter(None, map(self.canonical, range(sum_count * REWARDS_PER_SUM + 1, number + 1))):
             total += total_of(chain.reward_of(header))
             if header.number == (len(sums) + 1) * REWARDS_PER_SUM:
                 sums.append((header, total))
@@ -179,8 +185,8 @@ class NodeReads(BlockReads):
         validators = set(self._node.engine.validators())
         infos = []
         for peer in links:
-            said = links.status(peer)
-            height, first = (said.height, said.first) if said else (0, 0)
+            status = links.status(peer)
+            height, first = (status.height, status.first) if status else (0, 0)
             infos.append(PeerInfo(peer, height, penalties.score(peer), peer in validators, first))
         return infos
 
@@ -203,6 +209,7 @@ class NodeReads(BlockReads):
         protocol = find_protocol(genesis.protocol)
         of_ledger = cautions_of(genesis.ledger, genesis.ledger_parameters, enrolls=protocol.enrolls)
         terms, parameters = self.terms(), genesis.protocol_parameters
+        # After term 0, the term's parameters replace those of genesis, if this release can follow the term.
         if terms is not None and terms.current.number and not terms.current.problem:
             parameters = terms.current.record.parameters
         return [*protocol.cautions(parameters), *of_ledger]
@@ -210,6 +217,7 @@ class NodeReads(BlockReads):
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None if the node is not known to be behind."""
         progress, current, highest = self._node.sync.progress(), self.head.number, highest_told(self._node)
+        # Without a download, the node is still behind if it lacks the operator's trusted block, or peers are far ahead.
         if progress is None and self._node.awaited is not None:
             return SyncProgress(current, current, highest)
         if progress is None and highest - current >= BEHIND_BLOCKS:

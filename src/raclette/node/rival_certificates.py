@@ -1,7 +1,12 @@
-"""Verification of a certificate from another history, whose terms or committees may differ from this node's.
+"""Verification of a *rival* certificate: one that a peer shows for a block which conflicts with a final block here.
 
-The gate verifies the signatures of `rival_claims`. `judge_signers` then decides whether those keys were in charge where
-the two histories part.
+Fork detection (`fork_watch.py`) needs two steps, since the other history may have other validators. `gate.py` verifies
+the signatures that `rival_claims` lists. `judge_signers` then decides whether those keys were the validators where the
+two histories part.
+
+A *term* is the period of one validator set. It ends at a *border*, which is a *reset* if the operators imposed the next
+set without a vote. After term 0, a certificate begins with a *label* that has its term's number and *domain*, the chain
+id under which that term's validators sign. FORK-n are rules of spec/forks.md.
 """
 
 from enum import Enum, auto
@@ -17,9 +22,11 @@ from raclette.protocols.terms.history import LABEL, Terms, label_of
 class Signers(Enum):
     """The standing of a certificate's signers at the first block in which two histories differ."""
 
+    # They were the validators at that block.
     IN_CHARGE = auto()
-    # In charge, but for a reset that this node's operator has ordered.
+    # They would have been, had this node's operator not replaced them by a reset.
     SUPERSEDED = auto()
+    # They had no right to certify that block, so the certificate proves nothing.
     UNENTITLED = auto()
 
 
@@ -33,11 +40,12 @@ def rival_claims(engine: Engine, header: Header, certificate: bytes) -> tuple[Cl
     """Return the signatures to verify, by the term that the certificate names. Thread-safe. Raises PeerFault."""
     if not isinstance(engine, TermsEngine):
         return engine.check_certificate(header, certificate)
-    term, is_named = _signing_term(engine.terms, certificate)
+    term, is_known = _signing_term(engine.terms, certificate)
     if term.problem:
         raise InvalidCertificate("certificate-term", term.problem)
-    if not is_named:
-        # FORK-5: a reset to the same validators changes only their order and the domain, which the label has.
+    if not is_known:
+        # FORK-5: assume that the unknown term began with a reset to the same validators. That changes only their order
+        # and the domain, which is the label's last field.
         record = term.reset_at(term.base, term.record.seats).record
         term = Term(term.protocol, record, term.base, domain=LABEL.unpack_from(certificate)[-1])
     return term.claims(header, certificate)
@@ -48,15 +56,16 @@ def judge_signers(engine: Engine, header: Header, certificate: bytes, own: Heade
     if not isinstance(engine, TermsEngine):
         certifies = optional_members(engine).certifies_rival
         return Signers.IN_CHARGE if certifies is None or certifies(header, certificate, own) else Signers.UNENTITLED
-    term, is_named = _signing_term(engine.terms, certificate)
+    term, is_known = _signing_term(engine.terms, certificate)
     in_charge = engine.terms.at(own.number)
     if term.number == in_charge.number:
         return Signers.IN_CHARGE
+    # Signers of another term count only if nothing but resets at the fork point lead from their term to ours.
     ends = engine.terms.borders[term.number : in_charge.number]
     if not ends or not all(end.is_reset and end.header.hash == own.parent_hash for end in ends):
         return Signers.UNENTITLED
     # Of two resets at one block, neither supersedes the other.
-    return Signers.SUPERSEDED if is_named else Signers.IN_CHARGE
+    return Signers.SUPERSEDED if is_known else Signers.IN_CHARGE
 
 
 def _signing_term(terms: Terms, certificate: bytes) -> tuple[Term, bool]:

@@ -10,6 +10,13 @@ A snapshot is a row file (`store/row_file.py`) whose tables come in this order:
     state         key -> value
 
 No row is copied into a database: each is verified, and the database's rows are made from the result.
+
+`Moment` produces the rows at the sender. The receiver calls `verify_snapshot` and then `write_chain`.
+
+A *term* is the period of one validator set, and begins above its *base* block. A *border* is a term's last block with
+the proof of the next set, so the borders prove the current validators from genesis. A *reset* is a border that the
+operators imposed: it has no proof, so the receiver must know it already. The *trusted block* is one that the receiver's
+operator knows to be final.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -85,7 +92,11 @@ class Moment:
         yield from ((Table.STATE, key, value) for key, value in self._state)
 
     def _recent(self, hashes: Sequence[bytes]) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield hash, body and receipts, newest first. Moves are left out, so only the lowest block may have any."""
+        """Yield (hash, body, receipts) of the recent blocks, newest first, until the size limit is reached.
+
+        The encoded receipts lack their `moves` (internal transfers), which no root proves. So the first block that has
+        any is the last one yielded.
+        """
         size = 0
         for key in hashes:
             receipts = records.decode_receipts(_need(self._reader, Table.RECEIPTS, key))
@@ -104,7 +115,7 @@ def _need(reader: Reader, table: Table, key: bytes) -> bytes:
 
 
 class Known(NamedTuple):
-    """What a node knows before a snapshot: its `terms`, its last `final` block, and its operator's orders."""
+    """What the receiver knows already: its terms, its last final block, and its operator's resets and trusted block."""
 
     terms: Terms
     final: Header
@@ -120,6 +131,7 @@ class Snapshot(NamedTuple):
     certificates: dict[bytes, bytes]
     blocks: list[tuple[Block, list[Receipt]]]
     state: dict[bytes, bytes]
+    # The nodes of the state's trie, computed from `state`.
     nodes: list[tuple[bytes, bytes]]
 
     @property
@@ -130,18 +142,18 @@ class Snapshot(NamedTuple):
 
 def check_manifest(manifest: dict[str, Any], genesis_hash: bytes) -> None:
     """Raise PeerFault if the snapshot has an unknown format or names another chain."""
-    if (found := manifest.get("snapshot_format")) != FORMAT:
-        raise PeerFault("format", f"it has snapshot format {found!r:.20}; this version reads {FORMAT}")
-    if (found := manifest.get("genesis")) != f"0x{genesis_hash.hex()}":
-        raise PeerFault("foreign", f"it is of a chain with block 0 {found!r:.68}; expected 0x{genesis_hash.hex()}")
+    if (value := manifest.get("snapshot_format")) != FORMAT:
+        raise PeerFault("format", f"it has snapshot format {value!r:.20}; this version reads {FORMAT}")
+    if (value := manifest.get("genesis")) != f"0x{genesis_hash.hex()}":
+        raise PeerFault("foreign", f"it is of a chain with block 0 {value!r:.68}; expected 0x{genesis_hash.hex()}")
 
 
 def verify_snapshot(
     reader: RowReader, known: Known, bytes_max: int, verifier: Verifier = _VERIFIER, windows: Retention = RETENTION
 ) -> Snapshot:
-    """Read a snapshot of at most `bytes_max` in memory, and prove all of it; the state is read last.
+    """Read a snapshot that takes at most `bytes_max` in memory, and verify all of it; the state is read last.
 
-    Raises PeerFault, and StoreRefused or OSError as `reader`.
+    Raises PeerFault if it is unacceptable, and passes on the reader's StoreRefused or OSError.
     """
     genesis = known.terms.all[0].base
     check_manifest(reader.manifest, genesis.hash)
@@ -153,6 +165,8 @@ def verify_snapshot(
     certificates, bodies, receipts = (dict(tables.rows(table, windows.snapshot_blocks)) for table in _ORDER[2:5])
     recent = headers[: len(bodies)]
     hashes = [header.hash for header in recent]
+    # The top block needs a certificate. Bodies and receipts must be those of the newest headers, in order, and every
+    # certificate must belong to one of these blocks.
     if headers[0].hash not in certificates or not [*bodies] == [*receipts] == hashes or {*certificates} - {*hashes}:
         raise _forged("its certificates, bodies and receipts are not those of its last blocks")
     if headers[-1].number > max(1, headers[0].number - windows.snapshot_headers):
@@ -193,7 +207,7 @@ class _Tables:
                 raise PeerFault("too-large", f"its rows need more than {self._bytes_max // MEBIBYTE:,} MiB")
             if count_max is not None and count > count_max:
                 raise _forged(f"it has more than {count_max:,} {table.value}")
-            # These are decoded before anything proves them.
+            # Borders, headers and certificates are decoded before anything proves them, so their size is bounded.
             if table in _ORDER[:3] and len(value) > FRAME_BYTES_MAX:
                 raise _forged(f"table {table.value} has a row of {len(value):,} bytes")
             yield key, value
@@ -211,6 +225,7 @@ def _linked(rows: Iterable[tuple[bytes, bytes]], genesis: Header) -> list[Header
         raise _forged("it has no headers above block 0")
     for child, parent in zip(headers, [*headers[1:], genesis], strict=True):
         is_linked = (child.parent_hash, child.number) == (parent.hash, parent.number + 1)
+        # The lowest header must link to genesis only if it is block 1.
         if not is_linked and (parent is not genesis or child.number == 1):
             raise _forged(f"header {child.number} does not follow the header below it")
     return headers
@@ -221,9 +236,10 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
     top, lowest = headers[0].number, headers[-1].number
     bases = {term.base.number: term.base.hash for term in terms.all}
     hashes = bases | {header.number: header.hash for header in headers}
-    ends = {border.header.hash for border in terms.borders if not border.is_reset}
-    is_whole = all(header.hash in ends for header in headers if header.nonce == BORDER)
-    if not is_whole or max(bases) > top or any(hashes[term.base.number] != term.base.hash for term in terms.all):
+    border_hashes = {border.header.hash for border in terms.borders if not border.is_reset}
+    # The nonce BORDER marks a term's last block. The snapshot must list each such header among its borders.
+    all_listed = all(header.hash in border_hashes for header in headers if header.nonce == BORDER)
+    if not all_listed or max(bases) > top or any(hashes[term.base.number] != term.base.hash for term in terms.all):
         raise _forged("its borders and its headers are not of one chain")
     if top <= known.final.number:
         raise PeerFault("old", f"it ends at block {top:,}, and the node has {known.final.number:,} already")
@@ -257,7 +273,11 @@ def _whole(header: Header, body: bytes, receipts: bytes) -> tuple[Block, list[Re
 
 
 def _drop_unproven(state: dict[bytes, bytes]) -> None:
-    """Remove what no root covers, though an honest state may have it: unused code, and placeholders without slots."""
+    """Remove what the state root does not cover, though an honest state may have it.
+
+    That is code which no account uses, and the "has storage" placeholder of an account without storage slots. An
+    account's key is its address, and its value ends with its code hash. A slot's key has the address after one byte.
+    """
     owners = {key[1 : 1 + ADDRESS_BYTES] for key in state if is_slot(key)}
     unused = set(filter(is_code, state))
     for key, value in state.items():
@@ -288,8 +308,8 @@ def write_chain(store: Store, snapshot: Snapshot) -> None:
     for block, receipts in snapshot.blocks:
         batch.put(Table.BODIES, block.hash, block.encoded_body)
         batch.put(Table.RECEIPTS, block.hash, records.encode_receipts(receipts))
-        places = ((key, block.hash + index.to_bytes(4)) for index, key in enumerate(block.transaction_hashes))
-        batch.put_all(Table.INDEX, places)
+        locations = ((key, block.hash + index.to_bytes(4)) for index, key in enumerate(block.transaction_hashes))
+        batch.put_all(Table.INDEX, locations)
     for key in (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
         batch.put(Table.META, key, top.hash)
     batch.put(Table.META, records.UNDO_FROM_KEY, number_key(top.number + 1))

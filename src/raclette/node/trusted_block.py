@@ -3,6 +3,10 @@
 Removed validators can sign another past, and its certificates are valid. So before a node imports anything, it follows
 one peer's headers from its last final block to the trusted one, by their hashes alone, and notes each hash (32 bytes a
 block). Sync then imports only these. The requests are ordinary ones, so peers of any version can answer.
+
+The operator names the trusted block in the node's configuration, and `sync_handler.py` runs the proof. It applies only
+to protocols with *terms*, in which the validators change their own set by signed *approvals*. Times are in nanoseconds.
+`mark` labels a rare branch that randomised tests must reach.
 """
 
 import re
@@ -23,10 +27,12 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Approvals, has_terms
 
+# The prefix by which the node routes timers to `PastProof.fired`.
 OWNER = "trust"
-# Requests of the proof have numbers from here on; the gate ignores the certificates in their answers.
+# The proof's request ids begin here. The frame decoder (`gate.py`) ignores the certificates in their answers.
 FIRST_REQUEST = 1 << 62
-# A peer has this long, and so much more for each header. Both double when a peer runs out of time.
+# A peer's timeout for the whole proof is PATIENCE, plus PATIENCE_PER_HEADER for each header that it has delivered. Both
+# double whenever a peer times out, at most DOUBLINGS_MAX times.
 PATIENCE, PATIENCE_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 # Pause after a peer that lacks the block.
 PAUSE = SECOND
@@ -44,12 +50,12 @@ class TrustedBlock(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> "TrustedBlock":
         """Parse NUMBER:HASH. Raises ConfigError."""
-        found = re.fullmatch("([0-9]{1,18}):(?:0x)?([0-9a-f]{64})", text.strip().lower())
-        if found is None:
+        match = re.fullmatch("([0-9]{1,18}):(?:0x)?([0-9a-f]{64})", text.strip().lower())
+        if match is None:
             raise ConfigError(
                 f"{text!r:.100} is no trusted block; accepted: NUMBER:HASH, as `raclette validators` prints it"
             )
-        return cls(int(found[1]), bytes.fromhex(found[2]))
+        return cls(int(match[1]), bytes.fromhex(match[2]))
 
     def is_reached(self, chain: Chain) -> bool:
         """Return whether the block is final in `chain`. Raises StoreRefused if another one is."""
@@ -88,8 +94,9 @@ class PastProof:
         self.trusted, self._out, self._links, self._on_proven = trusted, out, links, on_proven
         self.is_proven = False
         self._base = chain.finalized
-        # The hashes from the base on; until the proof is complete, they are one peer's claim.
+        # The concatenated block hashes from `_base` on. Until the proof is complete, they are one peer's claim.
         self._hashes = bytearray()
+        # The peer that is being asked, since the time `_began`. `_request` is the id of the last request.
         self._peer: bytes | None = None
         self._began, self._doublings, self._request = 0, 0, FIRST_REQUEST
         self._is_paused = False
@@ -104,16 +111,16 @@ class PastProof:
         return self.is_proven and (is_above or self._hashes[start : start + HASH_BYTES] == header.hash)
 
     def look(self) -> None:
-        """Begin with the peer that was not tried for longest, of those that claim enough blocks."""
+        """Start an attempt unless one is running, with the least recently tried peer that claims the needed blocks."""
         if self.is_proven or self._is_paused or self._peer in self._links.all():
             return
         self._tried = {peer: at for peer, at in self._tried.items() if peer in self._links}
         self.owing.intersection_update(self._links)
-        told = ((peer, said) for peer in self._links if (said := self._links.status(peer)))
-        able = [
-            peer for peer, said in told if said.height >= self.trusted.number and said.first <= self._base.number + 1
+        tips = ((peer, tip) for peer in self._links if (tip := self._links.status(peer)))
+        candidates = [
+            peer for peer, tip in tips if tip.height >= self.trusted.number and tip.first <= self._base.number + 1
         ]
-        self._peer = min(able, key=lambda peer: self._tried.get(peer, -1), default=None)
+        self._peer = min(candidates, key=lambda peer: self._tried.get(peer, -1), default=None)
         if self._peer is not None:
             self._began = self._tried[self._peer] = self._out.now
             self._hashes = bytearray(self._base.hash)
@@ -126,8 +133,8 @@ class PastProof:
             self._request, (bytes(self._hashes[-HASH_BYTES:]),), HEADERS_PER_REQUEST_MAX, self.trusted.hash
         )
         self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(ask), "get-headers")
-        allowed = (PATIENCE + PATIENCE_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
-        self._out.set_timer(OWNER, "next", max(0, self._began + allowed - self._out.now))
+        timeout = (PATIENCE + PATIENCE_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
+        self._out.set_timer(OWNER, "next", max(0, self._began + timeout - self._out.now))
 
     def answered(self, peer: bytes, answer: Headers) -> None:
         """Take a peer's headers. A peer on another chain is not penalised: it may be deceived, or the trust wrong."""
@@ -153,6 +160,7 @@ class PastProof:
             self._out.set_timer(OWNER, "next", PAUSE)
 
     def _missing(self) -> int:
+        """Return the number of hashes that are still missing up to the trusted block."""
         return self.trusted.number - self._base.number + 1 - len(self._hashes) // HASH_BYTES
 
     def fired(self, _: str) -> None:

@@ -1,4 +1,9 @@
-"""Read-only interface of a node for RPC, CLI and checkers. Each answer is a consistent snapshot."""
+"""Read-only interface of a node for RPC, CLI and checkers. Each answer is a consistent snapshot.
+
+`reads.py` implements it for a node, and the development chain has its own implementation. The *engine* runs the
+consensus protocol, a *certificate* is a quorum's signatures that make a block final, and a *term* is the period of one
+validator set.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -26,7 +31,10 @@ class Located:
 
 
 class PeerInfo(NamedTuple):
-    """A linked peer. `score` starts at 0 and falls with faults; `height` and `first` are what it last said."""
+    """A linked peer. `score` starts at 0 and falls with faults.
+
+    `height` (its head) and `first` (its lowest unpruned block) are from its last status message, and unverified.
+    """
 
     node_id: bytes
     height: int
@@ -44,28 +52,33 @@ class SyncProgress(NamedTuple):
 
 
 class HeightEvidence(NamedTuple):
-    """What a node with the blocks from `first` to `head` knows of the chain's height, by falling certainty.
+    """What a node with the blocks from `first` to `head` knows of the chain's height.
 
-    `known` rests on certificates, work, a trusted block, more validators than may lie, or a download under way.
-    `believed` adds what all peers claim while no answer has refuted them, and `claimed` what they claim in any case.
-    `is_heard`: a linked peer has told its height. `is_pruned_away`: the peers with later blocks lack the next one.
-    `is_indispensable`: no block is made without this node's vote.
+    `health/lag_watch.py` decides from it whether the node is behind. Always `head <= known <= believed <= claimed`.
     """
 
     first: int
     head: int
+    # The height shown by certificates, proof of work, the operator's trusted block, a download under way, or the claims
+    # of more validators than may be Byzantine.
     known: int
+    # Also counts the height that all peers claim, while no answer of theirs has refuted it.
     believed: int
+    # Also counts the height that all peers claim, refuted or not.
     claimed: int
+    # Whether a linked peer has reported its height.
     is_heard: bool = True
+    # Whether the peers with later blocks have all pruned the block that this node needs next.
     is_pruned_away: bool = False
+    # Whether no block can be made without this node's vote.
     is_indispensable: bool = False
-    # The age of the node's assurance (`health.assurance`); None where no quorum decides blocks.
+    # The time since peers last confirmed that the node is current; None where no quorum decides blocks.
     age_ms: int | None = None
     # Whether the node is a validator, and the validators that it cannot reach are a quorum.
     misses_quorum: bool = False
-    # The node's monotonic time in ns; the number of its `safe` block; and the latest time at which that was made.
+    # The node's monotonic time in ns.
     now: int = 0
+    # The number of the block `NodeView.safe`, and the latest time, on that clock, at which it can have been made.
     safe: int = 0
     safe_made_at: int = 0
 
@@ -85,7 +98,7 @@ class NodeView(Protocol):
     # Customary tip in wei per gas, also while blocks have room.
     usual_tip: int
     ledger: Ledger
-    # True if `pending` must reflect the whole mempool at once; False allows RPC to use a slightly stale block.
+    # True if RPC's "pending" block must reflect the whole mempool at once; False allows a slightly stale one.
     pending_is_exact: bool
 
     @property

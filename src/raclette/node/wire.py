@@ -1,6 +1,11 @@
 """Messages between nodes and their protobuf encoding (`wire.proto` is the protocol document).
 
-The gate decodes them. Every repeated field has a limit here, which is checked before its elements are read.
+A *frame* is one encoded message. The *gate* (`gate.py`) decodes and verifies received frames into the tuples below. It
+checks the length of every repeated field before it reads the elements.
+
+A block travels with a *compact body*: a *short id* (hash prefix) for each transaction, which the receiver looks up in
+its mempool. Gossip is Plumtree: IHAVE announces ids, GRAFT requests items, and PRUNE stops pushes over a link. TERM-n
+are rules of spec/terms.md.
 """
 
 from collections.abc import Iterable, Sequence
@@ -27,7 +32,7 @@ WEIGHT_BYTES_MAX = 40
 HASH_BYTES = 32
 # Most validators in a peer's list of its neighbours: a node keeps fewer links than that.
 NEIGHBOURS_MAX = 2_048
-# The greatest age in a status, which stands for no evidence at all.
+# The greatest `Status.evidence_age_ms`. It means that the sender was never confirmed to be current.
 NO_EVIDENCE_MS = 2**32 - 1
 
 # First byte of a frame -> its content, for responses, which are accepted only after a request. Protobuf writes fields
@@ -61,6 +66,7 @@ class Status(NamedTuple):
 
     head_hash: bytes
     height: int
+    # The total fork-choice weight of the head's branch, and the height of the last final block.
     weight: int
     finalized: int
     neighbours: Neighbours | None = None
@@ -68,7 +74,7 @@ class Status(NamedTuple):
     first: int = 0
     # The sender signs no consensus message (TERM-57).
     silent: bool = False
-    # The age of the sender's assurance (`health.assurance`); None if it gives none.
+    # The time since the sender was last confirmed to be current (`health.assurance`); None if it gives none.
     evidence_age_ms: int | None = None
 
 
@@ -97,7 +103,11 @@ class Transactions(NamedTuple):
 
 
 class Announced(NamedTuple):
-    """Plumtree's IHAVE, GRAFT or PRUNE. `sizes` is empty, or has the bytes of each offered item, and else 0."""
+    """Plumtree's IHAVE, GRAFT or PRUNE.
+
+    `sizes` is empty, or has one entry for each id: the size in bytes of a transaction that the sender *offers* for
+    request instead of pushing it, and 0 for an ordinary announcement.
+    """
 
     verb: Verb
     topic: Topic
@@ -113,7 +123,7 @@ class Gone(NamedTuple):
 
 
 class GetBlockTransactions(NamedTuple):
-    """Ask for what a compact body could not be filled with; no index means all."""
+    """A request for the transactions of a compact body that the mempool lacks. Empty `indexes` ask for all."""
 
     block_hash: bytes
     indexes: tuple[int, ...]
@@ -137,6 +147,7 @@ def encode_status(status: Status) -> bytes:
     frame.status.first = status.first
     frame.status.silent = status.silent
     if status.evidence_age_ms is not None:
+        # On the wire, 0 means that no age is given.
         frame.status.evidence_age_ms = max(1, status.evidence_age_ms)
     if status.neighbours is not None:
         frame.status.neighbours.ids.extend(sorted(status.neighbours.ids)[:NEIGHBOURS_MAX])
@@ -150,11 +161,11 @@ def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> b
     if short_ids is None and not public and (prefix := _PREFIXES.get(len(payload))):
         return prefix + payload
     frame = Frame()
-    said = frame.public_message if public else frame.engine
-    said.payload = payload
+    envelope = frame.public_message if public else frame.engine
+    envelope.payload = payload
     if short_ids is not None:
-        said.body.short_ids = short_ids
-        said.body.SetInParent()
+        envelope.body.short_ids = short_ids
+        envelope.body.SetInParent()
     return frame.SerializeToString()
 
 
@@ -264,12 +275,12 @@ def bounded(name: str, count: int, most: int) -> None:
 
 
 def hashes(items: Sequence[bytes]) -> tuple[bytes, ...]:
-    """Assert 32-byte items. Raises DecodeError."""
-    found = tuple(items)
-    for size in dict.fromkeys(map(len, found)):
+    """Return the items as a tuple. Raises DecodeError unless each has 32 bytes."""
+    digests = tuple(items)
+    for size in dict.fromkeys(map(len, digests)):
         if size != HASH_BYTES:
             raise DecodeError("hash-size", f"{size} bytes, expected {HASH_BYTES}")
-    return found
+    return digests
 
 
 __all__ = [
