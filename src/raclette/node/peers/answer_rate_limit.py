@@ -1,8 +1,12 @@
 """Rate limit for answers to peers: a token bucket of bytes for each peer.
 
-A request of a hundred bytes can cost megabytes. Requests beyond the limit wait, since a syncing peer may ask faster but
-has few in flight; many waiting ones are a flood. Debt survives a reconnect. CPU time is limited by the host
-(`live.peer_budget`).
+A request of a hundred bytes can cost megabytes. Each answer adds its size to the peer's *debt*, which drains at a fixed
+rate and survives a reconnect. While the debt exceeds the burst limit, the peer's requests are postponed, not refused: a
+syncing peer may ask faster than the rate, but has few requests in flight. Too many postponed requests are a *flood*,
+for which the node penalises the peer.
+
+CPU time is limited separately by the *host*, the process that runs the node (`live.peer_budget`). Times are in
+nanoseconds.
 """
 
 from collections import deque
@@ -11,11 +15,13 @@ from typing import Any
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
 
+# The prefix of the node's timer for postponed requests.
 OWNER = "service"
 # Answer bytes per peer: the rate per second, and the burst, which is twice a syncing peer's buffer (64 MiB).
 SERVED_BYTES_PER_SECOND = 8 * MEBIBYTE
 SERVED_BYTES_BURST = 128 * MEBIBYTE
-# Minimum charge of a request, even with an empty answer: 1,000 a second. Reading 32 small blocks takes 0.2 ms.
+# Minimum charge of a request, even with an empty answer. It allows 512 requests a second; reading 32 small blocks takes
+# 0.2 ms.
 QUESTION_BYTES = 16 * KIBIBYTE
 # Charge for looking up one block, found or not.
 LOOKUP_BYTES = 1 * KIBIBYTE
@@ -39,12 +45,15 @@ class AnswerRateLimit:
         self._waiting: dict[bytes, deque[Any]] = {}
 
     def admit(self, now: int, peer: bytes, slack: int = 0) -> None:
-        """Raise PeerFault (flood) if this peer has used up what it may have at once, and `slack` bytes more."""
+        """Raise PeerFault (flood) if the peer's debt exceeds the burst limit by more than `slack` bytes."""
         if self._wait_of(now, peer) > slack * SECOND // SERVED_BYTES_PER_SECOND:
             raise _flood()
 
     def postpones(self, now: int, peer: bytes, request: Any) -> bool:
-        """Queue a request for `take_due` if the peer is over budget. Raises PeerFault (flood) if too many wait."""
+        """Return False if the request may be answered now; else queue it for `take_due` and return True.
+
+        Raises PeerFault (flood) if too many of the peer's requests wait.
+        """
         if not self._wait_of(now, peer) and peer not in self._waiting:
             return False
         waiting = self._waiting.setdefault(peer, deque())
@@ -59,7 +68,7 @@ class AnswerRateLimit:
         return min((self._wait_of(now, peer) for peer in self._waiting), default=None)
 
     def take_due(self, now: int) -> list[tuple[bytes, Any]]:
-        """Take the first request of the next few peers that may have an answer now."""
+        """Remove and return (peer, oldest request) for a few peers that are within their budget, round-robin."""
         due = []
         for peer in [peer for peer in self._waiting if not self._wait_of(now, peer)][:ANSWERS_PER_TICK]:
             waiting = self._waiting.pop(peer)
@@ -82,7 +91,7 @@ class AnswerRateLimit:
         return max(0, debt - SERVED_BYTES_BURST) * SECOND // SERVED_BYTES_PER_SECOND
 
     def charge(self, peer: bytes, size: int) -> None:
-        """Count an answer of `size` bytes. Call `admit` first."""
+        """Count an answer of `size` bytes. `admit`, `postpones` or `take_due` must have updated the peer's debt."""
         debt, since = self._debts[peer]
         self._debts[peer] = debt + max(size, QUESTION_BYTES), since
 

@@ -1,11 +1,17 @@
-"""Adapter between the node and Plumtree gossip: turns gossip effects into frames and looks up payloads.
+"""Adapter between the node and Plumtree gossip: turns gossip effects into network frames and looks up payloads.
 
-It omits three things, and works beside peers of older releases that do not:
+The state machine `Gossip` knows only the ids of *items* (transactions or blocks). It pushes whole items over *eager*
+links, and announces their ids (IHAVE) over *lazy* ones. GRAFT requests items and makes a link eager; PRUNE makes it
+lazy. A node sends less than plain Plumtree in three ways, and works beside older releases that do not:
 
-- It pushes no large transaction, and none over a busy link. It offers these with their sizes (`pulls`).
+- It pushes no large transaction, and none over a busy link. It *offers* these by an IHAVE with their sizes, and the
+  receiver requests them at its own pace (`pulls.py`).
 - Transactions that have left the pool are not announced, since a request for them could not be answered.
-- A validator whose peers all vote counts a block as seen once votes have certified it. The leader's announcement is
-  then a duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or an observer needs.
+- A validator whose peers all vote counts a block as seen once votes have certified it (`learned`). The leader's
+  announcement is then a duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or a
+  non-voting node needs.
+
+A *lane* is a link's send queue; BLOCKS has priority over TRANSACTIONS. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -39,7 +45,7 @@ from raclette.node.peers.links import Links
 from raclette.node.peers.pulls import LARGE_BYTES, TICK, WINDOW_BYTES, Pulls
 from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement, encode_gone
 
-# Payload frames of ids, with the kind to account them by; ids no longer held are left out.
+# Maps ids to pairs of (frame with their payloads, kind for traffic statistics). Ids no longer held are left out.
 Payloads: TypeAlias = Callable[[Sequence[bytes]], list[tuple[bytes, str]]]
 
 OWNER, PULL_TIMER = "gossip", "pulls"
@@ -55,9 +61,10 @@ class GossipHandler:
         self._links = Links(gossip.self_id) if links is None else links
         self.pulls = Pulls(lambda peer, ids: self._control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
         self._is_ticking = False
-        # Return the bytes of each of these transactions; 0 for one that is not to be offered.
+        # The transaction handler sets the next two callbacks. `sizes` returns the size in bytes of each transaction, or
+        # 0 for one that is not to be offered.
         self.sizes: Callable[[Sequence[bytes]], Sequence[int]] = lambda ids: [0] * len(ids)
-        # Return the frames for a request of transactions, and the ids that cannot be sent.
+        # `answer` returns the frames for a request of transactions, and the ids that cannot be sent.
         self.answer: Callable[[Sequence[bytes]], tuple[list[tuple[bytes, str]], list[bytes]]] = lambda ids: ([], [])
         self._payloads: dict[Topic, Payloads] = {}
         self._holds: dict[Topic, Callable[[bytes], bool]] = {}
@@ -103,7 +110,7 @@ class GossipHandler:
         self._carry(Learned(self._out.now, topic, ids))
 
     def offer(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> None:
-        """Announce what we hold to a new neighbour."""
+        """Announce what we hold to a new neighbour. This is not an offer in the sense of `pulls.py`."""
         if ids:
             self._carry(Offer(self._out.now, peer, topic, ids))
 
@@ -120,7 +127,8 @@ class GossipHandler:
     def push(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes], *, again: bool = False) -> None:
         """Send unrequested items. Transactions are offered instead where they would queue up.
 
-        Sent `again`, the first ones go whole even if they are large: a peer that has refused one does not request it.
+        `again` marks a repetition. Then large transactions also go whole over an idle link, up to WINDOW_BYTES in all,
+        since a peer that has refused a transaction does not request it.
         """
         if topic is not Topic.TRANSACTIONS:
             self._send_whole(peers, topic, ids)
@@ -146,6 +154,7 @@ class GossipHandler:
             self._out.transmit(peers, _LANES[topic], frame, kind)
 
     def _control(self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes]) -> None:
+        """Send an IHAVE, GRAFT or PRUNE. Announced transactions become offers if they are large or the link is busy."""
         if verb is not Verb.IHAVE or topic is not Topic.TRANSACTIONS:
             self._transmit(peers, verb, topic, ids)
             return
@@ -156,7 +165,7 @@ class GossipHandler:
     def _transmit(
         self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: Sequence[int] = ()
     ) -> None:
-        """Send a control frame. Requests and offers pass the queued transactions; an announcement follows them."""
+        """Send a control frame. All but plain announcements overtake the queued transactions."""
         lane = _LANES[topic] if verb is Verb.IHAVE and not sizes else Lane.BLOCKS
         self._out.transmit(peers, lane, encode_announcement(verb, topic, ids, sizes), verb.name.lower())
 
@@ -167,20 +176,21 @@ class GossipHandler:
             holds = self._holds[topic]
             if self._has_room[topic]():
                 self._gossip.forget_lacking(topic, said.ids)
-            news = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # usually none remain
+            unseen = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # usually none remain
             sizes = dict(zip(said.ids, said.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
-            lacked = [item for item in news if not holds(item)]
-            offers = {item: sizes[item] for item in lacked if sizes.get(item)}
-            self._carry(GotIHave(now, peer, topic, tuple(item for item in lacked if item not in offers)))
+            missing = [item for item in unseen if not holds(item)]
+            offers = {item: sizes[item] for item in missing if sizes.get(item)}
+            self._carry(GotIHave(now, peer, topic, tuple(item for item in missing if item not in offers)))
             if offers:
                 self.pulls.announced(peer, offers)
-                self._tick_on()
+                self._schedule_tick()
             return
         ids = tuple(dict.fromkeys(said.ids))
         self._carry(GotGraft(now, peer, topic, ids) if said.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:
         """Handle a gossip timer."""
+        # The peers with a transfer under way, or with received frames that are not decoded yet.
         busy = self._links.moving | self._links.unheard
         if name != PULL_TIMER:
             self._carry(TimerFired(self._out.now, name, self._links.moving))
@@ -188,14 +198,15 @@ class GossipHandler:
         for peer, ids in self.pulls.tick(busy):
             self._carry(GotIHave(self._out.now, peer, Topic.TRANSACTIONS, ids))
         self._is_ticking = False
-        self._tick_on()
+        self._schedule_tick()
 
-    def _tick_on(self) -> None:
+    def _schedule_tick(self) -> None:
         if self.pulls and not self._is_ticking:
             self._is_ticking = True
             self._out.set_timer(OWNER, PULL_TIMER, TICK)
 
     def _carry(self, event: Event) -> tuple[bytes, ...]:
+        """Give an event to Plumtree and carry out its effects; return the ids that it reports as new."""
         delivered: tuple[bytes, ...] = ()
         for effect in self._gossip.handle(event):
             if isinstance(effect, Deliver):
@@ -219,7 +230,10 @@ class GossipHandler:
             self._out.set_timer(OWNER, effect.name, effect.delay)
 
 
-def _offers(sizes: Sequence[int], room: int, most: int = LARGE_BYTES) -> list[int]:
-    """Return the size of each item above `most`, or that does not fit into `room` with the earlier ones; else 0."""
-    ends = accumulate(size if size <= most else 0 for size in sizes)
-    return [size if size > most or end > room else 0 for size, end in zip(sizes, ends, strict=True)]
+def _offers(sizes: Sequence[int], room: int, size_max: int = LARGE_BYTES) -> list[int]:
+    """Return for each item its size if it must be offered, and 0 if it may be pushed.
+
+    An item may be pushed if it has at most `size_max` bytes, and fits into `room` bytes with the earlier such items.
+    """
+    totals = accumulate(size if size <= size_max else 0 for size in sizes)
+    return [size if size > size_max or total > room else 0 for size, total in zip(sizes, totals, strict=True)]

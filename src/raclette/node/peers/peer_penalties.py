@@ -1,8 +1,11 @@
 """Peer penalties: faults lower a peer's score, a low score disconnects it, and evidence is stored.
 
+`scores.py` does the arithmetic; this module adds the node's policy. *Evidence* is what the consensus engine attaches to
+an accusation. It *proves* a fault if it holds two conflicting statements that the peer has signed.
+
 To avoid isolating itself, a node bans no more validators than the protocol tolerates unless it has proof, and does not
-drop its last link on suspicion. A node that has stopped at rules of a later release cannot tell their frames from
-faults, so it counts only proofs.
+drop its last link for a fault that an honest peer can cause (SUSPICIONS). If the chain has moved to rules that need a
+later release, the node cannot tell the new messages from faults, so it counts only proven faults.
 """
 
 from collections.abc import Callable
@@ -31,6 +34,7 @@ class PeerPenalties:
         self._out = out
         self._validators = validators
         self._scores = Scores(store)
+        # Returns whether this release can follow the chain's current rules. The node sets it where rules can change.
         self.knows_rules: Callable[[], bool] = lambda: True
         self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}
 
@@ -44,18 +48,18 @@ class PeerPenalties:
 
     def banned_for(self, peer: bytes) -> int:
         """Return the remaining nanoseconds of the peer's ban."""
-        left = self._scores.banned_for(self._out.now, peer)
+        remaining = self._scores.banned_for(self._out.now, peer)
         self._write()
-        return left
+        return remaining
 
     def fault(self, peer: bytes, reason: str, detail: str = "", *, proven: bool = False) -> None:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         if not proven and not self.knows_rules():
             return
-        costs = proven or price_of(reason) > 0
-        needed = costs and self._is_needed(peer, reason)
+        has_cost = proven or price_of(reason) > 0
+        needed = has_cost and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
-        if costs:
+        if has_cost:
             self._out.note("fault", peer=peer.hex(), reason=reason, detail=detail, score=verdict.score)
         self._write()
         if verdict.ban and peer in self._links:

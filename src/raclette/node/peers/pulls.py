@@ -1,14 +1,17 @@
 """Requests for transactions that peers offer instead of pushing them: large ones, and all while a link is busy.
 
-No further item is requested from a peer that owes a window of bytes; its other offers wait. So the receiver bounds what
-is queued for it, and what it has got from elsewhere is never sent.
+`gossip_handler.py` drives this. An *item* is a transaction's hash, and an *offer* announces an item with its size. A
+peer *owes* the items that were requested from it and have not arrived. Once it owes WINDOW_BYTES, which the last item
+may overshoot, its other offers wait. So the receiver bounds what is queued for it, and never requests what it has got
+from elsewhere.
 
-An item is requested from one peer, with two exceptions against liars that offer and withhold:
+An item is requested from one peer, with two exceptions against Byzantine peers that offer and withhold:
 
-- A request to a peer without a vote holds up no request to a validator, and no block.
+- A request to a non-validator delays neither a request to a validator nor a block that needs the item.
 - A validator that owes nothing else is asked as well, until f + 1 validators are. One of them is honest.
 
-Where no validators are known, all peers count as such. What a peer has withheld goes to Plumtree's repair.
+Where no validators are known, all peers count as such. After a timeout, other peers' offers of the item go to the
+gossip protocol (Plumtree), which fetches it like any announced item. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Callable, Collection, Container, Mapping
@@ -24,29 +27,33 @@ LARGE_BYTES = 1 * KIBIBYTE
 WINDOW_BYTES = 256 * KIBIBYTE
 # An item counts as at least so many bytes, which bounds the open requests whatever sizes a peer claims.
 ITEM_BYTES_MIN = 128
-# REP-15: the offers that wait for one peer's window. A node with a larger pool than the default keeps more.
+# REP-15: the most offers kept for one peer. A node with a larger pool than the default keeps more.
 OFFERS_MAX = MempoolLimits().count_max
-# A request is given up after so many ticks of silence without a delivery, or when the slowest link has had its time.
-# On that link, a frame shows as arriving only after two records of TLS, or 2.6 s.
+# The interval of `Pulls.tick`, and the number of ticks with an idle link and no delivery after which a peer's requests
+# time out. On the slowest supported link, a frame shows as arriving only after two TLS records, or 2.6 s.
 TICK, SILENT_TICKS = 500 * MILLISECOND, 6
 
 
-class _Asked(NamedTuple):
-    """An item's size, and the tick by which the slowest link has brought it."""
+class _Request(NamedTuple):
+    """An open request: the item's size, and the tick by which even the slowest supported link would have brought it."""
 
     size: int
     due: int
 
 
 class _Source:
-    """A peer's `offers` with their sizes, what it is `asked` for, and its `silent` ticks since the last delivery."""
+    """A peer that has offered items."""
 
     __slots__ = ("asked", "offers", "silent", "votes")
 
     def __init__(self) -> None:
+        # Item -> size, for the offers not requested yet, in the order in which they will be.
         self.offers: dict[bytes, int] = {}
-        self.asked: dict[bytes, _Asked] = {}
+        # The items that the peer owes.
+        self.asked: dict[bytes, _Request] = {}
+        # Ticks with an idle link since its last delivery.
         self.silent = 0
+        # Whether it counts as a validator. Compared as a rank: a validator (True) is above other peers (False).
         self.votes = False
 
 
@@ -91,12 +98,15 @@ class Pulls:
                 self._fill(peer)
 
     def hurry(self, short_ids: Container[bytes]) -> list[bytes]:
-        """Request these transactions of a block before others; return those that a validator has offered."""
+        """Move the transactions that a block needs, given by hash prefixes, to the front of the validators' offers.
+
+        Return the hashes of those that a validator offers or owes.
+        """
         awaited: list[bytes] = []
         for source in (source for source in self._sources.values() if source.votes):
-            if first := {item: size for item, size in source.offers.items() if item[:SHORT_ID_BYTES] in short_ids}:
-                source.offers = first | source.offers
-            awaited += [item for item in (*source.asked, *first) if item[:SHORT_ID_BYTES] in short_ids]
+            if urgent := {item: size for item, size in source.offers.items() if item[:SHORT_ID_BYTES] in short_ids}:
+                source.offers = urgent | source.offers
+            awaited += [item for item in (*source.asked, *urgent) if item[:SHORT_ID_BYTES] in short_ids]
         return awaited
 
     def expects(self, item: bytes) -> bool:
@@ -122,7 +132,10 @@ class Pulls:
                 self._fill(other)
 
     def tick(self, moving: Container[bytes]) -> list[tuple[bytes, tuple[bytes, ...]]]:
-        """Give up late requests. Return the offers that are left to Plumtree's repair, as peers with their ids."""
+        """Give up late requests; return the offers that Plumtree takes over, as pairs of (peer, items).
+
+        `moving` are the peers whose link is busy, so that this tick does not count as silence.
+        """
         self._ticks += 1
         # Items that no peer owes now, and whether a validator has withheld them.
         withheld: dict[bytes, bool] = {}
@@ -132,14 +145,15 @@ class Pulls:
             late = [item for item, asked in source.asked.items() if is_silent or asked.due < self._ticks]
             self._release(source, late)
             withheld |= {item: source.votes for item in late if item not in self._open}
-        handed = []
+        for_plumtree = []
         for peer, source in list(self._sources.items()):
-            ids = tuple(item for item, voted in withheld.items() if item in source.offers and voted >= source.votes)
+            # A validator's offer stays here if only a non-validator has withheld the item.
+            ids = tuple(item for item, rank in withheld.items() if item in source.offers and rank >= source.votes)
             for item in ids:
                 del source.offers[item]
-            handed += [(peer, ids)] if ids else []
+            for_plumtree += [(peer, ids)] if ids else []
             self._fill(peer)
-        return handed
+        return for_plumtree
 
     def _release(self, source: _Source, items: Collection[bytes]) -> None:
         for item in items:
@@ -149,6 +163,7 @@ class Pulls:
                 del self._open[item]
 
     def _fill(self, peer: bytes) -> None:
+        """Request the peer's next offers if at least half of its window is free; forget a peer with nothing left."""
         source = self._sources[peer]
         owed = sum(asked.size for asked in source.asked.values())
         if 2 * owed > WINDOW_BYTES:  # requests of many items cost less
@@ -164,14 +179,18 @@ class Pulls:
             del self._sources[peer]
 
     def _take(self, source: _Source, owed: int, others_max: int) -> tuple[bytes, ...]:
-        """Fill the window with offers that at most `others_max` sources of this rank or a higher one owe."""
+        """Record requests for the source's offers until its window is full, and return their items.
+
+        `owed` is the bytes that it owes already. An item is skipped if more than `others_max` sources of the same or a
+        higher rank owe it.
+        """
         wanted = {}
         for item, size in source.offers.items():
             if owed >= WINDOW_BYTES:
                 break
             if sum(other.votes >= source.votes for other in self._open.get(item, ())) <= others_max:
                 owed += size
-                wanted[item] = _Asked(size, self._ticks + SILENT_TICKS + time_to_carry(owed) // TICK)
+                wanted[item] = _Request(size, self._ticks + SILENT_TICKS + time_to_carry(owed) // TICK)
         for item in wanted:
             del source.offers[item]
             self._open.setdefault(item, []).append(source)

@@ -69,7 +69,8 @@ PROOF_POINTS = 100
 SUSPICIONS = frozenset({"flood", "unasked-answer", "worthless-transactions"})
 
 KEY_PREFIX = b"conduct/"
-# Rows of versions that also banned slow peers. They give no reason, so only bans for proven faults are kept.
+# The key prefix of older releases, which also banned slow peers. Their rows give no reason, so loading keeps only those
+# of peers against which evidence is stored.
 FORMER_PREFIX = b"score/"
 
 
@@ -111,6 +112,12 @@ class Verdict(NamedTuple):
 
 
 class _Record:
+    """One peer's stored penalties.
+
+    `points` is the negated score as of the time `since` (ns), from which recovery counts. `bans` is the number of
+    earlier bans that double the next one.
+    """
+
     __slots__ = ("banned_until", "bans", "points", "since")
 
     def __init__(self, points: int = 0, since: int = 0, banned_until: int = 0, bans: int = 0) -> None:
@@ -149,6 +156,7 @@ class Scores:
             self._records[peer] = record
 
     def _load(self, reader: Reader, prefix: bytes) -> list[tuple[int, bytes, _Record]]:
+        """Return (since, peer, record) for each row under the prefix."""
         loaded: list[tuple[int, bytes, _Record]] = []
         for key, value in reader.scan(Table.PEERS, prefix, prefix + b"\xff" * 33):
             try:
@@ -161,8 +169,8 @@ class Scores:
     def penalise(self, now: int, peer: bytes, reason: str, *, needed: bool = False, proven: bool = False) -> Verdict:
         """Count a fault; one that is `proven` by evidence bans the peer.
 
-        Faults during a ban do not prolong it. A `needed` peer is banned only on proof; until then its score stays just
-        above the limit.
+        Faults during a ban do not prolong it. A `needed` peer, without which the node would be isolated or lack a
+        quorum, is banned only on proof; until then its score stays just above the limit.
         """
         self._counts[reason] = self._counts.get(reason, 0) + 1
         cost = max(price_of(reason), PROOF_POINTS if proven else 0)
@@ -233,13 +241,13 @@ class Scores:
         return batch
 
     def _forgive(self, now: int, record: _Record) -> None:
-        passed = max(0, now - record.since)
-        points = passed // self.limits.recovery
-        if points >= record.points:
-            if passed > self.limits.memory:
+        elapsed = max(0, now - record.since)
+        recovered = elapsed // self.limits.recovery
+        if recovered >= record.points:
+            if elapsed > self.limits.memory:
                 record.bans = 0
             record.points, record.since = 0, now
         else:
             # Keep the progress towards the next point.
-            record.points -= points
-            record.since += points * self.limits.recovery
+            record.points -= recovered
+            record.since += recovered * self.limits.recovery
