@@ -1,13 +1,16 @@
-"""A node's evidence that it is current, under protocols with certificates (REP-17 and REP-18).
+"""A node's evidence that it is current, under protocols in which a quorum of validators decides blocks.
 
-A peer's status *confirms* the time of its arrival once this node's chain contains the status's head: at that time, the
-peer had no block that this node lacks. The node is *assured* as of the later of two times:
+Peers regularly send a *status* with their head. A status *confirms* the time of its arrival once this node's chain
+contains that head: at that time, the peer had no block that this node lacks. The node's *assurance* is the latest time
+at which it is known to have been current. It is the later of two times:
 
-- the time since which so many validators have confirmed that the others are no quorum;
-- a confirming peer's own assurance, less a second for the way.
+- the time since which so many validators have confirmed that the others' *seats* (voting weight) are no quorum, and so
+  cannot have decided a block alone;
+- a confirming peer's own assurance, less HOP_TIME for the status's transit.
 
-Each status carries the age of its sender's assurance. Ages only grow from hop to hop, so followers that are cut off
-together cannot keep each other current.
+Each status carries the age of its sender's assurance. Ages only grow from hop to hop, so *followers* (nodes without a
+vote) that are cut off together cannot keep each other current. Times are in nanoseconds unless named `_ms`. See REP-17
+and REP-18 in spec/repetition.md.
 """
 
 from collections import deque
@@ -20,15 +23,16 @@ from raclette.node.wire import NO_EVIDENCE_MS, Status
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.terms import TermsEngine
 
-# Older evidence causes a doubt. Statuses are repeated every five seconds, so this allows four followers in a row.
+# With an older assurance, the node warns clients that it may be behind. Statuses are repeated every five seconds, so
+# this allows a line of four followers.
 EVIDENCE_AGE_MAX_MS = 30_000
 HOP_TIME = 1 * SECOND
-# A peer's statuses that wait for their heads. A busy chain sends four a second, so these cover the age above.
+# Most unconfirmed statuses kept for a peer. A busy chain sends four a second, so these cover the age above.
 UNCONFIRMED_MAX = 128
 
 
 def seats_and_quorum(engine: Engine) -> tuple[Mapping[bytes, int], int]:
-    """Return the seats of the next block's validators, and how many of them decide. Without certificates, none."""
+    """Return the seats of the next block's validators, and the quorum in seats; ({}, 0) without certificates."""
     if isinstance(engine, TermsEngine):
         return engine.terms.current.record.seats, engine.terms.current.committee.quorum
     if not engine.needs_certificate:
@@ -45,9 +49,9 @@ class Assurance:
         self._port, self._chain, self._node_id = port, chain, node_id
         # Each peer's statuses above this node's head, with their times of arrival, by rising height.
         self._unconfirmed: dict[bytes, deque[tuple[int, Status]]] = {}
-        # The last time that each peer has confirmed, and whether that peer signed then.
+        # Peer -> (the last time that it has confirmed, whether it was signing votes then).
         self._confirmed: dict[bytes, tuple[int, bool]] = {}
-        # The latest assurance that a confirming peer has passed on.
+        # The latest assurance that a confirming peer has passed on. The initial value yields the age NO_EVIDENCE_MS.
         self._inherited = -NO_EVIDENCE_MS * MILLISECOND
 
     def heard(self, now: int, peer: bytes, status: Status) -> None:

@@ -1,4 +1,17 @@
-"""Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
+"""Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them.
+
+Start at `RULES`, at the end. A rule's function gets the present `facts` and their history `past`, and returns a
+description of the problem, or None. A `_help_*` function returns specific advice, or None for the rule's default.
+`past.stands` means that the problem is already being reported, so a looser threshold applies. `past.then` are the facts
+of MEMORY ago if `past.is_long`, else the oldest. `past.was_level` means that the node has been in sync since its start.
+
+- A *seat* is a unit of voting weight. A *silent* validator is connected, but reports that it does not sign.
+- A *term* is the period of one validator set, and its *border* is its last block, which proves the next set. In a
+  *reset*, the operators impose the next set by a file, without a vote.
+- A *renewal* is the validators' decision that lets a node sign again after it has lost its stored votes. Such a node
+  shows a code for it, `facts.code`.
+- A *twin* is another process with this node's key. The *tracker* is the server that lists peers' addresses.
+"""
 
 from raclette.node.health.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
 from raclette.primitives.errors import GIVE_UP_DATABASE, StoreDamaged
@@ -6,21 +19,23 @@ from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 
 # Lag in blocks that is reported; fewer are still in transit.
 BEHIND_BLOCKS = 10
-# Low free space: days of blocks plus room for compaction. On a small disk, this fraction of it.
+# Free space is low below DISK_LOW_BYTES (days of blocks plus room for compaction), or on a small disk below its size
+# divided by DISK_LOW_PART.
 DISK_LOW_BYTES = 1024 * MEBIBYTE
 DISK_LOW_PART = 5
-# A sync that takes this long hangs: a slow disk under load needs a few seconds.
+# A disk sync (fsync) that takes this long hangs: a slow disk under load needs a few seconds.
 SYNC_HANGS = 10 * SECOND
-# Time within MEMORY that the event loop stood still: a tenth of it delays votes and answers noticeably.
+# The node is slow if its event loop stalled for this long within MEMORY, which delays votes and answers noticeably.
 SLOW = MEMORY // 10
 # Consecutive finalisations without this node's vote; a single vote may just be late.
 UNVOTED = 10
 # A validator that abandoned a leader that the others keep (after a partition or suspension) is on standby until one of
 # them fails. That is harmless unless it lasts this long.
 STANDBY = 1 * HOUR
-# A third of what most chains tolerate (`clock_drift_s`), far above what a measurement over a busy network errs by.
+# The clock offset that is reported: a third of what most chains tolerate (`clock_drift_s`), and far above the error of
+# a measurement over a busy network.
 CLOCK_OFF = 5 * SECOND
-# Leads of the head's time that no right clock explains. Genesis may allow miners two hours.
+# How far the head's timestamp may be in the future before it is reported. Genesis may allow miners two hours.
 HEAD_LEAD, MINED_HEAD_LEAD = 5 * MINUTE, 3 * HOUR
 # How long a changed key without a vote is reported: the change may be deliberate.
 NEW_KEY_SHOWN = 10 * MINUTE
@@ -70,20 +85,20 @@ def _replaced(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _twin(facts: Facts, past: FactHistory) -> str | None:
-    met = facts.twins - (past.then.twins if past.is_long else 0)
+    recent_twins = facts.twins - (past.then.twins if past.is_long else 0)
     is_reported = _are_credible(facts, facts.twin_witnesses)
-    return "another process uses this node's key" if met or is_reported else None
+    return "another process uses this node's key" if recent_twins or is_reported else None
 
 
 def _are_credible(facts: Facts, peers: frozenset[bytes]) -> bool:
-    """Return whether to believe what several `peers` say.
+    """Return whether to believe what these `peers` report. There must be at least two.
 
-    They need more seats than may be Byzantine, or than the other linked validators have: keys without a seat are free.
-    On a chain without seats they must be most of the peers.
+    They need more seats than may be Byzantine, or more than the other linked validators have. Peers without a seat add
+    no weight, since keys cost nothing to create. On a chain without seats they must be most of the peers.
     """
     total = sum(facts.seats.values())
-    seats, silent = (sum(facts.seats.get(peer, 0) for peer in some) for some in (peers, facts.linked - peers))
-    return len(peers) > 1 and (seats > min((total - 1) // 3, silent) if total else 2 * len(peers) > facts.peers)
+    seats, others = (sum(facts.seats.get(peer, 0) for peer in group) for group in (peers, facts.linked - peers))
+    return len(peers) > 1 and (seats > min((total - 1) // 3, others) if total else 2 * len(peers) > facts.peers)
 
 
 def _cloned_validator(facts: Facts, past: FactHistory) -> str | None:
@@ -128,8 +143,8 @@ def _help_reset(facts: Facts) -> str | None:
 
 def _needs_peers(facts: Facts) -> bool:
     """Return whether the node depends on peers; a sole validator does not."""
-    makes_it = facts.wants_vote and facts.has_vote and len(facts.voters) == 1
-    return facts.peers_expected > 0 and not makes_it and not facts.is_replaced
+    is_sole_validator = facts.wants_vote and facts.has_vote and len(facts.voters) == 1
+    return facts.peers_expected > 0 and not is_sole_validator and not facts.is_replaced
 
 
 def _is_alone(facts: Facts) -> bool:
@@ -138,8 +153,8 @@ def _is_alone(facts: Facts) -> bool:
 
 def _differs(facts: Facts, reasons: tuple[str, ...]) -> str | None:
     """Return a peer's explanation if the node is isolated for one of these reasons."""
-    told = [refusal for refusal in facts.refusals if any(reason in refusal for reason in reasons)]
-    return (told[0].partition(": ")[2] or told[0]) if told and _is_alone(facts) else None
+    matches = [refusal for refusal in facts.refusals if any(reason in refusal for reason in reasons)]
+    return (matches[0].partition(": ")[2] or matches[0]) if matches and _is_alone(facts) else None
 
 
 def _wrong_genesis(facts: Facts, past: FactHistory) -> str | None:
@@ -243,7 +258,7 @@ def _stalled(facts: Facts, past: FactHistory) -> str | None:
     """Report a due block that does not come, unless this node would not see it."""
     if facts.patience is None or past.overdue < STALL + facts.patience:
         return None
-    if facts.stopped or facts.is_replaced or _is_alone(facts) or _lacks(facts) >= BEHIND_BLOCKS:
+    if facts.stopped or facts.is_replaced or _is_alone(facts) or _lag(facts) >= BEHIND_BLOCKS:
         return None
     seconds = past.overdue // SECOND
     if facts.is_mined:
@@ -294,8 +309,8 @@ def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _help_quorum(facts: Facts) -> str:
-    usual, reset = _help_stall(facts) or _START_VALIDATORS, _help_reset(facts)
-    return f"{reset} {usual}" if reset else usual
+    advice, reset = _help_stall(facts) or _START_VALIDATORS, _help_reset(facts)
+    return f"{reset} {advice}" if reset else advice
 
 
 def _help_stall(facts: Facts) -> str | None:
@@ -342,16 +357,17 @@ def _too_far_behind(facts: Facts, past: FactHistory) -> str | None:
     return f"it needs block {facts.height + 1:,}, and its peers have pruned the blocks below {facts.offered:,}"
 
 
-def _lacks(facts: Facts) -> int:
+def _lag(facts: Facts) -> int:
     return facts.highest - facts.height
 
 
 def _gap(facts: Facts, past: FactHistory) -> str | None:
+    """Describe the node's lag behind its peers, if it is worth reporting."""
     if _too_far_behind(facts, past):  # waiting would not help
         return None
-    if _lacks(facts) <= (LEVEL_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
+    if _lag(facts) <= (LEVEL_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
         return _gap_at_reset(facts, past)
-    return f"{_lacks(facts):,} blocks behind: at {facts.height:,} of {facts.highest:,}"
+    return f"{_lag(facts):,} blocks behind: at {facts.height:,} of {facts.highest:,}"
 
 
 def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
@@ -362,12 +378,13 @@ def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
         return f"it cannot follow its reset: {reset.refusal}"
     if not reset.is_reached:
         return f"it lacks block {reset.block:,} of its reset"
-    if past.is_long and past.then.reset == reset and _lacks(past.then) > 0 and _lacks(facts) > 0:
+    if past.is_long and past.then.reset == reset and _lag(past.then) > 0 and _lag(facts) > 0:
         return f"it stays at block {reset.block:,} of its reset, and its peers have block {facts.highest:,}"
     return None
 
 
 def _is_newcomer(past: FactHistory) -> bool:
+    """Return whether the node started with an empty chain and has not caught up. Unrelated to the role "newcomer"."""
     return past.first.height == 0 and not past.was_level
 
 
@@ -386,10 +403,10 @@ def _joining(facts: Facts, past: FactHistory) -> str | None:
 def _new_key(facts: Facts, past: FactHistory) -> str | None:
     if not facts.former_id or facts.has_vote:
         return None
-    was = f"this folder belonged to node {facts.former_id.hex()[:ID_DIGITS]} and now has a different key"
+    message = f"this folder belonged to node {facts.former_id.hex()[:ID_DIGITS]} and now has a different key"
     if facts.former_id in facts.voters:
-        return f"{was}: that node's vote is lost with its key"
-    return was if facts.now - past.first.now < NEW_KEY_SHOWN else None
+        return f"{message}: that node's vote is lost with its key"
+    return message if facts.now - past.first.now < NEW_KEY_SHOWN else None
 
 
 def _help_replace(facts: Facts) -> str | None:
@@ -404,6 +421,7 @@ def _not_voting(facts: Facts, past: FactHistory) -> str | None:
         return None
     if not facts.has_vote:
         return f"its configuration says active = true, but its key is none of the {len(facts.voters)} that have a vote"
+    # Where committees are drawn by lot, a working validator may cast no vote for many blocks.
     if facts.draws or past.unvoted < UNVOTED:
         return None
     if facts.stands_aside and facts.now - past.voted.now < STANDBY:
@@ -426,20 +444,20 @@ def _help_enroll(facts: Facts) -> str | None:
 
 
 def _slow(facts: Facts, past: FactHistory) -> str | None:
-    lost = facts.stood_still - past.then.stood_still
-    if lost < (SLOW // 3 if past.stands else SLOW):
+    stalled = facts.stood_still - past.then.stood_still
+    if stalled < (SLOW // 3 if past.stands else SLOW):
         return None
-    return f"stood still for {min(lost, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
+    return f"stood still for {min(stalled, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
 
 
 def _slow_links(facts: Facts, past: FactHistory) -> str | None:
-    found = []
+    problems = []
     if facts.busy_links:
         waiting = f"{facts.queued_bytes:,} bytes wait in the send queues"
-        found.append(f"the links to these peers are fully used: {_named(facts, facts.busy_links)}; {waiting}")
+        problems.append(f"the links to these peers are fully used: {_named(facts, facts.busy_links)}; {waiting}")
     if cuts := facts.cut_links - past.then.cut_links:
-        found.append(f"{_count(cuts, 'link')} cut in the last {MEMORY // SECOND} s because the peer did not read")
-    return "; ".join(found) or None
+        problems.append(f"{_count(cuts, 'link')} cut in the last {MEMORY // SECOND} s because the peer did not read")
+    return "; ".join(problems) or None
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:

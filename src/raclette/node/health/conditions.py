@@ -8,6 +8,11 @@ A condition starts after its rule has matched for `begins_after` and ends after 
 also differ while it is active (`past.stands`). This hysteresis hides peer restarts and bursts of blocks.
 
 To add one: a fact with a neutral default, a rule at its severity, a row in docs/operate/monitoring.md.
+
+The *host* is the process that runs the node. A *seat* is a unit of voting weight. A *term* is the period of one
+validator set. Validators choose the next set by signed *approvals* of a *proposal*; in a *reset*, the operators impose
+it. A *renewal* is such a change that lets a node sign again after it has lost its *voting record*, its stored votes.
+The *tracker* is the server that lists peers' addresses.
 """
 
 from collections import deque
@@ -37,7 +42,10 @@ LEVEL_BLOCKS = 2
 
 
 class Fork(NamedTuple):
-    """The `peers` whose certified blocks differ from this node's, from block `number` on, and whether they prevail."""
+    """The `peers` whose certified blocks differ from this node's, from block `number` on.
+
+    `prevails` means that they have enough weight for this node, not them, to count as forked (`fork_facts.py`).
+    """
 
     number: int
     peers: tuple[bytes, ...]
@@ -58,10 +66,10 @@ class OpenReset(NamedTuple):
 
 
 class Unreached(NamedTuple):
-    """The number of peers that the tracker lists while this node has no link, and name and address of `some`.
+    """The peers that the tracker lists while this node has no link.
 
-    The node listens at `port`. `announced` is the host that its user has set, if the node reaches the tracker from
-    another one, `actual`.
+    `listed` is their number, and `some` has the names and addresses of a few. The node listens at `port`. If its user
+    has configured another address than the one from which it reaches the tracker, these are `announced` and `actual`.
     """
 
     listed: int
@@ -72,7 +80,10 @@ class Unreached(NamedTuple):
 
 
 class LeaderChanges(NamedTuple):
-    """Number of leaders `given_up` for lack of progress, counted from 0 in each `term`."""
+    """The number of leaders `given_up` for lack of progress.
+
+    `term` is not a term's number, but the block height at which the count began, usually the start of the term.
+    """
 
     term: int = 0
     given_up: int = 0
@@ -83,14 +94,14 @@ class Facts:
     """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults are neutral."""
 
     now: int = 0
-    # Why the node stopped itself (empty while it runs), and whether the cause is database damage.
+    # Why the node stopped itself (empty while it runs), and the description of database damage if that is the cause.
     failure: str = ""
     damage: str = ""
     # Heights of the head, the last final block, and the highest block that peers credibly claim.
     height: int = 0
     final: int = 0
     highest: int = 0
-    # The number of the trusted block, while no peer has proven the past below it.
+    # The number of the block that the operator trusts, while no peer has shown the headers that lead to it.
     unproven: int | None = None
     # The lowest block that a peer with a longer chain has not pruned.
     offered: int = 0
@@ -114,13 +125,14 @@ class Facts:
     is_block_due: bool = False
     # If only this machine's clock makes it due: how far that is past the block's time.
     late_by_clock: int | None = None
-    # How much longer than usual a due block may take (None: any time), and whether it counts before it is final.
+    # How much longer than usual a due block may take; None for any time.
     patience: int | None = 0
+    # Whether the protocol needs no certificates, so that a new head counts as progress before it is final.
     is_mined: bool = False
-    # Node ids of the validators (with `draws`, a committee is drawn for each block); whether this node is one, and
-    # should be; votes it has sent.
+    # The node ids of the validators, and whether committees are drawn from them by lot.
     voters: tuple[bytes, ...] = ()
     draws: bool = False
+    # Whether this node is an active validator; whether its configuration expects that; and the votes that it has sent.
     has_vote: bool = False
     wants_vote: bool = False
     votes_cast: int = 0
@@ -133,11 +145,12 @@ class Facts:
     # Whether this node signs, and the linked validators that say that they do not.
     signs: bool = True
     silent: tuple[bytes, ...] = ()
-    # Where validators change by approvals: the term, one of `ROLES`, what to install if the node cannot follow the
-    # term, and the peers that appear to be in a later one.
+    # The current term's number, and this node's key in `ROLES`; None and "" under protocols without terms.
     term: int | None = None
     role: str = ""
+    # Why this release cannot follow the term, and what to install; empty if it can.
     stopped: str = ""
+    # The peers that appear to be in a later term.
     peers_ahead: frozenset[bytes] = frozenset()
     # Of a node that would sign, but has lost its voting record: the code of its renewal, and whether the other
     # validators that sign are a quorum, which a renewal needs.
@@ -149,7 +162,7 @@ class Facts:
     stands_aside: bool = False
     # Whether too few blocks are mined to determine the committee. Only where mining elects it.
     mines_slowly: bool = False
-    # Is its last final block above the end that the others' chain has proved for it? Only where mining elects.
+    # Whether the mined chain contradicts a final block of this node. Only where mining elects the committee.
     is_forked: bool = False
     # The peers whose certificates contradict its final blocks.
     fork: Fork | None = None
@@ -160,7 +173,7 @@ class Facts:
     reach: int = 0
     quorum: int = 0
     turn: LeaderChanges = field(default_factory=LeaderChanges)
-    # The folder's previous node, and the highest final block that it is known to have held.
+    # The id of the node that used the data folder before, and the highest final block that the folder has held.
     former_id: bytes = b""
     height_before: int = 0
     # Free and all bytes of the disk with the data folder.
@@ -190,20 +203,20 @@ class Facts:
 
 
 class FactHistory(NamedTuple):
-    """History that a rule may compare with.
+    """History that a rule may compare the present facts with."""
 
-    `then`: facts of MEMORY ago, or the oldest (`is_long` is then false). `was_level`: the node was in sync once.
-    `voted`: facts at its last vote; `unvoted`: evaluations since that saw new final blocks. `stands`: the rule is
-    active. `overdue`: for how long a block has been due, or a transaction has waited, without progress.
-    """
-
+    # The facts of MEMORY ago. While the history is shorter, they are the oldest ones, and `is_long` is False.
     then: Facts
     is_long: bool
+    # The facts of the first evaluation, and whether the node has been in sync at any time since.
     first: Facts
     was_level: bool
+    # The facts when the node last voted, was behind or began a term; and the evaluations since with new final blocks.
     voted: Facts
     unvoted: int
+    # Whether this rule's condition is active.
     stands: bool
+    # For how long (ns) a block has been due, or a transaction has waited, without progress.
     overdue: int = 0
 
 
@@ -240,8 +253,8 @@ class Condition(NamedTuple):
 
     def to_json(self) -> dict[str, Any]:
         """Return the JSON form, with `since` in seconds."""
-        said = {"name": self.name, "since": self.since // SECOND, "detail": self.detail, "helps": self.helps}
-        return said | {"ready": self.is_ready}
+        fields = {"name": self.name, "since": self.since // SECOND, "detail": self.detail, "helps": self.helps}
+        return fields | {"ready": self.is_ready}
 
 
 class Change(NamedTuple):
@@ -252,7 +265,11 @@ class Change(NamedTuple):
 
 
 class _Watched:
-    """A rule's active condition, and for how long the rule has disagreed with it (None: it agrees)."""
+    """A rule's active `condition`, if any.
+
+    `contradicted` is the time (ns) for which the rule has matched without an active condition, or has not matched with
+    one. It is None while the two agree.
+    """
 
     __slots__ = ("condition", "contradicted")
 
@@ -267,6 +284,7 @@ class Conditions:
     def __init__(self, rules: Iterable[Rule]) -> None:
         self._rules = tuple((rule, _Watched()) for rule in rules)
         self._facts: deque[tuple[int, Facts]] = deque()  # with the time that evaluations account for
+        # The time (ns) since the first evaluation, with each step capped at LOOK_MAX.
         self._time = 0
         self._first: Facts | None = None
         self._was_level = False
@@ -298,16 +316,16 @@ class Conditions:
 
     def look(self, facts: Facts) -> tuple[Change, ...]:
         """Evaluate all rules; return the conditions that started or ended."""
-        passed = self._remember(facts)
+        elapsed = self._remember(facts)
         then, first, is_long = self._facts[0][1], self._first or facts, self._time >= MEMORY
         changes: list[Change] = []
         for rule, watched in self._rules:
             stands = watched.condition is not None
             past = FactHistory(then, is_long, first, self._was_level, self._voted, self._unvoted, stands, self._overdue)
-            told = rule.tell(facts, past)
+            detail = rule.tell(facts, past)
             begins_after = 0 if rule.at_first and not self._was_level else rule.begins_after
-            patience = begins_after if watched.condition is None else rule.ends_after
-            change = _judge(rule, watched, facts, passed, told, patience)
+            delay = begins_after if watched.condition is None else rule.ends_after
+            change = _judge(rule, watched, facts, elapsed, detail, delay)
             if change is not None:
                 changes.append(change)
         if facts.heard and facts.highest - facts.height <= LEVEL_BLOCKS:
@@ -317,7 +335,7 @@ class Conditions:
     def _remember(self, facts: Facts) -> int:
         """Store the facts; return the time (ns) that this evaluation accounts for."""
         before = self._facts[-1][1] if self._facts else facts
-        passed = min(LOOK_MAX, max(0, facts.now - before.now))
+        elapsed = min(LOOK_MAX, max(0, facts.now - before.now))
         # Count evaluations, not blocks: blocks fetched by sync need no vote of ours.
         is_behind = facts.highest - facts.height > LEVEL_BLOCKS
         is_new = not self._facts or facts.term != before.term
@@ -326,13 +344,13 @@ class Conditions:
         elif facts.final > before.final:
             self._unvoted += 1
         has_advanced = facts.height != before.height if facts.is_mined else facts.final != before.final
-        self._overdue = self._overdue + passed if _needs_block(facts) and not has_advanced else 0
-        self._time += passed
+        self._overdue = self._overdue + elapsed if _needs_block(facts) and not has_advanced else 0
+        self._time += elapsed
         self._first = self._first or facts
         self._facts.append((self._time, facts))
         while len(self._facts) > 1 and self._facts[1][0] <= self._time - MEMORY:
             self._facts.popleft()
-        return passed
+        return elapsed
 
 
 def _needs_block(facts: Facts) -> bool:
@@ -341,19 +359,19 @@ def _needs_block(facts: Facts) -> bool:
     return facts.waits or (facts.is_block_due and not is_early)
 
 
-def _judge(rule: Rule, watched: _Watched, facts: Facts, passed: int, told: str | None, patience: int) -> Change | None:
-    """Start or end the rule's condition once the rule has disagreed with it for `patience`."""
-    stands = watched.condition
-    if (told is None) == (stands is None):
+def _judge(rule: Rule, watched: _Watched, facts: Facts, elapsed: int, detail: str | None, delay: int) -> Change | None:
+    """Start or end the rule's condition once the rule's result, `detail`, has disagreed with it for `delay` ns."""
+    active = watched.condition
+    if (detail is None) == (active is None):
         watched.contradicted = None
-        if stands is not None and told is not None:
-            watched.condition = stands._replace(detail=told, helps=rule.helps_with(facts))
+        if active is not None and detail is not None:
+            watched.condition = active._replace(detail=detail, helps=rule.helps_with(facts))
         return None
-    watched.contradicted = 0 if watched.contradicted is None else watched.contradicted + passed
-    if watched.contradicted < patience:
+    watched.contradicted = 0 if watched.contradicted is None else watched.contradicted + elapsed
+    if watched.contradicted < delay:
         return None
     watched.contradicted = None
     watched.condition = (
-        Condition(rule.name, facts.now, told, rule.helps_with(facts), rule.is_ready) if told is not None else None
+        Condition(rule.name, facts.now, detail, rule.helps_with(facts), rule.is_ready) if detail is not None else None
     )
-    return Change(watched.condition or stands, ended=told is None)  # type: ignore[arg-type]  # one of them is there
+    return Change(watched.condition or active, ended=detail is None)  # type: ignore[arg-type]  # one of them is there

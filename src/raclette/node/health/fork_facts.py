@@ -1,4 +1,9 @@
-"""The weighing of peers with other final blocks: whether they or this node have left the validators' history."""
+"""The health checks' decision whether this node, or a peer with other final blocks, has left the validators' history.
+
+`fork_watch.py` supplies a `Finding` for each peer. Without `signers`, the peer agrees up to block `number`. With them,
+it is a *rival*: it has shown another certified block at that height. IN_CHARGE means that the signers were the
+validators there. Any peer can replay an abandoned history, so the voting power of the peers on each side decides.
+"""
 
 from collections.abc import Mapping
 
@@ -10,21 +15,26 @@ from raclette.protocols.terms import TermsEngine
 
 
 def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> Fork | None:
-    """Return what contradicts the node `me`, if anything does (FORK-8)."""
-    rivals = {peer: found for peer, found in sorted(findings.items()) if found.signers is not None}
+    """Return the fork between the node with id `me` and its rivals; None without rivals (FORK-8 in spec/forks.md).
+
+    The rivals *prevail*, and this node counts as forked, if they have more voting power than may be Byzantine, or more
+    than this node and the peers that agree with it. They also prevail if it has neither a vote nor an agreeing peer.
+    """
+    rivals = {peer: finding for peer, finding in sorted(findings.items()) if finding.signers is not None}
     if not rivals:
         return None
     power = _voting_power(engine)
-    counted = [peer for peer, found in rivals.items() if found.signers is Signers.IN_CHARGE]
+    counted = [peer for peer, finding in rivals.items() if finding.signers is Signers.IN_CHARGE]
+    # Rivals without a vote are witnesses only if no validator is.
     witnesses = tuple(peer for peer in counted if power.get(peer)) or tuple(counted)
     if witnesses:
         number = min(rivals[peer].number for peer in witnesses)
-        agreeing = [peer for peer, found in findings.items() if found.signers is None and found.number >= number]
+        agreeing = [peer for peer, finding in findings.items() if finding.signers is None and finding.number >= number]
         against, support = (sum(power.get(peer, 0) for peer in side) for side in (witnesses, (me, *agreeing)))
         tolerated = max(0, sum(power.values()) - 1) // 3
         if against > min(tolerated, support) or not (support or agreeing):
             return Fork(number, witnesses, prevails=True)
-    return Fork(min(found.number for found in rivals.values()), tuple(rivals), prevails=False)
+    return Fork(min(finding.number for finding in rivals.values()), tuple(rivals), prevails=False)
 
 
 def _voting_power(engine: Engine) -> Mapping[bytes, int]:

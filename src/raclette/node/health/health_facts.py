@@ -1,4 +1,14 @@
-"""Collection of the node's own inputs to the health checks (`conditions.Facts`). Read-only."""
+"""Collection of the node's own inputs to the health checks (`conditions.Facts`). Read-only.
+
+`facts_of` feeds the health rules, and `evidence_of` feeds `lag_watch.py`. The classes `Facts` and `HeightEvidence`
+document each field.
+
+The *engine* runs the consensus protocol. A *seat* is a unit of voting weight, and a *follower* has none. A *term* is
+the period of one validator set, and begins above its *base* block; in a *reset*, the operators impose a term without a
+vote. A node that has lost its stored votes does not sign until a *renewal* by the validators, which names a random
+*salt* of its database. A peer's *status* is its unverified report of its height and fork-choice weight. Keys cost
+nothing to create, so the mere number of peers that make a claim proves nothing.
+"""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
@@ -31,13 +41,13 @@ def facts_of(node: "Node") -> Facts:
     term = None if handler is None else handler.engine.terms.current
     base = 0 if term is None else term.base.number
     report, seats = _report_and_seats(node, voters)
-    weights, alone = ({}, 1) if report.seats is None else (report.seats, 0)
+    weights, default_weight = ({}, 1) if report.seats is None else (report.seats, 0)
     role = "" if handler is None else _role(handler.engine, me, node.out.now)
-    is_excused = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
-    seals = find_protocol(node.config.genesis.protocol).seals
-    would_sign = node.config.active and (me in voters or role == "newcomer" or seals or not voters)
+    needs_no_vote = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
+    has_mining = find_protocol(node.config.genesis.protocol).seals
+    would_sign = node.config.active and (me in voters or role == "newcomer" or has_mining or not voters)
     salt = node.record.salt if would_sign else ""
-    may_vote = bool(voters) and not is_excused and not is_silenced
+    may_vote = bool(voters) and not needs_no_vote and not is_silenced
     silent = tuple(filter(links.is_silent, voters))
     signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
     # A validator needs the others whether or not it signs, unless a renewal or a reset has ended its seat.
@@ -68,14 +78,14 @@ def facts_of(node: "Node") -> Facts:
         draws=report.draws,
         has_vote=has_vote,
         # With drawn committees, having no seat at present is no problem.
-        wants_vote=node.config.active and may_vote and not seals,
+        wants_vote=node.config.active and may_vote and not has_mining,
         votes_cast=node.votes_cast,
         stands_aside=report.stands_aside,
         mines_slowly=report.mines_slowly,
         is_forked=report.is_forked,
         fork=fork_of(node.sync.forks.findings, engine, me),
         unlinked=node.vote_relay.missing() if counts_reach else (),
-        reach=sum(weights.get(voter, alone) for voter in reached),
+        reach=sum(weights.get(voter, default_weight) for voter in reached),
         quorum=report.quorum if counts_reach else 0,
         turn=LeaderChanges(base if report.counted_from is None else report.counted_from, report.leaders_given_up),
         has_seat=me in voters,
@@ -107,7 +117,8 @@ def _report_and_seats(node: "Node", voters: tuple[bytes, ...]) -> tuple[HealthRe
 
 
 def _offered(node: "Node") -> int:
-    return min((said.first for said in node.links.told() if said.height > node.chain.head.number), default=0)
+    """Return the lowest block that a peer with a longer chain has not pruned; 0 without such a peer."""
+    return min((status.first for status in node.links.told() if status.height > node.chain.head.number), default=0)
 
 
 def _has_stake(node: "Node") -> bool:
@@ -117,12 +128,12 @@ def _has_stake(node: "Node") -> bool:
 def _open_reset(node: "Node", term: Term) -> OpenReset | None:
     """Return the reset that the node has not reached, or else that of its `term` while this has no final block."""
     if node.terms is not None and (ahead := node.reset_ahead) is not None:
-        found = OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
+        reset = OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
         try:
             node.terms.engine.check_reset(ahead)
         except Refused as refused:
-            return found._replace(refusal=refused.detail, lacks_earlier=refused.reason == "reset-skips")
-        return found
+            return reset._replace(refusal=refused.detail, lacks_earlier=refused.reason == "reset-skips")
+        return reset
     if term.border is not None and term.border.is_reset and node.chain.finalized.number == term.base.number:
         return OpenReset(term.number, term.base.number, is_reached=True)
     return None
@@ -140,21 +151,21 @@ def _role(engine: TermsEngine, me: bytes, now: int) -> str:
 def highest_told(node: "Node") -> int:
     """Return the best chain height that this node has evidence for; at least its own.
 
-    Evidence is a trusted block, checked headers, or the claims of more linked validators than may be Byzantine (under
-    a third, at least one). With fewer than two linked, as in proof of work, the lowest claim counts: keys without a
-    vote are free.
+    Evidence is the operator's trusted block, checked headers, or the claims of more linked validators than may be
+    Byzantine (under a third, at least one). If fewer validators are linked, the lowest of their claims counts. With
+    fewer than two, as in proof of work, the lowest claim of all peers counts.
     """
-    links, own = node.links, node.sync.weight
+    links, own_weight = node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
-    told = [said for peer in links.among(voters) if (said := links.status(peer)) is not None]
-    liars = max(1, (len(voters) - 1) // LIARS_PART)
-    if len(told) < 2:
-        told = list(links.told())
-        liars = len(told)
-    liars = max(0, min(liars, len(told) - 1))
-    heights = sorted((said.height for said in told if said.weight > own), reverse=True)
+    statuses = [status for peer in links.among(voters) if (status := links.status(peer)) is not None]
+    ignored = max(1, (len(voters) - 1) // LIARS_PART)
+    if len(statuses) < 2:
+        statuses = list(links.told())
+        ignored = len(statuses)
+    ignored = max(0, min(ignored, len(statuses) - 1))
+    heights = sorted((status.height for status in statuses if status.weight > own_weight), reverse=True)
     trusted = 0 if node.awaited is None else node.awaited.number
-    return max([node.chain.head.number, node.sync.highest(), trusted, *heights[liars : liars + 1]])
+    return max([node.chain.head.number, node.sync.highest(), trusted, *heights[ignored : ignored + 1]])
 
 
 def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
@@ -167,13 +178,14 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
         misses_quorum=0 < quorum <= sum(weight for voter, weight in seats.items() if voter not in reached),
         now=now,
         safe=safe.number,
+        # The end of the second that the block's timestamp names, converted from the wall clock to the node's clock.
         safe_made_at=now - time_of_day(node.chain, now) + (safe.timestamp + 1) * SECOND,
     )
 
 
 def _heights_of(node: "Node") -> HeightEvidence:
     """Collect the heights that sync and the peers' statuses show."""
-    first, head, links, own = node.chain.first, node.chain.head.number, node.links, node.sync.weight
+    first, head, links, own_weight = node.chain.first, node.chain.head.number, node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
     report, seats = _report_and_seats(node, voters)
     known = max(head, node.sync.known_height(), 0 if node.awaited is None else node.awaited.number)
@@ -181,23 +193,26 @@ def _heights_of(node: "Node") -> HeightEvidence:
         others = sum(seats.values()) - seats.get(node.node_id, 0)
         if len(voters) == 1 or (not report.draws and others < report.quorum):
             return HeightEvidence(first, head, known, known, known, is_indispensable=True)
-    told = {peer: said for peer in links if (said := links.status(peer)) is not None}
-    heights = {peer: said.height if said.weight > own else 0 for peer, said in told.items()}
+    statuses = {peer: status for peer in links if (status := links.status(peer)) is not None}
+    heights = {peer: status.height if status.weight > own_weight else 0 for peer, status in statuses.items()}
     vouched, claimed = _vouched(heights, seats), min(heights.values(), default=0)
-    # Keys without a vote are free, so they count only if no peer contradicts them.
-    agreed = claimed if all(map(node.sync.is_unrefuted, told)) else 0
+    # Peers without a vote are believed only up to the height that all peers claim, and while none is refuted.
+    agreed = claimed if all(map(node.sync.is_unrefuted, statuses)) else 0
     is_pruned_away = max(vouched, agreed) > head and _offered(node) > head + 1
     known = max(known, vouched)
-    return HeightEvidence(first, head, known, max(known, agreed), max(known, claimed), bool(told), is_pruned_away)
+    return HeightEvidence(first, head, known, max(known, agreed), max(known, claimed), bool(statuses), is_pruned_away)
 
 
 def _vouched(heights: Mapping[bytes, int], seats: Mapping[bytes, int]) -> int:
-    """Return the height that validators claim with more seats than may lie: at least two of them, unless one is all."""
-    may_lie, vouching = (sum(seats.values()) - 1) // LIARS_PART, 0
+    """Return the greatest height claimed by validators with more seats than may be Byzantine; 0 if there is none.
+
+    At least two validators must claim it, unless the chain has only one.
+    """
+    tolerated, vouching = (sum(seats.values()) - 1) // LIARS_PART, 0
     claims = sorted(((height, seats[peer]) for peer, height in heights.items() if peer in seats), reverse=True)
     for count, (height, weight) in enumerate(claims, 1):
         vouching += weight
-        if vouching > may_lie and count >= min(2, len(seats)):
+        if vouching > tolerated and count >= min(2, len(seats)):
             return height
     return 0
 
@@ -211,29 +226,33 @@ def _report_of(engine: Engine, base: int) -> HealthReport:
 
 
 def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
-    """Derive the report of a custom engine without `health_report` from the keys of its status."""
-    words = status.get("inner") or status  # of an engine inside another, the inner one votes
-    listed = words.get("weights") or words.get("seats")
+    """Derive the report of a custom engine without `health_report` from the keys of its status.
+
+    The keys are those of the built-in engines' `status()`. An engine without "replica" is taken to draw its committees.
+    """
+    fields = status.get("inner") or status  # of an engine inside another, the inner one votes
+    listed = fields.get("weights") or fields.get("seats")
     seats = {bytes.fromhex(key[2:]): count for key, count in listed.items()} if isinstance(listed, dict) else None
-    turn = _turn(words, base)
+    turn = _turn(fields, base)
     return HealthReport(
-        quorum=words.get("quorum", 0),
+        quorum=fields.get("quorum", 0),
         seats=seats,
-        draws="replica" not in words,
+        draws="replica" not in fields,
         leaders_given_up=turn.given_up,
         counted_from=turn.term,
-        stands_aside=words.get("active") is False,
+        stands_aside=fields.get("active") is False,
         mines_slowly=status.get("current") is False,
         is_forked=status.get("forked") is True,
     )
 
 
-def _turn(words: Mapping[str, Any], base: int) -> LeaderChanges:
+def _turn(fields: Mapping[str, Any], base: int) -> LeaderChanges:
     """Count the leaders abandoned in the term above block `base`: views, iterations without a block, or rounds."""
-    if "dummies" in words:
-        return LeaderChanges(base, words["final_iteration"] - (words["final"] - base) + len(words["dummies"]))
-    if "turns_lost" in words:
-        return LeaderChanges(base, words["turns_lost"])
-    if "round" in words:
-        return LeaderChanges(words["height"], words["round"])
-    return LeaderChanges(base, words.get("view", 0))
+    if "dummies" in fields:
+        # Simplex: the final iterations that made no block, plus the dummy (skipped) iterations that the status lists.
+        return LeaderChanges(base, fields["final_iteration"] - (fields["final"] - base) + len(fields["dummies"]))
+    if "turns_lost" in fields:
+        return LeaderChanges(base, fields["turns_lost"])
+    if "round" in fields:
+        return LeaderChanges(fields["height"], fields["round"])
+    return LeaderChanges(base, fields.get("view", 0))

@@ -1,10 +1,16 @@
-"""Derives a node's horizon from the evidence that `health_facts.evidence_of` collects. There are two verdicts.
+"""Derivation of a node's `Horizon`, which tells clients whether its answers may be out of date.
 
-A node is *behind* if it knows of later blocks. Wallets refuse to sign there, so neither a liar beside honest peers
-nor blocks in transit may cause that verdict. A healthy node falls behind only by proof of BEHIND_BLOCKS. A node that is
-catching up, as after a start, also believes what all its peers claim, and stays behind until it has reached its goal.
+The input is a `HeightEvidence`. Of its heights, `known` is proven, `believed` adds what all peers claim unrefuted, and
+`claimed` adds refuted claims too. `safe` is the last final block, or a deep one on a mined chain. `age_ms` is the age
+of the node's *assurance*, the last time at which it was confirmed to be current. There are two verdicts.
 
-A node *doubts* if it cannot rule out later blocks, above all if its `assurance` is old. A doubt only warns.
+A node is *behind* if it knows of later blocks. Wallets refuse to sign at such a node, so neither a Byzantine peer
+beside honest ones nor blocks in transit may cause that verdict. A healthy node falls behind only if a lag of
+BEHIND_BLOCKS is proven, or its peers have pruned its next block. A node that is catching up, as after a start, also
+believes what all its peers claim, and stays behind until it has reached its goal.
+
+A node *doubts* if it cannot rule out later blocks, above all if its assurance is old. A doubt only warns. REP-n are
+rules of spec/repetition.md.
 """
 
 from collections.abc import Sequence
@@ -18,7 +24,7 @@ from raclette.node.view import HeightEvidence
 from raclette.node.wire import NO_EVIDENCE_MS
 from raclette.primitives.units import MILLISECOND
 
-# Conditions that peers' claims alone can cause. The evidence decides instead.
+# Health conditions that unverified claims alone can cause. They are ignored here, and the evidence decides instead.
 CONDITIONS_OF_CLAIMS = ("behind", "too-far-behind", JOINING)
 
 
@@ -40,8 +46,10 @@ class LagWatch:
     def __init__(self) -> None:
         # The node is catching up while its head is below this block. None until it knows where the chain is.
         self._goal: int | None = None
-        # The highest block that made the node behind. It outlasts the peers that proved it, and a mere claim does not.
+        # The highest proven block that made the node behind. It is remembered after the peers that proved it have left.
+        # In this field and the next, number 0 means none.
         self._unfetched = _MissingBlock()
+        # The last final block that the database had before this start, while the node lacks it.
         self._lost = _MissingBlock()
 
     @property
@@ -61,6 +69,7 @@ class LagWatch:
         if known - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
             self._goal = known
         elif self._goal is not None:
+            # A small lag never raises the goal, but the goal falls if its evidence has gone.
             self._goal = min(self._goal, known)
         elif evidence.is_heard or not awaits_peers:
             self._goal = known
@@ -71,6 +80,7 @@ class LagWatch:
         return Horizon(evidence.first, head, known if head < goal else head, doubt, age_ms)
 
     def _remember(self, proven: int, evidence: HeightEvidence) -> None:
+        """Record the `proven` height if the node lacks it, and forget missing blocks that are settled or refuted."""
         # A newer assurance refutes what peers have shown. It cannot refute a loss: a restored node may assure itself.
         age_ms = NO_EVIDENCE_MS if evidence.age_ms is None else evidence.age_ms
         if self._unfetched.is_settled(evidence) or evidence.now - age_ms * MILLISECOND > self._unfetched.seen_at:
@@ -98,7 +108,8 @@ class LagWatch:
             return "no peer has reported the chain's height yet"
         if evidence.claimed - evidence.head >= BEHIND_BLOCKS:
             return f"its peers claim block {evidence.claimed:,}, and have not shown it"
-        # `no-quorum` begins before the evidence is old, and without a doubt it would be read as a halt.
+        # The condition `no-quorum` begins before the assurance is old. Without a doubt, users would take it to mean
+        # that the chain has halted, although the other validators may be going on.
         if evidence.misses_quorum and any(one.name == "no-quorum" for one in conditions):
             return "the validators that it cannot reach are enough to make blocks"
         if evidence.age_ms is not None and evidence.age_ms > EVIDENCE_AGE_MAX_MS:
