@@ -1,11 +1,13 @@
-"""Relayed transactions that the mempool has refused, but may accept soon (REP-13).
+"""Relayed transactions that the mempool has refused, but may accept soon (REP-13 in spec/repetition.md).
 
-An honest peer's transaction is *early* if it has overtaken its parent, or the block that brings its money or makes room
-in the pool. The peer does not send it again for ten seconds, so this node keeps it and retries it.
+An honest peer's transaction is *early* if it has overtaken its *parent* (a transaction that it depends on), or the
+block that brings its money or makes room in the pool. The peer does not send it again for ten seconds, so the
+transaction handler keeps it here. It is filed under its *cause*: the parent's hash, or else its own sender. It is
+retried when a transaction with that hash or sender arrives, and at a new head. A periodic *sweep* drops stale ones.
 
 A refusal does not show whether a transaction is early or worthless, so memory and costly retries are both bounded.
-Validators come first, and then the peers with the fewest kept bytes. A transaction that liars still crowd out waits for
-its repetition.
+Validators have priority, and then the peers with the fewest kept bytes. A transaction that Byzantine peers still crowd
+out must wait until it is sent again.
 """
 
 from bisect import bisect_right
@@ -17,9 +19,9 @@ from typing import TypeAlias
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
-# The bytes of all kept transactions. Each counts as at least its decoded form, so there are at most 16,384.
+# The limit on the bytes of all kept transactions, and the least that each counts for its decoded form in memory.
 BYTES_MAX, ITEM_BYTES_MIN = 16 * MEBIBYTE, 1 * KIBIBYTE
-# A call of `retry` ends after so many costly attempts; one peer's turn ends after the second number.
+# The most costly attempts (see `Attempt`) in one call of `retry`: in total, and for one peer.
 COSTLY_MAX, PEER_COSTLY_MAX = 32, 8
 # After so many failures, a queue is retried only when its cause arrives, and no longer at each head.
 QUEUE_FAILURES_MAX = 16
@@ -80,28 +82,28 @@ class EarlyTransactions:
         if transaction.hash in share.hashes:
             return
         waiting = share.queues.setdefault(cause, _Queue()).transactions
-        index = bisect_right(waiting, transaction.nonce or 0, key=lambda one: one.nonce or 0)
+        index = bisect_right(waiting, transaction.nonce or 0, key=lambda queued: queued.nonce or 0)
         waiting.insert(index, transaction)
         share.hashes.add(transaction.hash)
         share.size += max(transaction.size, ITEM_BYTES_MIN)
         if index and transaction.nonce is not None and waiting[index - 1].nonce == transaction.nonce:
             share.remove(cause, index - 1)
-        while sum(one.size for one in self._shares.values()) > BYTES_MAX:
-            last = self._shares[max((one for one in self._shares if self._shares[one].size), key=self._rank)]
-            last.remove(next(reversed(last.queues)), index=-1)
+        while sum(other.size for other in self._shares.values()) > BYTES_MAX:
+            victim = self._shares[max((one for one in self._shares if self._shares[one].size), key=self._rank)]
+            victim.remove(next(reversed(victim.queues)), index=-1)
 
     def retry(self, arrived: Collection[Transaction], attempt: Attempt, *, is_new_head: bool) -> None:
         """Retry the transactions that waited for the `arrived` ones; after a new head, the others too."""
         costly: Counter[bytes] = Counter()
         # A chain of payments may have come from several peers, so each round can enable another.
         while self._shares and (arrived or is_new_head):
-            causes = dict.fromkeys(cause for one in arrived for cause in (one.hash, one.sender))
+            causes = dict.fromkeys(cause for parent in arrived for cause in (parent.hash, parent.sender))
             settled: list[Transaction] = []
             for peer in sorted(self._shares, key=self._rank):
                 queues = self._shares[peer].queues
                 due = [cause for cause in causes if cause in queues]
                 if is_new_head:
-                    due += [one for one in queues if one not in causes and queues[one].failures < QUEUE_FAILURES_MAX]
+                    due += [key for key in queues if key not in causes and queues[key].failures < QUEUE_FAILURES_MAX]
                 for cause in due:
                     if not _may_try(peer, costly):
                         break
@@ -109,7 +111,7 @@ class EarlyTransactions:
             arrived, is_new_head = settled, False
 
     def _retry_queue(self, peer: bytes, cause: bytes, attempt: Attempt, costly: Counter[bytes]) -> list[Transaction]:
-        """Retry a queue until its first transaction must wait on. Return those that are no longer early."""
+        """Retry a queue in nonce order until a transaction still has the same cause; return those no longer early."""
         share, settled = self._shares[peer], []
         while _may_try(peer, costly) and (queue := share.queues.get(cause)):
             transaction = queue.transactions[0]

@@ -3,6 +3,10 @@
 The record is written before the hash is returned, and removed when the transaction is included, invalid or too old.
 Until then it is republished with back-off up to a minute, and soon after a link comes up. After a reorganisation every
 node that had a removed block records its transactions, since their origin is unknown.
+
+Such a record is a *promise*: the node keeps trying the transaction even after a crash or an eviction from the mempool.
+Its row in table OUTBOX maps PREFIX and the hash to a timestamp and the raw transaction. `transactions.py` does the
+sending, and supplies `now`, in nanoseconds.
 """
 
 from collections.abc import Iterable
@@ -19,14 +23,16 @@ FIRST_WAIT = 10 * SECOND
 # Longest wait. A peer that refused a transaction (it was behind, or its pool full) may accept it later; a full pool
 # sent once in this time takes a few percent of a slow link.
 WAIT_MAX = 1 * MINUTE
-# A promise lapses after this, like the mempool's own memory.
+# A promise expires at this age, like a transaction in the mempool.
 AGE_MAX = 3 * HOUR
-# Promises kept, in the pool or not: twice what a pool holds, 10 MB of memory.
+# The limit on promises, pooled or not, which the caller applies: twice what a pool holds, 10 MB of memory.
 PROMISES_MAX = 20_000
 TIME_BYTES = 8
 
 
 class _Promise:
+    """When a promise was made or reloaded (`since`), its back-off (`wait`), and its next republication (`due`)."""
+
     __slots__ = ("due", "since", "wait")
 
     def __init__(self, now: int) -> None:
@@ -56,36 +62,38 @@ class PromisedTransactions:
 
     def recover(self, now: int) -> list[bytes]:
         """Load and return the raw transactions promised before a restart, in order. Raises StoreDamaged."""
-        kept: list[tuple[int, bytes, bytes]] = []
+        # Each row is (timestamp, raw transaction, hash).
+        rows: list[tuple[int, bytes, bytes]] = []
+        # "0" is the byte after "/", so the scan covers exactly the keys with PREFIX.
         for key, value in self._store.scan(Table.OUTBOX, PREFIX, PREFIX[:-1] + b"0"):
             raw = value[TIME_BYTES:]
             if keccak256(raw) != key[len(PREFIX) :]:
                 raise StoreDamaged(f"table outbox, key {key.hex()}: the transaction has another hash")
-            kept.append((int.from_bytes(value[:TIME_BYTES], "big"), raw, key[len(PREFIX) :]))
-        kept.sort()
-        if kept:
-            self._stamp = kept[-1][0]
-        self._open |= {transaction_hash: _Promise(now) for _, _, transaction_hash in kept}
-        return [raw for _, raw, _ in kept]
+            rows.append((int.from_bytes(value[:TIME_BYTES], "big"), raw, key[len(PREFIX) :]))
+        rows.sort()
+        if rows:
+            self._stamp = rows[-1][0]
+        self._open |= {transaction_hash: _Promise(now) for _, _, transaction_hash in rows}
+        return [raw for _, raw, _ in rows]
 
     def keep(self, transaction: Transaction, now: int) -> None:
-        """Record a transaction; it is durable after the next barrier."""
+        """Record a transaction; it is durable once the store is next synced to disk."""
         self.keep_all((transaction,), now)
 
     def keep_all(self, transactions: Iterable[Transaction], now: int) -> None:
         """Record several transactions in order, in one write."""
         batch = Batch()
-        for since, transaction in enumerate(transactions, max(now, self._stamp + 1)):
-            self._stamp = since
-            batch.put(Table.OUTBOX, PREFIX + transaction.hash, since.to_bytes(TIME_BYTES, "big") + transaction.raw)
+        for stamp, transaction in enumerate(transactions, max(now, self._stamp + 1)):
+            self._stamp = stamp
+            batch.put(Table.OUTBOX, PREFIX + transaction.hash, stamp.to_bytes(TIME_BYTES, "big") + transaction.raw)
             self._open[transaction.hash] = _Promise(now)
         if len(batch):
             self._store.write(batch)
 
     def raw(self, transaction_hash: bytes) -> bytes | None:
         """Return a promised transaction's bytes."""
-        kept = self._store.get(Table.OUTBOX, PREFIX + transaction_hash)
-        return None if kept is None else kept[TIME_BYTES:]
+        row = self._store.get(Table.OUTBOX, PREFIX + transaction_hash)
+        return None if row is None else row[TIME_BYTES:]
 
     def settle(self, hashes: Iterable[bytes]) -> None:
         """Remove transactions that are included or have become invalid."""

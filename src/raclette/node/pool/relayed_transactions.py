@@ -1,7 +1,12 @@
-"""Flood detection for relayed transactions: counts each peer's refused ones.
+"""Flood detection for relayed transactions: counts those of each peer that the mempool has refused.
 
-A peer's state may be a block older or newer than ours. So a transaction counts in full only if it is invalid on our
-last few states and on the peer's head. A penalty is refunded if later blocks make the transactions valid.
+A peer's state may be a block older or newer than ours, so the caller (`transactions.py`) distinguishes three kinds:
+
+- An *impossible* transaction is invalid on our last few states and on the peer's head. It counts in full.
+- A *rival* is refused although it is valid on one of them, as when it conflicts with a pooled one. It counts a tenth.
+- A *useful* transaction is new, and was gossiped on. It cancels an impossible one.
+
+A periodic *sweep* resets the counts. Until then, a penalty is refunded if later blocks make the transactions valid.
 """
 
 from collections.abc import Callable, Iterable
@@ -13,65 +18,67 @@ from raclette.primitives.units import SECOND
 # Rejected minus useful transactions that a peer may send between two sweeps. Recovering a signature costs 60 us, so
 # this is half a percent of a core; honest peers stay far below it.
 WORTHLESS_MAX = 1_000
-# This many count as one if they only conflict with pooled ones: when an account pays through two nodes, their pools
-# differ, by ten thousand at most.
+# This many rivals count as one impossible transaction. Honest peers send rivals too: when an account pays through two
+# nodes, their pools differ, by ten thousand transactions at most.
 RIVALS_LIKE_ONE = 10
-# A peer is blamed at most this often: within it the block may arrive that makes its transactions possible.
+# The least time between two penalties of a peer. Meanwhile the block may arrive that makes its transactions valid.
 BLAME_INTERVAL = 1 * SECOND
-# Rejected transactions kept per peer for rechecking: those with the lowest hashes, which a sender cannot choose.
+# Impossible transactions kept per peer for rechecking: those with the lowest hashes, whatever their order of arrival.
 SAMPLE = 8
 
 
 @dataclass(slots=True)
-class _Account:
-    """One peer's refused minus useful transactions since the last sweep, in rivals. `faults` are refundable."""
+class _Tally:
+    """One peer's counts since the last sweep."""
 
+    # Refused minus useful transactions, in units of one rival. Never negative, and reset by each penalty.
     worthless: int = 0
+    # The time (ns) of the last penalty, and the number of penalties that can still be refunded.
     blamed_at: int | None = None
     faults: int = 0
     sample: dict[bytes, Transaction] = field(default_factory=dict)
 
 
 class RelayedTransactions:
-    """Accounts of all peers that have sent worthless transactions of late."""
+    """The tallies of the peers that have sent refused transactions since the last sweep."""
 
     def __init__(self) -> None:
-        self._accounts: dict[bytes, _Account] = {}
+        self._tallies: dict[bytes, _Tally] = {}
 
     def __contains__(self, peer: bytes) -> bool:
-        return peer in self._accounts
+        return peer in self._tallies
 
     def count(self, now: int, peer: bytes, useful: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
-        """Count one frame's useful (new and gossiped on) and refused transactions; return whether to penalise."""
+        """Count the transactions of one message; return whether to penalise the peer."""
         refused = {transaction.hash: transaction for transaction in impossible}
         worthless = rivals + RIVALS_LIKE_ONE * (len(refused) - useful)
-        account = self._accounts.get(peer)
-        if account is None:
+        tally = self._tallies.get(peer)
+        if tally is None:
             if worthless <= 0:
                 return False
-            account = self._accounts[peer] = _Account()
-        account.worthless = max(0, account.worthless + worthless)
+            tally = self._tallies[peer] = _Tally()
+        tally.worthless = max(0, tally.worthless + worthless)
         if refused:
-            lowest = sorted(account.sample | refused)[:SAMPLE]
-            account.sample = {item: account.sample.get(item) or refused[item] for item in lowest}
-        if account.worthless <= WORTHLESS_MAX * RIVALS_LIKE_ONE:
+            lowest = sorted(tally.sample | refused)[:SAMPLE]
+            tally.sample = {item: tally.sample.get(item) or refused[item] for item in lowest}
+        if tally.worthless <= WORTHLESS_MAX * RIVALS_LIKE_ONE:
             return False
-        if account.blamed_at is not None and now - account.blamed_at < BLAME_INTERVAL:
+        if tally.blamed_at is not None and now - tally.blamed_at < BLAME_INTERVAL:
             return False
-        account.worthless, account.blamed_at = 0, now
-        account.faults += 1
+        tally.worthless, tally.blamed_at = 0, now
+        tally.faults += 1
         return True
 
     def cleared(self, is_possible: Callable[[Transaction], bool]) -> list[tuple[bytes, int]]:
-        """Return the peers whose sampled transactions are valid on the new head, with the faults to refund."""
-        found = []
-        for peer, account in self._accounts.items():
-            if account.faults and 2 * sum(map(is_possible, account.sample.values())) > len(account.sample):
-                found.append((peer, account.faults))
-        for peer, _ in found:
-            del self._accounts[peer]
-        return found
+        """Forget each penalised peer most of whose sample has become valid; return (peer, penalties to refund)."""
+        refunds = []
+        for peer, tally in self._tallies.items():
+            if tally.faults and 2 * sum(map(is_possible, tally.sample.values())) > len(tally.sample):
+                refunds.append((peer, tally.faults))
+        for peer, _ in refunds:
+            del self._tallies[peer]
+        return refunds
 
     def sweep(self) -> None:
         """Reset all counts."""
-        self._accounts.clear()
+        self._tallies.clear()

@@ -29,6 +29,7 @@ BYTES_MAX = 8 * MEBIBYTE
 class Removal(NamedTuple):
     """A removed transaction, with the block that had it and the accounts whose histories listed it."""
 
+    # A counter that orders the removals. `number` and `timestamp` are those of the block.
     sequence: int
     number: int
     timestamp: int
@@ -58,12 +59,12 @@ def _decode_row(key: bytes, value: bytes) -> Removal:
     try:
         *numbers, accounts, raw = rlp.decode_list(value, len(Removal._fields))
         sequence, number, timestamp = (rlp.bytes_to_int(rlp.as_bytes(item)) for item in numbers)
-        found = Removal(sequence, number, timestamp, tuple(map(rlp.as_bytes, rlp.as_list(accounts))), rlp.as_bytes(raw))
+        entry = Removal(sequence, number, timestamp, tuple(map(rlp.as_bytes, rlp.as_list(accounts))), rlp.as_bytes(raw))
     except DecodeError as error:
         raise damaged(Table.OUTBOX, key, str(error)) from error
-    if key != PREFIX + keccak256(found.raw):
+    if key != PREFIX + keccak256(entry.raw):
         raise damaged(Table.OUTBOX, key, "the transaction has another hash")
-    return found
+    return entry
 
 
 class RemovedTransactions:
@@ -94,26 +95,29 @@ class RemovedTransactions:
             for transaction, receipt in zip(block.transactions, block.receipts, strict=True):
                 if transaction.hash in included:
                     continue
+                # Mentions are the transaction's entries in the address index. These kinds name its sender, the other
+                # accounts involved, and token holders.
                 mentions = self._mentions(transaction, receipt)
                 accounts = tuple(sorted({one.subject for one in mentions if one.kind in (SENT, MET, HOLDER)}))
                 self._sequence += 1
                 yield transaction.hash, Removal(self._sequence, number, timestamp, accounts, transaction.raw)
 
     def _update(self, removed: dict[bytes, Removal], included: list[bytes]) -> None:
+        """Forget the `included` hashes, add the `removed` entries, and evict the oldest beyond the limits."""
         batch = Batch()
-        for item in included:
-            self._forget(item, batch)
+        for transaction_hash in included:
+            self._forget(transaction_hash, batch)
         self.by_hash |= removed
         self._bytes += sum(removal.size for removal in removed.values())
-        for item in tuple(self.by_hash) if removed else ():
+        for transaction_hash in tuple(self.by_hash) if removed else ():
             if len(self.by_hash) > COUNT_MAX or self._bytes > BYTES_MAX:
-                self._forget(item, batch)
-            elif item in removed:
-                batch.put(Table.OUTBOX, PREFIX + item, removed[item].encode())
+                self._forget(transaction_hash, batch)
+            elif transaction_hash in removed:
+                batch.put(Table.OUTBOX, PREFIX + transaction_hash, removed[transaction_hash].encode())
         if len(batch):
             self._store.write(batch)
 
-    def _forget(self, item: bytes, batch: Batch) -> None:
-        if (removal := self.by_hash.pop(item, None)) is not None:
+    def _forget(self, transaction_hash: bytes, batch: Batch) -> None:
+        if (removal := self.by_hash.pop(transaction_hash, None)) is not None:
             self._bytes -= removal.size
-            batch.delete(Table.OUTBOX, PREFIX + item)
+            batch.delete(Table.OUTBOX, PREFIX + transaction_hash)

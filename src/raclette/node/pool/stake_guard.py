@@ -1,4 +1,10 @@
-"""The mempool's side of `chain.last_stake`: it keeps out the transaction that would end a stake-weighted chain."""
+"""A guard that keeps out of the mempool the transaction that would end a proof-of-stake chain.
+
+Only *enrolled* accounts, which have registered a node, vote with their stake. If the last of them with a stake (the
+*last holder*) spends it all or withdraws its node, no further block can be decided. Proposers leave out such an
+*ending* transaction (`chain.last_stake`). With this guard, the transaction handler also refuses it from clients and
+drops it from the pool.
+"""
 
 from collections.abc import Sequence
 from itertools import islice
@@ -10,7 +16,7 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.next_block_fees import next_context
 from raclette.primitives.errors import Refused
 
-# Pending transactions of the last stakeholder that one check executes. Proposals check the later ones.
+# The most pending transactions of a sender that one check executes. Later ones are checked when a block is built.
 PENDING_MAX = 16
 
 
@@ -19,6 +25,7 @@ class StakeGuard:
 
     def __init__(self, chain: Chain, mempool: Mempool) -> None:
         self._chain, self._mempool = chain, mempool
+        # Cache of `_last_holder`: (head hash, result).
         self._holder: tuple[bytes, bytes | None] = b"", None
         self._suspect: bytes | None = None
 
@@ -27,11 +34,12 @@ class StakeGuard:
         holder = self._last_holder()
         if holder is None or transaction.hash in self._mempool:
             return
-        # The sender of a spend is only the owner of its first coin.
+        # Another sender's transaction matters if it spends several UTXOs (`conflicts`): its sender is only the owner of
+        # the first, and the others may be the holder's.
         if transaction.sender != holder and len(transaction.conflicts) < 2:
             return
         nonce, pending = transaction.nonce, self._pending(transaction.sender)
-        before = [one for one in pending if nonce is None or one.nonce is None or one.nonce < nonce]
+        before = [other for other in pending if nonce is None or other.nonce is None or other.nonce < nonce]
         if len(before) < PENDING_MAX and self._ending([*before, transaction]) is transaction:
             raise Refused(
                 LAST_STAKE,
@@ -48,13 +56,17 @@ class StakeGuard:
         return None if holder is None else self._ending(self._pending(holder))
 
     def suspect(self, transaction: Transaction) -> None:
-        """Let the next `pooled_ending` check this sender too: a contract or a joint spend can take another's stake."""
+        """Let the next `pooled_ending` also check the sender of this transaction, which a proposer left out as ending.
+
+        That need not be the last holder: a contract, or a spend of several owners' UTXOs, can take another's stake.
+        """
         self._suspect = transaction.sender
 
     def _pending(self, sender: bytes) -> list[Transaction]:
         return [transaction for transaction, _ in islice(self._mempool.waiting(sender), PENDING_MAX)]
 
     def _last_holder(self) -> bytes | None:
+        """Return the only enrolled account with a stake at the head; None if there are several or none."""
         head = self._chain.head.hash
         if self._holder[0] != head:
             holders = [member.account for member in self._chain.members(head) if member.stake]
@@ -62,5 +74,6 @@ class StakeGuard:
         return self._holder[1]
 
     def _ending(self, transactions: Sequence[Transaction]) -> Transaction | None:
+        """Try the transactions in order on the head's state; return the one that would end the chain, if any."""
         ledger, head = self._chain.ledger, self._chain.head
         return ending_transaction(ledger, next_context(ledger, head), self._chain.state(head.hash), transactions)

@@ -8,6 +8,11 @@ unconfirmed output can be replaced or evicted for free, so relaying it would let
 - An executable transaction also earns the relay of `DEPENDENTS_MAX` that descend from it, so that a client can send
   a chain of payments to several nodes. The relayed part of a chain is at most as long as one sender's may be.
 - A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
+
+An *executable* transaction pays the base fee and waits for no missing nonce or unconfirmed output; a *queued* one is
+behind a missing nonce. A *replacement* takes the place of a pooled transaction. A *lane* holds one sender's
+transactions, keyed by the sender; on a ledger without nonces, each transaction has its own, keyed by its hash. `item`
+is always a transaction's hash.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,17 +37,18 @@ REPLACEMENT_INTERVAL = 1 * SECOND
 
 
 class _Lane:
-    """One sender's withheld transactions, as a heap of (nonce, hash).
-
-    Nonces below `counted` have earned `allowance`; `counted` is None for a transaction without a nonce.
-    """
+    """One lane's withheld transactions, and its allowance for relaying queued ones."""
 
     __slots__ = ("allowance", "counted", "is_active", "waiting")
 
     def __init__(self, counted: int | None) -> None:
+        # A heap of (nonce, hash). It may have stale entries, which have left the pool.
         self.waiting: list[tuple[int, bytes]] = []
+        # The nonces below this have already earned allowance. None for a transaction without a nonce.
         self.counted = counted
+        # How many queued transactions may still be relayed.
         self.allowance = 0
+        # Whether the lane is new or has earned allowance since the last `sweep`.
         self.is_active = True
 
 
@@ -95,11 +101,11 @@ class TransactionRelay:
         return len(ready) + (self._release(touched) if touched else 0)
 
     def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
-        """Gossip what has become executable by a new head."""
-        before, self._base_fee = self._base_fee, self._mempool.base_fee
+        """Gossip what a new head has made executable. `returned` left the chain, and `included` entered it."""
+        old_fee, self._base_fee = self._base_fee, self._mempool.base_fee
         if self._withheld:
-            has_fallen = self._base_fee < before
-            senders = self._lanes if has_fallen else set(self._mempool.nonce_owners((*returned, *included)))
+            fee_fell = self._base_fee < old_fee
+            senders = self._lanes if fee_fell else set(self._mempool.nonce_owners((*returned, *included)))
             self._release([key for key, lane in self._lanes.items() if lane.counted is None or key in senders])
 
     def end_interval(self) -> None:
@@ -141,6 +147,7 @@ class TransactionRelay:
         return count
 
     def _earn(self, sender: bytes, lane: _Lane) -> None:
+        """Add allowance for the sender's nonces that have become executable, up to the pool's largest nonce gap."""
         if lane.counted is None:
             return
         end = self._mempool.executable_nonces(sender, lane.counted).stop
@@ -165,16 +172,18 @@ class TransactionRelay:
         """Return whether a transaction that depends on `parents` is gossiped now; if so, count it for its ancestors."""
         if any(parent in self._withheld for parent in parents):
             return False
+        # Find the roots: the pooled ancestors that depend on nothing. Each must be executable and below its limit.
         ancestors = dict.fromkeys(parents)
         unvisited, roots = list(ancestors), list[bytes]()
         while unvisited:
-            # Each block renews the count, so a chain over many senders would grow, and this walk with it.
+            # Bound the visited ancestors that are not roots. Each block makes new roots with a count of zero, so a
+            # chain over many senders could otherwise grow without limit, and this walk with it.
             if len(ancestors) - len(unvisited) - len(roots) >= self._mempool.limits.held_sender_max:
                 return False
             ancestor = unvisited.pop()
             if not (earlier := self._mempool.dependencies(ancestor)):
                 roots.append(ancestor)
-            unvisited += [one for one in earlier if one not in ancestors]
+            unvisited += [parent for parent in earlier if parent not in ancestors]
             ancestors |= dict.fromkeys(earlier)
         if not all(
             self._mempool.is_executable(root) and self._dependents.get(root, 0) < DEPENDENTS_MAX for root in roots
