@@ -8,7 +8,7 @@ BAL-2...
 Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `admission` (bounds on
 candidates), `vote_store`, `election` (vote counting), `certificate`, `tree` (fork choice by accumulated weight),
 `evidence` (double votes), `messages`, `codec`, `records` (persistent state), `engine` (the state machine),
-`explanation` (a chain's rules in words).
+`polls` (received candidates and votes), `voter` (this node's votes), `explanation` (a chain's rules in words).
 
 Deviations from the original design: the claimed time has milliseconds and counts only as far as the receiver's clock
 confirms it; with a quorum of one half or more, the elected candidate itself needs more than the quorum of the weight,
@@ -29,14 +29,16 @@ from raclette.protocols.ballot.weights import register_of
 from raclette.protocols.declaration import Declaration, at_most_one_in
 
 
-def _miner(header: Header, known: Sequence[bytes]) -> bytes:
-    return next((node for node in known if header.extra_data.startswith(node[:TAG_BYTES])), b"")
+def _miner(header: Header, node_ids: Sequence[bytes]) -> bytes:
+    """Return the id in `node_ids` whose prefix opens the header's extra data (BAL-6); empty if there is none."""
+    return next((node for node in node_ids if header.extra_data.startswith(node[:TAG_BYTES])), b"")
 
 
 def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[bytes]]:
+    """Return the node ids of the voters in a block's `encoded` certificate, by the candidate that they voted for."""
     try:
         certificate = decode_certificate(chain_id, header.number, encoded)
-    except InvalidCertificate:  # there is none yet
+    except InvalidCertificate:  # The block has no certificate yet.
         return {}
     votes: dict[bytes, list[bytes]] = {}
     for vote in certificate.votes:
@@ -44,6 +46,7 @@ def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[by
     return votes
 
 
+# What the node, the simulator and the explorer need to know about this protocol. `Declaration` documents the fields.
 DECLARATION = Declaration(
     description="proof-of-work candidates, elected by stake-weighted votes; final only if the quorum is 2/3 or more",
     research=True,
@@ -55,7 +58,9 @@ DECLARATION = Declaration(
     election=_votes,
     election_weights=lambda state, members: register_of(members, by_stake=state["by_stake"]).weights,
     election_rules=election_rules,
+    # A comparison run takes 3 CPU seconds for ten nodes, and grows with the cube of their number.
     effort=(3.0, 3),
+    # Parameters for the conformance tests (`exam`) and for `raclette lab explore`.
     exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],
     explore={
         "quorum": "2/3",

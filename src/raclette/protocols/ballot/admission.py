@@ -1,6 +1,11 @@
 """Bounds on the ballot candidates that a node executes and stores without a certificate (BAL-40, BAL-54, BAL-58).
 
-A candidate is cheap to make. Executing one may need an old state, and storing one may evict another side block.
+A *candidate* is a mined block that stands for election, and a *certificate* holds the votes that elected one.
+Candidates are cheap to make, but executing one may need an old state, and storing one may evict another side block. So
+`Polls` asks `Admission.ground` which budget admits a candidate, and calls `charge` if the candidate proves valid.
+
+Beyond the fixed budgets, voters *pay* for the candidates that they voted for: at each height a voter has an allowance
+equal to its voting weight. No money moves. BAL-n are rules of spec/ballot.md.
 """
 
 from collections import deque
@@ -13,14 +18,14 @@ from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.tree import BallotTree
 from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT
 
-# Candidates on the head. Honest miners seal a few each.
+# Candidates on the head that are admitted without votes. Honest miners seal a few each.
 CANDIDATES_MAX = 512
-# BAL-54: once there are so many candidates on one parent, another must be better than all of them.
+# BAL-54: in voting version 2, once a parent has this many candidates, a new one must be better than all of them.
 OUTDONE_MAX = 16
-# Candidates on other undecided parents, all together. An honest miner's candidate stands on an elected block and brings
-# its certificate along.
+# Total of candidates whose parent is not the head and has no elected child. An honest miner builds on an elected block,
+# and sends that block's certificate with its candidate.
 BESIDE_MAX = 64
-# BAL-58: candidates of one height that the weight of all voters pays for.
+# BAL-58: the candidates of one height that all voters together can pay for. Each costs 1/64 of the total weight.
 VOTED_MAX = 64
 
 
@@ -37,9 +42,9 @@ class Standing(NamedTuple):
 class Ground(Enum):
     """The reason for which a candidate is admitted."""
 
-    FREE = auto()
-    BESIDE = auto()
-    VOTED = auto()
+    FREE = auto()  # No budget is charged: its parent is the head, or it is already known or elected.
+    BESIDE = auto()  # Its parent is not the head; it counts against `BESIDE_MAX`.
+    VOTED = auto()  # Its voters pay for it.
 
 
 class Admission:
@@ -48,17 +53,20 @@ class Admission:
     def __init__(self, core: Core, tree: BallotTree) -> None:
         self._core = core
         self._tree = tree
-        # Heights of the candidates that were admitted beside the head.
-        self._beside: list[int] = []
+        # The height of each candidate that was admitted as `Ground.BESIDE`.
+        self._side_heights: list[int] = []
         # height -> voter -> weight that it has paid for candidates.
         self._paid: dict[int, dict[bytes, int]] = {}
-        # Candidates that this node's voter has asked for last.
+        # Hashes of the latest unknown candidates that this node wanted to vote for. On the head they need no budget.
         self.required: deque[bytes] = deque(maxlen=ROUNDS_KEPT)
 
     def ground(
         self, parent: Header, new: Standing, standing: Sequence[Standing], voters: Sequence[bytes]
     ) -> Ground | None:
-        """Return why to admit the candidate `new`, or None. `standing` are its known rivals, `voters` voted for it."""
+        """Return the reason to admit the candidate `new` on `parent`, or None to refuse it.
+
+        `standing` are the known candidates on that parent. `voters` are the node ids that voted for `new`.
+        """
         is_on_head = parent.hash == self._tree.head
         if not is_on_head and not self.is_near(parent):
             return None
@@ -67,14 +75,14 @@ class Admission:
         if not (self._core.by_stake and len(standing) >= OUTDONE_MAX and min(standing) < new):  # BAL-54
             if is_on_head and len(standing) < CANDIDATES_MAX:
                 return Ground.FREE
-            if not is_on_head and not self._is_decided(parent) and len(self._beside) < BESIDE_MAX:
+            if not is_on_head and not self._is_decided(parent) and len(self._side_heights) < BESIDE_MAX:
                 return Ground.BESIDE
         return Ground.VOTED if self.shares(parent.number + 1, voters) else None
 
     def charge(self, ground: Ground, height: int, voters: Sequence[bytes]) -> None:
         """Count a valid candidate against the budget that admitted it."""
         if ground is Ground.BESIDE:
-            self._beside.append(height)
+            self._side_heights.append(height)
         elif ground is Ground.VOTED:
             paid = self._paid.setdefault(height, {})
             for voter, share in self.shares(height, voters).items():
@@ -103,7 +111,7 @@ class Admission:
         if register is None:
             return {}
         paid, shares = self._paid.get(height, {}), dict[bytes, int]()
-        due = -(-register.total // VOTED_MAX)
+        due = -(-register.total // VOTED_MAX)  # rounded up
         for voter in dict.fromkeys(voters):
             shares[voter] = min(due, max(0, register.weights.get(voter, 0) - paid.get(voter, 0)))
             due -= shares[voter]
@@ -111,5 +119,5 @@ class Admission:
 
     def forget(self, below: int) -> None:
         """Release the budgets of lower heights, where no candidate is admitted any more."""
-        self._beside = [height for height in self._beside if height >= below]
+        self._side_heights = [height for height in self._side_heights if height >= below]
         self._paid = {height: paid for height, paid in self._paid.items() if height >= below}

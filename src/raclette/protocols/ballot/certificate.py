@@ -1,7 +1,11 @@
 """Election certificates of the ballot protocol: encoding and verification.
 
-BAL-25: a certificate holds the votes of one round, for all candidates, so that any node with the register can recount
-turnout and majority. The weight field serves the local store; a received one is always recomputed.
+A certificate proves that a candidate block was elected. It holds the votes of one round, for all candidates, so that
+any node can recount turnout and majority (BAL-25). That needs the *register*: the voters and their weights at the
+block's parent, derived from the chain's validator registry (the *roll*).
+
+Signatures are not verified here: `claims_of` lists them as claims (signer, digest, signature) for the node to verify.
+BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Iterable
@@ -24,7 +28,11 @@ CERTIFICATE_BYTES_MAX = MEMBERS_MAX * (NODE_ID_BYTES + SIGNATURE_BYTES + 64) + 6
 
 
 class Certificate(NamedTuple):
-    """`votes` in the order of (candidate, voter); `weight` (tenths) is that of the elected candidate's."""
+    """The votes of one round, sorted by (candidate, voter).
+
+    `weight` is the summed weight of the votes for the elected candidate, in the register's unit. It is trusted in a
+    certificate from the local store, and recomputed in a received one.
+    """
 
     weight: int
     round: int
@@ -41,8 +49,8 @@ def encode_certificate(certificate: Certificate) -> bytes:
     groups: dict[bytes, list[Encodable]] = {}
     for vote in certificate.votes:
         groups.setdefault(vote.block_hash, []).append([vote.voter, vote.claim.signature])
-    listed: list[Encodable] = [[block_hash, voters] for block_hash, voters in groups.items()]
-    return rlp.encode([int_to_bytes(certificate.weight), int_to_bytes(certificate.round), listed])
+    group_items: list[Encodable] = [[block_hash, voters] for block_hash, voters in groups.items()]
+    return rlp.encode([int_to_bytes(certificate.weight), int_to_bytes(certificate.round), group_items])
 
 
 def decode_certificate(chain_id: int, height: int, data: bytes, rounds_max: int | None = None) -> Certificate:
@@ -54,7 +62,7 @@ def decode_certificate(chain_id: int, height: int, data: bytes, rounds_max: int 
         round_number = bytes_to_int(round_item, size_max=8)
         votes: list[Vote] = []
         for group in as_list(groups):
-            votes += _group(chain_id, height, round_number, as_list(group))
+            votes += _decode_group(chain_id, height, round_number, as_list(group))
         certificate = Certificate(bytes_to_int(weight, size_max=8), round_number, tuple(votes))
     except DecodeError as error:
         raise InvalidCertificate(error.reason, error.detail) from error
@@ -69,7 +77,8 @@ def decode_certificate(chain_id: int, height: int, data: bytes, rounds_max: int 
     return certificate
 
 
-def _group(chain_id: int, height: int, round_number: int, items: list[rlp.Item]) -> list[Vote]:
+def _decode_group(chain_id: int, height: int, round_number: int, items: list[rlp.Item]) -> list[Vote]:
+    """Decode the votes for one candidate from [candidate, [[voter, signature]...]]. Raises DecodeError."""
     if len(items) != 2 or not as_list(items[1]):
         raise DecodeError("certificate-group", "a candidate and its voters belong here")
     block_hash = as_bytes(items[0], 32)
@@ -92,13 +101,16 @@ def claims_of(certificate: Certificate) -> tuple[Claim, ...]:
 def check_certificate(
     certificate: Certificate, header: Header, register: Register, needed: Fraction, *, confirms: bool = False
 ) -> None:
-    """Check that the votes elect `header` under its parent's register (BAL-26, BAL-47). Raises InvalidCertificate."""
+    """Check that the votes elect `header` under its parent's register (BAL-26, BAL-47). Raises InvalidCertificate.
+
+    `needed` is the quorum. `confirms` says that the chain votes in two phases, so that only odd rounds can elect.
+    """
     votes = {vote.voter: vote for vote in certificate.votes}
     non_members = [voter for voter in votes if voter not in register.weights]
     if non_members:
-        known = "on the roll without stake" if non_members[0] in register.unweighted else "not on the roll"
-        raise InvalidCertificate("unweighted-signer", f"{non_members[0].hex()[:16]} is {known}")
-    if certificate.round and not is_decisive(needed):  # BAL-32
+        membership = "on the roll without stake" if non_members[0] in register.unweighted else "not on the roll"
+        raise InvalidCertificate("unweighted-signer", f"{non_members[0].hex()[:16]} is {membership}")
+    if certificate.round and not is_decisive(needed):  # BAL-32: a quorum below 1/2 has only round 0.
         raise InvalidCertificate("certificate-round", f"round {certificate.round} where there is only one")
     if confirms and not is_confirmation(certificate.round):  # BAL-47
         raise InvalidCertificate(

@@ -1,4 +1,9 @@
-"""Wire encoding of ballot messages: one kind byte, then fixed-shape RLP, with one encoding per message."""
+"""Wire encoding of ballot messages: one kind byte, then fixed-shape RLP, with one encoding per message.
+
+Decoding checks form and size, but no signature. It attaches a *claim* (signer, digest, signature) for each vote, which
+the node verifies before the engine sees the message. A *certificate* is the set of votes that elected a block.
+`messages` describes the five kinds. BAL-n are rules of spec/ballot.md.
+"""
 
 from collections.abc import Callable
 
@@ -17,7 +22,7 @@ from raclette.protocols.wire import expect, frame, read, u64
 CANDIDATE, VOTE, BALLOTS, ELECTED, QUESTION = range(1, 6)
 # Kind, two 8-byte integers, hash, voter, signature, prefixes: 153 bytes at most.
 VOTE_BYTES_MAX = 160
-# Two rounds of the largest electorate.
+# Votes in one `Ballots` message: two rounds of the largest possible electorate.
 BALLOTS_MAX = 2 * MEMBERS_MAX
 HEADER_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
@@ -28,7 +33,7 @@ class Codec(Immutable):
     def __init__(self, chain_id: int, rounds_max: int = ROUNDS_MAX) -> None:
         self._chain_id = chain_id
         self._rounds_max = rounds_max
-        # BAL-40: the largest payload of each kind.
+        # Kind byte -> (largest payload in bytes, decoder) (BAL-40).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
             CANDIDATE: (HEADER_BYTES_MAX + CERTIFICATE_BYTES_MAX + 16, self._candidate),
             VOTE: (VOTE_BYTES_MAX, self._vote),
@@ -62,17 +67,18 @@ class Codec(Immutable):
 
     def make_candidate(self, header: Header, certificate: bytes) -> Candidate:
         """Assemble a candidate with the claims of its parent's certificate. Raises DecodeError."""
-        return Candidate(header, certificate, self._proof(header.number - 1, certificate))
+        return Candidate(header, certificate, self._certificate_claims(header.number - 1, certificate))
 
     def make_elected(self, number: int, block_hash: bytes, certificate: bytes) -> Elected:
         """Assemble an election result with the claims of its certificate. Raises DecodeError."""
-        return Elected(number, block_hash, certificate, self._proof(number, certificate))
+        return Elected(number, block_hash, certificate, self._certificate_claims(number, certificate))
 
     def read_certificate(self, height: int, data: bytes) -> Certificate:
         """Decode a certificate of this chain. Raises InvalidCertificate."""
         return decode_certificate(self._chain_id, height, data, self._rounds_max)
 
-    def _proof(self, height: int, certificate: bytes) -> tuple[Claim, ...]:
+    def _certificate_claims(self, height: int, certificate: bytes) -> tuple[Claim, ...]:
+        """Return the claims of an encoded certificate; none if it is empty. Raises DecodeError."""
         if not certificate:
             return ()
         try:

@@ -1,4 +1,10 @@
-"""State shared by the parts of the ballot engine (`polls`, `voter`, `mining`): registers, effects, refusal counts."""
+"""State shared by the ballot engine and its parts (`polls`, `voter`, `admission`).
+
+In this protocol miners propose *candidate* blocks, and stakeholders elect one; the electing votes are its
+*certificate*. A block's *register* lists the voters on its children, with their weights. The base class provides the
+chain, the signer, the event's time `now` (ns), and `emit`, which queues effects for the node to carry out. BAL-n are
+rules of spec/ballot.md.
+"""
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -17,7 +23,7 @@ from raclette.protocols.core import EngineCore
 
 # Cached registers: one for each block that is being voted on, forks included.
 REGISTERS_MAX = 32
-# BAL-40: in voting version 2 no honest voter reaches the last round; 8 bytes hold its number.
+# BAL-40: the last round with two phases. No honest voter reaches it, and its number fits in 8 bytes.
 CONFIRMED_ROUNDS_MAX = 2**62
 
 
@@ -27,19 +33,25 @@ class Core(EngineCore):
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         super().__init__(setup)
         self.parameters = parameters
+        # Whether this node mines and votes, rather than only following the chain.
         self.active = setup.active
         rounds_max = CONFIRMED_ROUNDS_MAX if parameters.confirms else ROUNDS_MAX
         self.codec = Codec(setup.chain.chain_id, rounds_max)
+        # The quorum as a fraction, and whether it is at least 1/2.
         self.needed = parameters.needed
         self.is_decisive = is_decisive(parameters.needed)
+        # The fraction of the weight that may be Byzantine.
         self.liars = parameters.liars
-        # BAL-45: weights by stake, and the hardest candidate is chosen. BAL-47: two phases.
+        # Whether votes weigh by stake (BAL-45); voters then also prefer the candidate with the highest difficulty.
         self.by_stake = parameters.voting_version == 2
+        # Whether voting has two phases: even rounds choose a candidate, and odd ones confirm it (BAL-47).
         self.confirms = parameters.confirms
         self.rounds_max = rounds_max if self.is_decisive else 0  # BAL-32, BAL-40
+        # Height of the last final block.
         self.final = setup.chain.finalized.number
         # Messages refused since the start, by reason.
         self.refused: dict[str, int] = {}
+        # Cache by block hash; the oldest entry is evicted first.
         self._registers: dict[bytes, Register] = {}
 
     @property
@@ -65,30 +77,31 @@ class Core(EngineCore):
 
     def is_canonical(self, header: Header) -> bool:
         """Return whether a block is on the branch of the adopted head."""
-        ours = self.chain.canonical(header.number)
-        return ours is not None and ours.hash == header.hash
+        canonical = self.chain.canonical(header.number)
+        return canonical is not None and canonical.hash == header.hash
 
     def is_abandoned(self, header: Header) -> bool:
-        """Return whether an old side block is not elected, or older than the states that the node keeps (BAL-57).
+        """Return whether `header` is an old side block whose state should not be read (BAL-57).
 
-        The chain would rebuild its state by reverting every block since its fork.
+        That holds if it is more than `WINDOW` below the head, and either is not elected or is older than the states
+        that the node keeps. The chain would rebuild its state by reverting every block since its fork.
         """
-        ours = self.chain.canonical(header.number) if header.number + WINDOW < self.chain.head.number else None
-        if ours is None or ours.hash == header.hash:
+        canonical = self.chain.canonical(header.number) if header.number + WINDOW < self.chain.head.number else None
+        if canonical is None or canonical.hash == header.hash:
             return False
-        return not self.chain.certificate(header.hash) or self.register(ours) is None
+        return not self.chain.certificate(header.hash) or self.register(canonical) is None
 
     def register(self, header: Header) -> Register | None:
-        """Return the voters on the children of `header` (BAL-1); None if its state was pruned."""
-        known = self._registers.get(header.hash)
-        if known is None:
+        """Return the voters on the children of `header` (BAL-1); None if it is abandoned or its state is pruned."""
+        register = self._registers.get(header.hash)
+        if register is None:
             if self.is_abandoned(header):
                 return None
             try:
-                known = register_of(self.chain.members(header.hash), by_stake=self.by_stake)
+                register = register_of(self.chain.members(header.hash), by_stake=self.by_stake)
             except Misuse:
                 return None
             if len(self._registers) >= REGISTERS_MAX:
                 del self._registers[next(iter(self._registers))]
-            self._registers[header.hash] = known
-        return known
+            self._registers[header.hash] = register
+        return register

@@ -1,4 +1,9 @@
-"""Vote counting for the ballot protocol: the result of a round, and which candidates remain possible without one."""
+"""Vote counting for the ballot protocol: the result of a round, and which candidates remain possible without one.
+
+All functions are pure. A *candidate* is a block that stands for election, named by its hash. `register` has the voters
+and their weights, `needed` is the quorum as a fraction, and `liars` is the fraction of the weight that may be
+Byzantine. BAL-n are rules of spec/ballot.md.
+"""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -39,12 +44,16 @@ def support(votes: Votes, register: Register) -> dict[bytes, int]:
 
 
 def tally(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
-    """Return the candidate that these votes elect, or None (BAL-22 to BAL-24)."""
+    """Return the candidate that these votes elect, or None (BAL-22 to BAL-24).
+
+    More than the quorum must have voted. The heaviest candidate wins, and the lower hash breaks a tie. With a quorum of
+    1/2 or more, the winner itself needs more than the quorum of the total weight.
+    """
     if not register.has_turnout(votes, needed):  # BAL-22, BAL-46
         return None
     weights = support(votes, register)
     elected = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash))  # BAL-23
-    if is_decisive(needed) and not needed.is_exceeded(weights[elected], register.total):  # BAL-24: weight, strictly
+    if is_decisive(needed) and not needed.is_exceeded(weights[elected], register.total):  # BAL-24
         return None
     return Outcome(elected, weights[elected])
 
@@ -63,7 +72,7 @@ def still_possible(votes: Votes, register: Register, needed: Fraction, liars: Fr
 
     def may_have_quorum(weight: int) -> bool:
         # weight + missing + liars * total > needed * total, in integers
-        left = (weight + missing) * liars.whole + liars.part * total
-        return left * needed.whole > needed.part * total * liars.whole
+        scaled_support = (weight + missing) * liars.whole + liars.part * total
+        return scaled_support * needed.whole > needed.part * total * liars.whole
 
     return sorted(block_hash for block_hash, weight in weights.items() if may_have_quorum(weight))

@@ -2,6 +2,12 @@
 
 An event causes at most one `Adopt`. Votes are counted on arrival, so a block may be elected before this node votes, and
 late votes may move the head while it is not final.
+
+A *candidate* is a mined block that stands for election, and its *certificate* holds the votes that elected it. A
+block's *register* lists the voters on its children, with their weights. The node feeds events to `Ballot.handle` and
+carries out the returned effects. The engine routes the work: `Polls` validates candidates and counts votes, `Voter`
+casts this node's votes, `Mining` builds its candidates, and `BallotTree` chooses the head. BAL-n are rules of
+spec/ballot.md.
 """
 
 from collections.abc import Mapping
@@ -38,7 +44,7 @@ from raclette.protocols.ballot.voter import ROUND, WINDOW, Voter
 from raclette.protocols.mining_patience import mining_report
 from raclette.protocols.parameters import parse_parameters
 
-# Answers for each peer in one period: as many blocks as honest branches are apart after a short division.
+# Answers for each peer in one period: as many blocks as honest branches are apart after a short partition.
 ANSWERS_MAX = 8
 
 
@@ -48,18 +54,19 @@ class Answers:
     def __init__(self, period: int) -> None:
         """Set the `period` in nanoseconds."""
         self._period = period
-        self._since = 0
-        self._given: dict[bytes, dict[bytes, None]] = {}
+        self._period_start = 0
+        # Peer -> hashes of the blocks whose certificates it got in this period.
+        self._answered: dict[bytes, dict[bytes, None]] = {}
 
     def admit(self, now: int, peer: bytes, block_hash: bytes) -> bool:
         """Return whether `peer` may get an answer about this block, and record it if so."""
-        if now - self._since >= self._period:
-            self._given.clear()
-            self._since = now
-        given = self._given.setdefault(peer, {})
-        if block_hash in given or len(given) >= ANSWERS_MAX:
+        if now - self._period_start >= self._period:
+            self._answered.clear()
+            self._period_start = now
+        answered = self._answered.setdefault(peer, {})
+        if block_hash in answered or len(answered) >= ANSWERS_MAX:
             return False
-        given[block_hash] = None
+        answered[block_hash] = None
         return True
 
 
@@ -67,6 +74,7 @@ class Ballot:
     """Ballot engine of one node; spec/ballot.md numbers the rules."""
 
     name = "ballot"
+    # Lets the node's self-checks read this engine's votes from its records and messages.
     promise_reader = READER
     # Blocks carry proof of work, and candidates must spread before any is elected.
     needs_certificate = False
@@ -75,9 +83,10 @@ class Ballot:
         self.core = core = Core(setup, parameters)
         self.finalises = makes_final(core.needed)
         self._rules = CandidateRules(parameters, seal_check)
-        self.tree = BallotTree(setup.chain.head, self._kept_weight, setup.chain.header, self._final)
-        # Certificates of the last heights, the heaviest known for each block; and those not on disk as they are.
+        self.tree = BallotTree(setup.chain.head, self._stored_weight, setup.chain.header, self._final_height)
+        # Block hash -> (height, heaviest known certificate), for recent heights.
         self._certificates: dict[bytes, tuple[int, Certificate]] = {}
+        # Ordered set of the blocks whose certificate has become heavier than the one on disk.
         self._improved: dict[bytes, None] = {}
         self.polls = Polls(core, self._rules, self.tree, self._on_elected)
         self._restored = records.restore(setup.records)
@@ -88,7 +97,7 @@ class Ballot:
         # Peer that delivered the current event.
         self._peer: bytes | None = None
 
-    def _final(self) -> int:
+    def _final_height(self) -> int:
         return self.core.final
 
     # --- event handling -------------------------------------------------------------------------------------------
@@ -98,36 +107,37 @@ class Ballot:
         core = self.core
         core.now = event.now
         self._peer = event.peer if isinstance(event, Received | BlockReceived) else None
-        before = self.tree.head
+        old_head = self.tree.head
         match event:
             case Received(_, peer, message):
-                self._hear(peer, message)
+                self._on_message(peer, message)
             case BlockReceived(_, peer, block, certificate):
                 self._receive(peer, block, certificate)
             case TimerFired(_, name):
                 self._on_timer(name)
             case Sealed(_, header):
-                self._sealed(header)
-            case Pending():
+                self._on_sealed(header)
+            case Pending():  # The mempool has transactions.
                 if self._mining is not None:
                     core.emit(*self._mining.on_pending(core.now, self._head()))
-            case Gathered(_, votes):
+            case Gathered(_, votes):  # The host delivers a batch of votes that it has collected.
                 for vote in votes:
-                    self._hear(core.node_id, vote)
+                    self._on_message(core.node_id, vote)
             case Started():
                 self._on_head()
                 for block in self._restored.blocks:  # BAL-38
-                    self._take(None, block, kept=True)
+                    self._add_candidate(None, block, kept=True)
                 self._restored.blocks.clear()
                 self.voter.on_start()
-        if self.tree.head != before:
-            self._adopt(before)
+        if self.tree.head != old_head:
+            self._adopt(old_head)
         return core.take_effects()
 
     def _head(self) -> Header:
         return self.core.chain.header(self.tree.head) or self.core.chain.head
 
     def _on_timer(self, name: str) -> None:
+        """Renew the mined candidate (`MINE`), end the wait for candidates (`WINDOW`), or retry a vote (`ROUND`)."""
         core = self.core
         if name == MINE and self._mining is not None:
             core.emit(*self._mining.start(core.now, self._head()))
@@ -140,11 +150,11 @@ class Ballot:
         elif name == ROUND:
             self.polls.prune_convictions()
             self.voter.on_round()
-            core.emit(*(Broadcast(Question(*gap)) for gap in self.tree.gaps()))  # BAL-41
+            core.emit(*(Broadcast(Question(*gap)) for gap in self.tree.gaps()))  # BAL-41: missing certificates
 
     # --- messages -------------------------------------------------------------------------------------------------
 
-    def _hear(self, peer: bytes, message: Message) -> None:
+    def _on_message(self, peer: bytes, message: Message) -> None:
         match message:
             case Candidate():
                 self._on_candidate(peer, message)
@@ -153,31 +163,32 @@ class Ballot:
             case Ballots(votes):
                 self._on_ballots(peer, votes)
             case Elected(number, block_hash, certificate):
-                self._on_shown(peer, number, block_hash, certificate)
+                self._on_certificate(peer, number, block_hash, certificate)
             case Question(number, block_hash):
-                self._answer(peer, number, block_hash)
+                self._send_certificate(peer, number, block_hash)
 
     def _on_candidate(self, peer: bytes, message: Candidate) -> None:
         """Process the parent's certificate, then the candidate (BAL-12)."""
         header = message.header
-        done = self.core.chain.canonical(header.number)
-        if done is not None:  # BAL-37
-            self._answer(peer, done.number, done.hash)
+        elected = self.core.chain.canonical(header.number)
+        if elected is not None:  # BAL-37
+            self._send_certificate(peer, elected.number, elected.hash)
         parent = self.core.chain.header(header.parent_hash)
         if message.certificate and parent is not None and self._may_outweigh(parent.hash, len(message.proof)):
-            self._on_shown(peer, parent.number, parent.hash, message.certificate)
+            self._on_certificate(peer, parent.number, parent.hash, message.certificate)
         if message.block is None:
             if self.core.chain.header(header.hash) is None:
                 self.core.emit(Fetch(peer, header.hash))
         else:
-            self._take(peer, message.block)
+            self._add_candidate(peer, message.block)
 
     def _may_outweigh(self, block_hash: bytes, signers: int) -> bool:
         """Return whether a certificate with this many signers could outweigh the known one (BAL-27)."""
         known = self._certificates.get(block_hash)
         return not self.tree.weight(block_hash) or (known is not None and signers > len(known[1].votes))
 
-    def _take(self, peer: bytes | None, block: Block, *, kept: bool = False) -> None:
+    def _add_candidate(self, peer: bytes | None, block: Block, *, kept: bool = False) -> None:
+        """Validate a block and, if it is a candidate, notify voter and miner. `kept`: it is from the local store."""
         if self.polls.take(peer, block, kept=kept):
             self.voter.on_candidate(block.header)
             if self._mining is not None and block.header.parent_hash == self.tree.head and not self.voter.has_voted:
@@ -189,18 +200,18 @@ class Ballot:
         for vote in votes:
             self.polls.hear(peer, vote)
         height = max(vote.height for vote in votes)
-        done = self.core.chain.canonical(height)
-        if done is not None:
-            self._answer(peer, height, done.hash)
+        elected = self.core.chain.canonical(height)
+        if elected is not None:
+            self._send_certificate(peer, height, elected.hash)
 
-    def _answer(self, peer: bytes, number: int, block_hash: bytes) -> None:
+    def _send_certificate(self, peer: bytes, number: int, block_hash: bytes) -> None:
         """Send a block's certificate, if known. Rate-limited, since it can be 1,000 times the request (BAL-43)."""
         header = self.core.chain.header(block_hash)
-        kept = self.core.chain.certificate(block_hash) if header is not None and header.number == number else b""
-        if kept and self._answers.admit(self.core.now, peer, block_hash):
-            self.core.emit(Send(peer, self.core.codec.make_elected(number, block_hash, kept)))
+        certificate = self.core.chain.certificate(block_hash) if header is not None and header.number == number else b""
+        if certificate and self._answers.admit(self.core.now, peer, block_hash):
+            self.core.emit(Send(peer, self.core.codec.make_elected(number, block_hash, certificate)))
 
-    def _on_shown(self, peer: bytes | None, number: int, block_hash: bytes, data: bytes) -> None:
+    def _on_certificate(self, peer: bytes | None, number: int, block_hash: bytes, data: bytes) -> None:
         """Process a certificate that came with a message or a block."""
         header = self.core.chain.header(block_hash)
         if number <= self.core.final or (header is not None and header.number != number):
@@ -218,22 +229,22 @@ class Ballot:
     def _receive(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """Process a block from sync or from the local store."""
         if certificate and self.core.chain.header(block.hash) is None:
-            with suppress(InvalidCertificate):  # refused below, once we know the block
+            with suppress(InvalidCertificate):  # It is refused below, once the block is known.
                 self.polls.expect(block.hash, self.core.codec.read_certificate(block.number, certificate))
-        self._take(peer, block, kept=peer is None)
+        self._add_candidate(peer, block, kept=peer is None)
         if self.core.chain.header(block.hash) is not None:
-            shown = certificate or self.core.chain.certificate(block.hash)
-            if shown:
-                self._on_shown(peer, block.number, block.hash, shown)
+            encoded = certificate or self.core.chain.certificate(block.hash)
+            if encoded:
+                self._on_certificate(peer, block.number, block.hash, encoded)
 
-    def _sealed(self, header: Header) -> None:
+    def _on_sealed(self, header: Header) -> None:
         """Process an own sealed candidate like any other, and publish it."""
         block = self._mining.found(header) if self._mining is not None else None
         if block is None:
             return
-        self._take(None, block)
+        self._add_candidate(None, block)
         if self.core.chain.header(block.hash) is not None:
-            self.core.emit(Publish(self.core.announcement(block, self._kept(header.parent_hash))))
+            self.core.emit(Publish(self.core.announcement(block, self._best_certificate(header.parent_hash))))
 
     # --- the head -------------------------------------------------------------------------------------------------
 
@@ -260,46 +271,47 @@ class Ballot:
     def _write_improved(self) -> None:
         """Persist the certificates that became heavier since they were stored."""
         for block_hash in self._improved:
-            kept = self._certificates.get(block_hash)
-            if kept is not None and self.core.chain.header(block_hash) is not None:
-                self.core.emit(Certify(block_hash, encode_certificate(kept[1])))
+            entry = self._certificates.get(block_hash)
+            if entry is not None and self.core.chain.header(block_hash) is not None:
+                self.core.emit(Certify(block_hash, encode_certificate(entry[1])))
         self._improved.clear()
 
-    def _adopt(self, before: bytes) -> None:
+    def _adopt(self, old_head: bytes) -> None:
         """Adopt the new head (BAL-29), and finalise it if the quorum allows."""
         core, head = self.core, self._head()
         core.emit(Adopt(head.hash))
-        if not self._extends(head, before):
+        if not self._extends(head, old_head):
             self._reorganisations += 1
         if makes_final(core.needed):  # BAL-30
-            core.emit(Finalize(head.hash, self._kept(head.hash)))
+            core.emit(Finalize(head.hash, self._best_certificate(head.hash)))
             core.final = head.number
         self._on_head()
 
-    def _extends(self, head: Header, before: bytes) -> bool:
-        """Return whether `head` descends from the block `before`. Reads no header below that block."""
+    def _extends(self, head: Header, old_head: bytes) -> bool:
+        """Return whether `head` descends from the block `old_head`. Reads no header below that block."""
         chain = self.core.chain
-        old = chain.header(before)
-        step: Header | None = head
-        while step is not None and old is not None and step.number > old.number:
-            step = chain.header(step.parent_hash)
-        return step is not None and step.hash == before
+        old = chain.header(old_head)
+        ancestor: Header | None = head
+        while ancestor is not None and old is not None and ancestor.number > old.number:
+            ancestor = chain.header(ancestor.parent_hash)
+        return ancestor is not None and ancestor.hash == old_head
 
     def _on_head(self) -> None:
+        """Restart mining and voting on the new head, and drop old certificates from memory."""
         head = self._head()
         if self._mining is not None:
             self.core.emit(*self._mining.on_head())
         self.voter.on_head(head)
         below = head.number - records.RING
-        for block_hash in [known for known, kept in self._certificates.items() if kept[0] < below]:
+        for block_hash in [key for key, entry in self._certificates.items() if entry[0] < below]:
             del self._certificates[block_hash]
 
-    def _kept(self, block_hash: bytes) -> bytes:
+    def _best_certificate(self, block_hash: bytes) -> bytes:
         """Return a block's heaviest known certificate; empty if there is none."""
         known = self._certificates.get(block_hash)
         return encode_certificate(known[1]) if known is not None else self.core.chain.certificate(block_hash)
 
-    def _kept_weight(self, header: Header) -> int:
+    def _stored_weight(self, header: Header) -> int:
         """Return the weight of a stored certificate, which was verified before it was stored."""
         data = self.core.chain.certificate(header.hash) if header.number else b""
         return self.core.codec.read_certificate(header.number, data).weight if data else 0
@@ -335,13 +347,16 @@ class Ballot:
         return check_evidence(self.core.chain.chain_id, evidence)
 
     def certifies_rival(self, header: Header, certificate: bytes, own: Header) -> bool:
-        """Return whether the voters on `own` elect the block; the current ones, if that state is no longer kept."""
+        """Return whether `certificate` elects `header`, a block that conflicts with this node's block `own`.
+
+        Votes are weighed by the register at the parent of `own`, or at the head if that state is no longer kept.
+        """
         core = self.core
-        parent, read = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
+        parent, decoded = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
         register = (None if parent is None else core.register(parent)) or core.register(self._head())
-        if register is None or (core.confirms and not is_confirmation(read.round)):
+        if register is None or (core.confirms and not is_confirmation(decoded.round)):
             return False
-        votes = {vote.voter: vote for vote in read.votes if vote.voter in register.weights}
+        votes = {vote.voter: vote for vote in decoded.votes if vote.voter in register.weights}
         outcome = tally(votes, register, core.needed)
         return outcome is not None and outcome.block_hash == header.hash
 

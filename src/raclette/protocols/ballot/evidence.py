@@ -1,4 +1,7 @@
-"""Ballot equivocation evidence: one voter's signatures over two candidates at the same (height, round)."""
+"""Ballot equivocation evidence: one voter's signatures over two candidates at the same (height, round).
+
+A candidate is a block that stands for election, named by its hash. BAL-n are rules of spec/ballot.md.
+"""
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
@@ -23,7 +26,10 @@ def encode_evidence(first: Vote, second: Vote) -> bytes:
 
 
 def check_evidence(chain_id: int, evidence: bytes) -> tuple[Claim, Claim]:
-    """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
+    """Return the two claims (signer, digest, signature) that prove the equivocation; the caller must verify them.
+
+    Raises DecodeError if the evidence is malformed or both votes name the same candidate.
+    """
     height_item, round_item, voter_item, hash_a, sign_a, hash_b, sign_b = rlp.decode_list(evidence, 7)
     height, round_number = bytes_to_int(height_item, size_max=8), bytes_to_int(round_item, size_max=8)
     voter = as_bytes(voter_item, NODE_ID_BYTES)

@@ -1,4 +1,8 @@
-"""The rules of one ballot chain in words, for readers who are new to consensus."""
+"""The rules of one ballot chain in words, for readers who are new to consensus.
+
+The block explorer shows these texts. In the ballot protocol miners propose candidate blocks, and stakeholders elect one
+by weighted vote. BAL-n are rules of spec/ballot.md.
+"""
 
 from raclette.protocols.ballot.election import is_decisive, makes_final
 from raclette.protocols.ballot.parameters import parse_fraction
@@ -6,7 +10,7 @@ from raclette.protocols.declaration import ElectionRules, Values
 
 
 def election_rules(state: Values) -> ElectionRules:
-    """Describe the elections of the chain whose engine reports this status."""
+    """Return whether elections are final, and their steps as (title, text). `state` is from `Ballot.status`."""
     quorum = state["quorum"]
     needed = parse_fraction(quorum)
     if state.get("by_stake"):  # BAL-45, BAL-46, BAL-53
@@ -15,10 +19,10 @@ def election_rules(state: Values) -> ElectionRules:
         turnout = f"more than {quorum} of all weight has voted"
     else:  # BAL-3, BAL-15, BAL-22
         weight = "A vote weighs 1, 2.5 or 14.8, by its voter's rank in stake."
-        own = "" if is_decisive(needed) else " with a transaction of its own, or else the earliest"
-        choice = f"the earliest candidate{own}"
+        own_clause = "" if is_decisive(needed) else " with a transaction of its own, or else the earliest"
+        choice = f"the earliest candidate{own_clause}"
         turnout = f"more than {quorum} of the voters have voted"
-    majority = f", if it has more than {quorum} of all weight itself" if is_decisive(needed) else ""
+    majority_clause = f", if it has more than {quorum} of all weight itself" if is_decisive(needed) else ""
     if makes_final(needed):
         finality = f"An elected block is final, since this chain's quorum of {quorum} is at least 2/3."
     else:
@@ -29,7 +33,7 @@ def election_rules(state: Values) -> ElectionRules:
     steps = [
         ("Choice", f"A voter prefers {choice}. Voters can differ, since each knows only what has reached it in time."),
         ("Weight", weight),
-        ("Quorum", f"Once {turnout}, the heaviest candidate is elected{majority}."),
+        ("Quorum", f"Once {turnout}, the heaviest candidate is elected{majority_clause}."),
         ("Finality", finality),
     ]
     return ElectionRules(makes_final(needed), steps)

@@ -1,4 +1,9 @@
-"""Ballot message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it."""
+"""Messages of the ballot protocol, in which miners propose candidate blocks and stakeholders elect one.
+
+Each message lists its *claims*: the (signer, digest, signature) triples that the node verifies before the engine sees
+it. A `certificate` is the encoded set of votes that elected a block, and `proof` holds the claims of those votes, which
+`codec` derives from it. BAL-n are rules of spec/ballot.md.
+"""
 
 from dataclasses import dataclass, replace
 from typing import ClassVar
@@ -50,7 +55,10 @@ class Ballots:
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """BAL-12: a sealed block, with the certificate of its parent (empty on genesis)."""
+    """A mined block that stands for election, with its parent's certificate (BAL-12).
+
+    `certificate` is empty if the parent is genesis. The body travels separately; `block` is None until it is attached.
+    """
 
     header: Header
     certificate: bytes

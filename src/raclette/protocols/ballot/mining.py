@@ -1,8 +1,12 @@
-"""Mining: candidates on the head, sealed at low difficulty.
+"""Mining in the ballot protocol: this node's candidates, the low-difficulty blocks among which voters elect one.
 
 A candidate is renewed every `time_refresh_ms`, so that its claimed time is about that of its discovery and its
 transactions are fresh. In voting version 1 the earliest candidate wins, so a miner rests once it has sealed one. In
 version 2 the hardest wins: a miner searches for one twice as hard as the best that it knows, until voters vote.
+
+A *draft* is a candidate without its nonce. The methods return effects for the node to carry out: `Seal` starts the
+nonce search, whose result comes back to `found`, and the timer `MINE` makes the engine call `start`. `now` is the
+event's time in ns. BAL-n are rules of spec/ballot.md.
 """
 
 from raclette.chain.block import Block
@@ -17,7 +21,7 @@ from raclette.protocols.ballot.rules import DIFFICULTY_MAX, MS_PER_S, claimed_ms
 MINE = "ballot/mine"
 # Wait before building on a new head: lets the chain adopt it, and a burst of blocks from sync pass.
 SETTLE_NS = 2 * MILLISECOND
-# A nonce may arrive for a candidate that was renewed while it travelled.
+# Drafts that are remembered: the search may report a nonce for a draft that has just been replaced.
 DRAFTS_MAX = 4
 
 
@@ -29,10 +33,11 @@ class Mining:
         self._beneficiary = setup.beneficiary
         self._node_id = setup.signer.public_key
         self._parameters = parameters
-        self._doubles = parameters.voting_version == 2
+        self._hardest_wins = parameters.voting_version == 2
         self._drafts: list[Block] = []
+        # Hash of the drafts' parent, and whether mining has stopped until the head changes.
         self._head: bytes | None = None
-        self._done = False
+        self._is_resting = False
         # BAL-53: what the next candidate on the head must cost.
         self._difficulty = parameters.difficulty
 
@@ -43,7 +48,7 @@ class Mining:
 
     def _reset(self, head: bytes | None) -> None:
         self._drafts.clear()
-        self._head, self._done = head, False
+        self._head, self._is_resting = head, False
         self._difficulty = self._parameters.difficulty
 
     def start(self, now: int, head: Header) -> list[Effect]:
@@ -51,12 +56,12 @@ class Mining:
         if head.hash != self._head:
             self._reset(head.hash)
         parameters = self._parameters
-        if self._done:
+        if self._is_resting:
             return []
         if not parameters.mine_empty and not self._chain.has_pending(head):
             self._drafts.clear()
             return [StopSealing(), CancelTimer(MINE)]
-        # BAL-8: never counts as early, even if the head is dated in the future.
+        # BAL-8: one millisecond after the parent is always accepted, even if the parent is dated in the future.
         claimed = max(time_of_day(self._chain, now) // MILLISECOND, claimed_ms(head) + 1)
         block = self._chain.build(
             head,
@@ -77,11 +82,11 @@ class Mining:
 
     def on_pending(self, now: int, head: Header) -> list[Effect]:
         """Start mining if the miner was waiting for transactions."""
-        return [] if self._drafts or self._done else self.start(now, head)
+        return [] if self._drafts or self._is_resting else self.start(now, head)
 
     def on_candidate(self, now: int, head: Header, difficulty: int) -> list[Effect]:
         """Search for a candidate twice as hard as the one just seen on `head` (BAL-53)."""
-        if not self._doubles or self._done or self._head != head.hash or difficulty < self._difficulty:
+        if not self._hardest_wins or self._is_resting or self._head != head.hash or difficulty < self._difficulty:
             return []
         self._drafts.clear()
         if 2 * difficulty > DIFFICULTY_MAX:
@@ -92,7 +97,7 @@ class Mining:
     def rest(self) -> list[Effect]:
         """Stop mining until the head changes (BAL-10)."""
         self._drafts.clear()
-        self._done = True
+        self._is_resting = True
         return [StopSealing(), CancelTimer(MINE)]
 
     def found(self, sealed: Header) -> Block | None:
@@ -100,10 +105,10 @@ class Mining:
         for draft in self._drafts:
             if draft.header.prehash == sealed.prehash:
                 self._drafts.clear()
-                self._done = not self._doubles
+                self._is_resting = not self._hardest_wins
                 return Block(sealed, draft.transactions)
         return None
 
     def _seed(self, head: Header) -> int:
-        """Return the transaction lottery's seed, which depends on miner and head (BAL-11)."""
+        """Return the seed with which pending transactions are sampled; it depends on miner and head (BAL-11)."""
         return int.from_bytes(sha256(head.hash + self._node_id)[:8], "big")

@@ -1,4 +1,10 @@
-"""Genesis parameters of a ballot chain (`config.protocol`)."""
+"""Genesis parameters of a ballot chain (`config.protocol`).
+
+Miners propose *candidate* blocks, each with a *claimed time* of creation, and stakeholders elect one by weighted vote.
+Voters are the nodes with stake on the *roll*, the chain's validator registry. Voting version 1 gives them one of three
+weights (*bands*) by their rank in stake, and measures turnout by their number (*heads*). BAL-n are rules of
+spec/ballot.md.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,10 +27,10 @@ _FRACTION = re.compile(r"(0|[1-9]\d{0,8})/([1-9]\d{0,8})")
 
 def parse_fraction(text: str) -> Fraction:
     """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError."""
-    found = _FRACTION.fullmatch(text)
-    if found is None or int(found[1]) >= int(found[2]):
+    match = _FRACTION.fullmatch(text)
+    if match is None or int(match[1]) >= int(match[2]):
         raise ValueError(f"{text!r} is not a fraction from 0 to below 1 as in '1/3'")
-    return Fraction(int(found[1]), int(found[2]))
+    return Fraction(int(match[1]), int(match[2]))
 
 
 class Parameters(ProtocolParameters):
@@ -54,6 +60,7 @@ class Parameters(ProtocolParameters):
 
     timeout_names = ("round_ms",)
 
+    # Values that a new genesis file gets. The defaults below apply if an existing file omits a parameter.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({"voting_version": 2})
 
     initial_difficulty: Annotated[int, Field(ge=1, le=2**200)] = 1 << 20
@@ -90,18 +97,19 @@ class Parameters(ProtocolParameters):
         if self.round_cap_ms < self.round_ms:
             raise ValueError("round_cap_ms is below round_ms")
         part, whole = self.needed
-        most = Fraction(max(0, 2 * part - whole), whole * (3 if self.confirms else 1))  # BAL-48
-        if self.faults and not most.is_at_least(*self.liars):
+        # The quorum tolerates Byzantine voters of 2 * quorum - 1 of the weight; with two phases a third of that.
+        faults_max = Fraction(max(0, 2 * part - whole), whole * (3 if self.confirms else 1))  # BAL-48
+        if self.faults and not faults_max.is_at_least(*self.liars):
             raise ValueError(
-                f"faults is {self.faults}; quorum {self.quorum} tolerates at most {most.part}/{most.whole}"
+                f"faults is {self.faults}; quorum {self.quorum} tolerates at most {faults_max.part}/{faults_max.whole}"
             )
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Rational | None:
-        """Return 1 unless the online voters reach the turnout and, from a quorum of 1/2 on, the weight."""
+        """Return the probability, 0 or 1, that the chain halts while the `offline` largest stakers are offline."""
         ranked = sorted(stakes, reverse=True)
-        # Of equal stakes version 1 gives the higher accounts more weight.
-        names = [place.to_bytes(4, "big") for place in range(len(ranked), 0, -1)]
+        # Stand-ins for node ids and accounts. They descend, since version 1 ranks equal stakes by account.
+        names = [index.to_bytes(4, "big") for index in range(len(ranked), 0, -1)]
         members = [Member(name, name, stake) for name, stake in zip(names, ranked, strict=True)]
         register, online = register_of(members, by_stake=self.voting_version == 2), names[offline:]
         weight = sum(register.weights.get(name, 0) for name in online)
@@ -112,14 +120,17 @@ class Parameters(ProtocolParameters):
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the parameters for a new genesis. A `faults` that only voting version 1 accepts selects it."""
-        given = super().written_out(chosen)
+        """Return the parameters for a new genesis, from those `chosen` by the user.
+
+        If the user chose `faults` but no voting version, and version 2 rejects the values, version 1 is selected.
+        """
+        values = super().written_out(chosen)
         if chosen.get("faults") and "voting_version" not in chosen:
             try:
-                cls.model_validate(given)
+                cls.model_validate(values)
             except ValidationError:
-                given["voting_version"] = 1
-        return given
+                values["voting_version"] = 1
+        return values
 
     def cautions(self) -> Iterator[str]:
         """Report a quorum that allows forks, and voting version 1: spec/ballot.md."""
@@ -147,12 +158,12 @@ class Parameters(ProtocolParameters):
 
     @property
     def needed(self) -> Fraction:
-        """`quorum`, exactly."""
+        """The parameter `quorum` as an exact fraction."""
         return parse_fraction(self.quorum)
 
     @property
     def liars(self) -> Fraction:
-        """`faults`, exactly, with its default filled in."""
+        """The fraction of the weight that may be Byzantine: the parameter `faults`, or its default."""
         if self.faults:
             return parse_fraction(self.faults)
         part, whole = self.needed

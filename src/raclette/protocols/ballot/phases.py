@@ -1,6 +1,9 @@
-"""Rounds of voting version 2: voters choose a candidate in even rounds and confirm it in odd ones (BAL-47 to BAL-51).
+"""Two-phase ballot voting: voters choose a candidate block in even rounds and confirm it in odd ones.
 
-Pure functions of the votes held. `spec/ballot.md` has the argument for the thresholds.
+These are pure functions of one round's votes, used in voting version 2 with a quorum of 1/2 or more (BAL-47 to BAL-51).
+`register` has the voters and their weights. `needed` is the parameter `quorum`, and `liars` the parameter `faults`: the
+fraction of the weight that may be Byzantine. A *blank* vote confirms no candidate, and names their parent instead.
+spec/ballot.md has the rules BAL-n and the argument for the thresholds.
 """
 
 from bisect import bisect_right
@@ -11,9 +14,10 @@ from raclette.protocols.ballot.election import Votes, support
 from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.weights import Register
 
-# BAL-59: the multiples of this number are the rounds with a leader.
+# BAL-59: the multiples of this number are the rounds with a leader, whose choice the others follow to end a split vote.
 LED_EVERY = 8
-# Timers that find such a round open until the leader chooses, and until other voters choose without its vote.
+# Once such a round is open, the leader chooses at its third round timeout. Another voter waits for the leader's vote
+# until its sixth.
 LEADER_TIMERS, FOLLOWER_TIMERS = 3, 6
 
 
@@ -54,9 +58,10 @@ def locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> b
 
 
 def joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
-    """Return the vote to copy in an odd round that this node cannot open from the round before, or None (BAL-56).
+    """Return the hash to vote for in an odd round by copying the `votes` of that same round, or None (BAL-56).
 
-    It is the heaviest one, if more than 2 `quorum` - 1 of the weight has voted, and more than `faults` for it.
+    This lets a voter join although it lacks the votes of the round before. It copies the heaviest choice, provided that
+    more than 2 * `quorum` - 1 of the weight has voted, and more than `faults` for that choice.
     """
     weights = support(votes, register)
     if not Fraction(2 * needed.part - needed.whole, needed.whole).is_exceeded(sum(weights.values()), register.total):

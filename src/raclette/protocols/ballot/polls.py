@@ -1,7 +1,14 @@
 """Collection of ballot candidates and votes, and the forming of certificates.
 
-The votes of a (height, round) are counted per candidate parent, with that parent's register. The elected block gets a
-certificate, which each later vote makes heavier (BAL-27).
+The engine passes received blocks to `Polls.take`, votes to `hear`, and certificates to `show`; the node has already
+verified their signatures. `peer` is the peer that delivered the item, or None if there is none to blame. A *candidate*
+is a mined block that stands for election, and its *certificate* holds the votes that elected it. A block is *early* if
+it is dated too far ahead of the local clock.
+
+The votes of a (height, round) are counted separately for each parent that has candidates, with that parent's *register*
+(its voters and their weights). Later votes make a certificate heavier (BAL-27). With two *phases* (`core.confirms`),
+even rounds only choose a candidate, and odd rounds confirm and elect it. `core.needed` is the quorum, and `core.liars`
+the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Callable
@@ -26,14 +33,16 @@ from raclette.protocols.ballot.weights import Register
 
 # How long a vote waits for its candidate, which is asked for meanwhile.
 UNKNOWN_NS = 10 * SECOND
-# Blocks found invalid, or beside what is final, that are remembered, so that a second copy is not executed or asked for
-# again.
+# Hashes remembered of invalid blocks, and of blocks that conflict with the final one, so that a second copy is not
+# executed or requested again.
 INVALID_MAX = 1_024
 # Certificates that wait for their blocks.
 UNPLACED_MAX = 16
 
 
 class _Waiting(NamedTuple):
+    """A vote whose candidate is unknown, with the peer that delivered it and its arrival time (ns)."""
+
     vote: Vote
     peer: bytes | None
     since: int
@@ -50,15 +59,17 @@ class Polls:
         self._rules = rules
         self._elected = elected
         self._admission = Admission(core, tree)
+        # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it.
         self.book = Book(ROUNDS_KEPT if core.confirms else ROUNDS_MAX + 1)
         # Called with a candidate's header and an even round in which voters agreed on it (BAL-48).
         self.on_agreed: Callable[[Header, int], None] = lambda header, round_number: None
-        # parent -> its candidates, in order of arrival.
-        self._standing: dict[bytes, list[Standing]] = {}
-        self._parents: dict[bytes, int] = {}
+        # By parent hash: its candidates in order of arrival, each as (rank, hash), and their height.
+        self._candidates: dict[bytes, list[Standing]] = {}
+        self._child_heights: dict[bytes, int] = {}
         # (voter, phase) -> its latest vote for a candidate that we do not know.
         self._waiting: dict[tuple[bytes, int], _Waiting] = {}
-        self._unplaced: dict[bytes, Certificate] = {}
+        # By the hash of the block that has not arrived. Their quorum is not checked yet.
+        self._waiting_certificates: dict[bytes, Certificate] = {}
         self._invalid: dict[bytes, None] = {}
         # Blocks on branches that left ours below the final block.
         self._conflicting: dict[bytes, None] = {}
@@ -69,13 +80,14 @@ class Polls:
 
     def candidates(self, parent: bytes) -> list[Standing]:
         """Return the candidates on `parent` that the chain still has: it forgets the oldest side blocks."""
-        known = self._core.chain.header
-        return [one for one in self._standing.get(parent, ()) if known(one.block_hash) is not None]
+        lookup = self._core.chain.header
+        return [entry for entry in self._candidates.get(parent, ()) if lookup(entry.block_hash) is not None]
 
     def take(self, peer: bytes | None, block: Block, *, kept: bool = False) -> bool:
-        """Validate a block, count what waited for it, and return whether it is a candidate.
+        """Validate a block, count the votes that waited for it, and return whether it is accepted as a candidate.
 
-        BAL-8: a block `kept` in our store is never early, even if the clock was set back since.
+        `kept` means that the block is from the local store. It is then exempt from the admission limits, and never
+        early, even if the clock was set back since (BAL-8).
         """
         core, header = self._core, block.header
         if header.number <= core.final:
@@ -96,14 +108,14 @@ class Polls:
             core.refuse(peer, "too-many-candidates", blame=False)
             return False
         try:
-            self._rules.check(header, parent, self._judged_at(header, parent, kept=kept))
+            self._rules.check(header, parent, self._validation_time(header, parent, kept=kept))
             if len(block.transactions) > core.parameters.transactions_max:  # BAL-9
                 raise FalseBody("transactions-count", f"{len(block.transactions)} transactions")
             core.chain.check(block)
         except (NotYet, UnknownParent) as fault:
             core.refuse(peer, fault.reason, blame=False)
             return False
-        except FalseBody as fault:
+        except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.
             core.refuse(peer, fault.reason)
             return False
         except (InvalidHeader, InvalidBlock) as fault:
@@ -126,18 +138,18 @@ class Polls:
         """Return why to admit a block, or None. A known or elected one is always admitted (BAL-40)."""
         if self._core.chain.header(header.hash) is not None or self._is_elected(header, parent):
             return Ground.FREE
-        return self._admission.ground(parent, self._rank(header), self._standing.get(parent.hash, ()), voters)
+        return self._admission.ground(parent, self._rank(header), self._candidates.get(parent.hash, ()), voters)
 
     def require(self, block_hash: bytes) -> None:
         """Fetch an unknown candidate that this node would vote for, and admit it whatever its votes weigh (BAL-58)."""
-        waiting = next((one for one in self._waiting.values() if one.vote.block_hash == block_hash), None)
+        waiting = next((entry for entry in self._waiting.values() if entry.vote.block_hash == block_hash), None)
         if waiting is not None and block_hash not in self._admission.required:
             self._admission.required.append(block_hash)
             self._fetch(waiting.peer, waiting.vote)
 
     def _is_elected(self, header: Header, parent: Header) -> bool:
         """Return whether a waiting certificate elects this block."""
-        certificate = self._unplaced.get(header.hash)
+        certificate = self._waiting_certificates.get(header.hash)
         register = self._core.register(parent) if certificate is not None else None
         if certificate is None or register is None:
             return False
@@ -147,11 +159,11 @@ class Polls:
             return False
         return True
 
-    def _judged_at(self, header: Header, parent: Header, *, kept: bool) -> int:
+    def _validation_time(self, header: Header, parent: Header, *, kept: bool) -> int:
         """Return the time (ns) to check a candidate against; stored and elected ones are never early (BAL-8)."""
         clock = self._core.clock
-        is_judged = kept or self._is_elected(header, parent)
-        return max(clock, claimed_ms(header) * MILLISECOND) if is_judged else clock
+        is_exempt = kept or self._is_elected(header, parent)
+        return max(clock, claimed_ms(header) * MILLISECOND) if is_exempt else clock
 
     def _conflicts_with_final(self, header: Header) -> bool:
         """Return whether an orphan is on a branch that excludes the final block (BAL-42).
@@ -166,10 +178,10 @@ class Polls:
         return True
 
     def _add_candidate(self, header: Header) -> None:
-        standing = self._standing.setdefault(header.parent_hash, [])
-        self._parents[header.parent_hash] = header.number
-        if all(one.block_hash != header.hash for one in standing):
-            standing.append(self._rank(header))
+        siblings = self._candidates.setdefault(header.parent_hash, [])
+        self._child_heights[header.parent_hash] = header.number
+        if all(entry.block_hash != header.hash for entry in siblings):
+            siblings.append(self._rank(header))
 
     def _rank(self, header: Header) -> Standing:
         """Rank a candidate by claimed time, bounded by its arrival (BAL-14), or by difficulty (BAL-53)."""
@@ -180,10 +192,10 @@ class Polls:
 
     def _release(self, header: Header) -> None:
         """Process the certificate and votes that waited for this block."""
-        certificate = self._unplaced.pop(header.hash, None)
+        certificate = self._waiting_certificates.pop(header.hash, None)
         if certificate is not None:
             self.show(None, header, certificate)
-        for waiting in [one for one in self._waiting.values() if one.vote.block_hash == header.hash]:
+        for waiting in [entry for entry in self._waiting.values() if entry.vote.block_hash == header.hash]:
             self._waiting.pop(self._slot(waiting.vote), None)
             self.hear(waiting.peer, waiting.vote)
 
@@ -196,21 +208,21 @@ class Polls:
         if vote.height <= head.number - HEIGHTS_KEPT or vote.round > core.rounds_max:
             return
         header = core.chain.header(vote.block_hash)
-        is_misplaced = header is not None and header.number != vote.height and not self._is_blank(vote, header)
+        wrong_height = header is not None and header.number != vote.height and not self._is_blank(vote, header)
         # BAL-57: a vote that names a block of another height must not cause that block's state to be read.
-        parent = head if header is None or is_misplaced else self._parent_of(vote, header)
+        parent = head if header is None or wrong_height else self._parent_of(vote, header)
         register = core.register(parent) if parent is not None else None
         if register is None or not self._may_vote(peer, vote, register, known=header is not None):
             return
-        if is_misplaced:
+        if wrong_height:
             core.refuse(vote.voter, "vote-height")
             return
-        first = self.book.get(vote.height, vote.round, vote.voter)
-        other = first or self._held_at(vote)
-        contradicts = other is not None and other.block_hash != vote.block_hash
-        if other is not None and contradicts:
-            self._convict(other, vote, is_known=first is not None and header is not None)
-        if first is not None:
+        recorded = self.book.get(vote.height, vote.round, vote.voter)
+        earlier = recorded or self._waiting_vote_at(vote)
+        contradicts = earlier is not None and earlier.block_hash != vote.block_hash
+        if earlier is not None and contradicts:
+            self._convict(earlier, vote, is_known=recorded is not None and header is not None)
+        if recorded is not None:
             return
         if vote.height <= core.final:
             self.book.add(vote)
@@ -231,15 +243,15 @@ class Polls:
 
     def rounds(self, height: int) -> list[int]:
         """Return the rounds of a height in which votes are held, ascending."""
-        waiting = {one.vote.round for one in self._waiting.values() if one.vote.height == height}
+        waiting = {entry.vote.round for entry in self._waiting.values() if entry.vote.height == height}
         return sorted(waiting.union(self.book.rounds(height)))
 
     def held(self, height: int, round_number: int) -> Votes:
         """Return all votes of a round, including those whose candidate is missing or early (BAL-32)."""
         waiting = {
-            one.vote.voter: one.vote
-            for one in self._waiting.values()
-            if (one.vote.height, one.vote.round) == (height, round_number)
+            entry.vote.voter: entry.vote
+            for entry in self._waiting.values()
+            if (entry.vote.height, entry.vote.round) == (height, round_number)
         }
         return {**waiting, **self.book.votes(height, round_number)}
 
@@ -254,16 +266,17 @@ class Polls:
     def _convict(self, first: Vote, second: Vote, *, is_known: bool) -> None:
         """Report an equivocation, and relay the second vote once (BAL-19).
 
-        Relay only if the voter is known to be registered for that candidate; otherwise peers would accuse this node.
+        `is_known` says that the voter is known to be registered at the parent of the second vote's candidate. Without
+        that the vote is not relayed, since peers might accuse this node.
         """
-        place = (second.height, second.round, second.voter)
+        key = (second.height, second.round, second.voter)
         self._core.refused["second-vote"] = self._core.refused.get("second-vote", 0) + 1
-        is_passed_on = self._convicted.get(place)
-        if is_passed_on is None:
+        was_relayed = self._convicted.get(key)
+        if was_relayed is None:
             self._core.emit(Accuse(second.voter, "equivocation-vote", encode_evidence(first, second)))
-        if is_known and not is_passed_on:
+        if is_known and not was_relayed:
             self._core.emit(Publish(second))
-        self._convicted[place] = is_known or bool(is_passed_on)
+        self._convicted[key] = is_known or bool(was_relayed)
 
     def _may_relay(self, vote: Vote) -> bool:
         """Return whether the vote's candidate is known and its voter is registered at that parent (BAL-18)."""
@@ -278,14 +291,14 @@ class Polls:
         return (vote.height, vote.round, vote.voter) in self._convicted
 
     def _slot(self, vote: Vote) -> tuple[bytes, int]:
-        """Return where a vote waits: a choice and its confirmation may arrive in any order."""
+        """Return a vote's key in `_waiting`. Each phase has its own, since their votes may arrive in any order."""
         return vote.voter, vote.round % 2 if self._core.confirms else 0
 
-    def _held_at(self, vote: Vote) -> Vote | None:
+    def _waiting_vote_at(self, vote: Vote) -> Vote | None:
         """Return the voter's waiting vote at the same (height, round), if any."""
         held = self._waiting.get(self._slot(vote))
-        is_there = held is not None and (held.vote.height, held.vote.round) == (vote.height, vote.round)
-        return held.vote if held is not None and is_there else None
+        is_same_round = held is not None and (held.vote.height, held.vote.round) == (vote.height, vote.round)
+        return held.vote if held is not None and is_same_round else None
 
     def _hold(self, peer: bytes | None, vote: Vote) -> None:
         """Set a vote aside and fetch its candidate; one per voter and phase (BAL-20)."""
@@ -320,6 +333,7 @@ class Polls:
             self.on_agreed(header, round_number)
 
     def _count_on(self, parent_hash: bytes, round_number: int, votes: Votes) -> None:
+        """Report the candidate that `votes` elect on this parent, if any, with a certificate."""
         core = self._core
         parent = core.chain.header(parent_hash)
         register = core.register(parent) if parent is not None else None
@@ -371,9 +385,9 @@ class Polls:
 
     def expect(self, block_hash: bytes, certificate: Certificate) -> None:
         """Keep a certificate until its block arrives."""
-        self._unplaced[block_hash] = certificate
-        if len(self._unplaced) > UNPLACED_MAX:
-            del self._unplaced[next(iter(self._unplaced))]
+        self._waiting_certificates[block_hash] = certificate
+        if len(self._waiting_certificates) > UNPLACED_MAX:
+            del self._waiting_certificates[next(iter(self._waiting_certificates))]
 
     # --- pruning --------------------------------------------------------------------------------------------------
 
@@ -382,26 +396,26 @@ class Polls:
         core = self._core
         below = head.number - HEIGHTS_KEPT + 1
         self.book.forget(below)
-        for parent in [parent for parent, number in self._parents.items() if number < max(below, core.final)]:
-            del self._parents[parent], self._standing[parent]
+        for parent in [parent for parent, number in self._child_heights.items() if number < max(below, core.final)]:
+            del self._child_heights[parent], self._candidates[parent]
         self._admission.forget(below)
-        for slot in [slot for slot, one in self._waiting.items() if one.since + UNKNOWN_NS <= core.now]:
+        for slot in [slot for slot, entry in self._waiting.items() if entry.since + UNKNOWN_NS <= core.now]:
             del self._waiting[slot]
             core.refuse(None, "unknown-candidate")  # BAL-20
         self.prune_convictions()
 
     def prune_convictions(self) -> None:
         """Forget equivocations whose first vote is no longer held: a voter can make any number of them."""
-        waiting = {(one.vote.height, one.vote.round, one.vote.voter) for one in self._waiting.values()}
-        for place in [place for place in self._convicted if place not in waiting and self.book.get(*place) is None]:
-            del self._convicted[place]
+        waiting = {(entry.vote.height, entry.vote.round, entry.vote.voter) for entry in self._waiting.values()}
+        for key in [key for key in self._convicted if key not in waiting and self.book.get(*key) is None]:
+            del self._convicted[key]
 
     def sizes(self) -> dict[str, int]:
         """Return the numbers of held votes, candidates and certificates for status output."""
         return {
             "votes": len(self.book),
-            "candidates": sum(map(len, self._standing.values())),
+            "candidates": sum(map(len, self._candidates.values())),
             "votes_waiting": len(self._waiting),
             "equivocations": len(self._convicted),
-            "certificates_waiting": len(self._unplaced),
+            "certificates_waiting": len(self._waiting_certificates),
         }

@@ -1,6 +1,8 @@
-"""Persistent records of a ballot voter: its votes, written before they are sent (BAL-16), and their candidates.
+"""Persistent records of a ballot voter: its votes, and the candidate blocks that it voted for.
 
-If all voters crash before the election they may not vote for anything else, and the chain keeps only adopted blocks.
+A vote is written before it is sent, so that a restarted voter cannot contradict it (BAL-16 in spec/ballot.md). The
+candidate is written too, because the chain stores only adopted blocks: if all voters crashed before the election, they
+would be bound to a block that none of them has.
 """
 
 from collections.abc import Mapping
@@ -15,13 +17,14 @@ from raclette.protocols.ballot.vote_store import ROUNDS_BEHIND, ROUNDS_MAX
 from raclette.protocols.records import BODY, read_records
 
 VOTE = b"vote/"
-# Votes live in a ring. A branch that forks deeper than this below our highest vote is followed, but not voted on.
+# Heights whose votes are stored: record keys are reused modulo this number. A branch that forks deeper than this below
+# the node's highest vote is followed, but not voted on.
 RING = 64
 
 # Rounds of a height whose votes are written: all of them in voting version 1, where later rounds may rest on any.
 ROUNDS_WRITTEN = ROUNDS_MAX + 1
 
-# height -> round -> candidate
+# This node's votes: height -> round -> hash voted for.
 OwnVotes = dict[int, dict[int, bytes]]
 
 
@@ -44,13 +47,16 @@ def vote_key(height: int) -> bytes:
 
 
 def encode_votes(height: int, said: Mapping[int, bytes]) -> bytes:
-    """Encode own votes at a height, without signatures. Earlier rounds stay: they justify the later ones."""
+    """Encode this node's votes at a height, without signatures. `said` maps each round to the hash voted for.
+
+    Earlier rounds stay in the record, since they justify the later ones.
+    """
     rounds: list[rlp.Encodable] = [[int_to_bytes(number), block_hash] for number, block_hash in sorted(said.items())]
     return rlp.encode([int_to_bytes(height), rounds])
 
 
 def restore(records: Mapping[bytes, bytes]) -> Restored:
-    """Read everything back. Raises StoreDamaged naming the record."""
+    """Decode all stored records after a restart. Raises StoreDamaged naming the record."""
     restored = Restored()
     read_records(records, partial(_read, restored))
     restored.blocks.sort(key=lambda block: (block.number, block.hash))
@@ -60,10 +66,10 @@ def restore(records: Mapping[bytes, bytes]) -> Restored:
 def _read(restored: Restored, key: bytes, value: bytes) -> None:
     if key.startswith(VOTE):
         height_item, rounds = rlp.decode_list(value, 2)
-        said = restored.votes.setdefault(bytes_to_int(height_item, size_max=8), {})
+        by_round = restored.votes.setdefault(bytes_to_int(height_item, size_max=8), {})
         for item in as_list(rounds):
             round_item, block_hash = as_list(item)
-            said[bytes_to_int(round_item, size_max=8)] = as_bytes(block_hash, 32)
+            by_round[bytes_to_int(round_item, size_max=8)] = as_bytes(block_hash, 32)
     elif key.startswith(BODY):
         restored.blocks.append(Block.decode(value))
     else:
@@ -74,15 +80,15 @@ def may_vote(own: OwnVotes, height: int, round_number: int) -> bool:
     """Return whether the records show that there is no own vote in this round, and it is recent enough (BAL-16)."""
     if height <= max(own, default=0) - RING:
         return False
-    said = own.get(height, {})
-    return round_number not in said and round_number >= max(said, default=0) - ROUNDS_BEHIND
+    by_round = own.get(height, {})
+    return round_number not in by_round and round_number >= max(by_round, default=0) - ROUNDS_BEHIND
 
 
 def remember(own: OwnVotes, height: int, round_number: int, block_hash: bytes) -> None:
     """Record an own vote in memory, evicting what the ring on disk evicts."""
-    said = own.setdefault(height, {})
-    said[round_number] = block_hash
-    for old in sorted(said)[:-ROUNDS_WRITTEN]:
-        del said[old]
-    for old in [known for known in own if known <= height - RING]:
+    by_round = own.setdefault(height, {})
+    by_round[round_number] = block_hash
+    for old in sorted(by_round)[:-ROUNDS_WRITTEN]:
+        del by_round[old]
+    for old in [voted_height for voted_height in own if voted_height <= height - RING]:
         del own[old]

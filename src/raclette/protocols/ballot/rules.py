@@ -1,4 +1,8 @@
-"""Header validation for ballot candidates."""
+"""Header validation for ballot candidates.
+
+A *candidate* is a mined block that stands for election. Its *seal* is its proof of work, over the nonce and the
+*prehash* (the hash of the header without nonce and mix hash). BAL-n are rules of spec/ballot.md.
+"""
 
 from raclette.chain.header import EMPTY_UNCLES_HASH, Header
 from raclette.engine.contract import SealCheck
@@ -7,7 +11,7 @@ from raclette.primitives.hashing import ZERO_HASH, sha256d
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.parameters import Parameters
 
-# BAL-6: bytes of the miner's node id, then the claimed time in milliseconds since 1970.
+# BAL-6: a header's extra data is a prefix of the miner's node id (its tag), then the claimed time in ms since 1970.
 TAG_BYTES = 8
 TIME_BYTES = 8
 EXTRA_BYTES = TAG_BYTES + TIME_BYTES
@@ -47,20 +51,20 @@ def extra_data(node_id: bytes, claimed: int) -> bytes:
 class CandidateRules:
     """The header rules of one chain."""
 
-    __slots__ = ("_difficulty", "_doubles", "_future_limit", "_seal")
+    __slots__ = ("_allows_doubling", "_difficulty", "_future_limit_ms", "_seal")
 
     def __init__(self, parameters: Parameters, seal: SealCheck) -> None:
         self._difficulty = parameters.difficulty
-        self._doubles = parameters.voting_version == 2
-        self._future_limit = parameters.future_limit_ms
+        self._allows_doubling = parameters.voting_version == 2
+        self._future_limit_ms = parameters.future_limit_ms
         self._seal = seal
 
     def _is_allowed(self, difficulty: int) -> bool:
-        """Return whether `difficulty` is the base (BAL-4) or, in version 2, a doubling of it (BAL-53)."""
-        times, rest = divmod(difficulty, self._difficulty)
-        if not self._doubles:
-            return times == 1 and not rest
-        return not rest and times.bit_count() == 1 and difficulty <= DIFFICULTY_MAX
+        """Return whether `difficulty` is the base (BAL-4), in voting version 2 times any power of two (BAL-53)."""
+        factor, remainder = divmod(difficulty, self._difficulty)
+        if not self._allows_doubling:
+            return factor == 1 and not remainder
+        return not remainder and factor.bit_count() == 1 and difficulty <= DIFFICULTY_MAX
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         """Check a header at `now` (ns). Raises InvalidHeader, or NotYet if valid but too early."""
@@ -79,6 +83,6 @@ class CandidateRules:
             raise InvalidHeader("header-time", f"{header.timestamp} s is not {claimed} ms")
         if claimed <= claimed_ms(parent):  # BAL-7
             raise InvalidHeader("time-too-old", f"{claimed} is not after the parent's {claimed_ms(parent)}")
-        # BAL-8: the least time that the parent allows says nothing new about the clock.
-        if claimed > now // MILLISECOND + self._future_limit and claimed != claimed_ms(parent) + 1:
-            raise NotYet("time-too-new", f"{claimed} is over {self._future_limit} ms ahead")
+        # BAL-8: one millisecond after the parent is never too early, since no child can claim an earlier time.
+        if claimed > now // MILLISECOND + self._future_limit_ms and claimed != claimed_ms(parent) + 1:
+            raise NotYet("time-too-new", f"{claimed} is over {self._future_limit_ms} ms ahead")

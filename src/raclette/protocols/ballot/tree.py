@@ -2,6 +2,9 @@
 
 The tree is a window on the chain's certified blocks, with totals relative to its root; deeper forks are loaded on
 demand. Weights only grow: a heavier certificate raises the totals of all descendants.
+
+A block's *certificate* holds the votes that elected it, and weighs as much as the votes for that block. A block can
+become the head only if it and all its ancestors are certified. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Callable
@@ -33,14 +36,14 @@ class BallotTree:
 
     def __init__(self, head: Header, weigh: Callable[[Header], int], lookup: Lookup, lowest: Callable[[], int]) -> None:
         """Start at `head`. `weigh` returns a stored certificate's weight or 0; `lowest` the final block's number."""
-        self._weigh = weigh
+        self._stored_weight = weigh
         self._lookup = lookup
-        self._lowest = lowest
+        self._final_height = lowest
         self._root = self._head = Entry(head, None)
         self._root.weight = weigh(head)
         self._root.total = 0
         self._entries = {head.hash: self._root}
-        self._pruned_for = self._head
+        self._head_at_last_prune = self._head
 
     @property
     def head(self) -> bytes:
@@ -56,9 +59,12 @@ class BallotTree:
         return entry.weight if entry is not None else 0
 
     def is_heavier(self, header: Header, weight: int) -> bool:
-        """Return whether `weight` exceeds the known certificate's; far below the head, the stored one's."""
+        """Return whether `weight` exceeds that of the block's known certificate.
+
+        For a block that is outside the tree and far below the head, the certificate in the chain's store counts.
+        """
         is_far = header.hash not in self._entries and header.number + WINDOW < self._head.number
-        return weight > (self._weigh(header) if is_far else self.weight(header.hash))
+        return weight > (self._stored_weight(header) if is_far else self.weight(header.hash))
 
     def is_decided(self, block_hash: bytes) -> bool:
         """Return whether a child of the block has a certificate."""
@@ -87,56 +93,59 @@ class BallotTree:
         entry = self._entries.get(header.hash)
         if entry is not None and weight <= entry.weight:
             return
-        entry = entry or self._find(header)
+        entry = entry or self._load_entry(header)
         if entry is None:
             return
         entry.weight = max(entry.weight, weight)
         if entry is not self._root:
             self._update_totals(entry)
-            # What `_find` has brought in stays until the head moves. Pruned after each certificate, a branch
-            # of D blocks that joins again would be brought in D times.
-            if self._head is not self._pruned_for:
+            # Prune only when the head has moved. Otherwise a deep branch of D blocks would be loaded and dropped again
+            # for each of its D certificates.
+            if self._head is not self._head_at_last_prune:
                 self._prune()
-                self._pruned_for = self._head
+                self._head_at_last_prune = self._head
 
     def _update_totals(self, entry: Entry) -> None:
         """Recompute the totals of `entry` and its descendants, and update the head (BAL-28)."""
         changed = [entry]
-        for one in changed:
-            below = one.parent.total if one.parent is not None else None
-            one.total = below + one.weight if below is not None and one.weight else None
-            changed += one.children
-        for one in changed:
-            self._consider(one)
+        for current in changed:
+            parent_total = current.parent.total if current.parent is not None else None
+            current.total = parent_total + current.weight if parent_total is not None and current.weight else None
+            changed += current.children
+        for current in changed:
+            self._consider(current)
 
     def _consider(self, entry: Entry) -> None:
         """Make `entry` the head if it ranks higher (BAL-29)."""
         if entry.total is not None and _rank(entry) > _rank(self._head):
             self._head = entry
 
-    def _find(self, header: Header) -> Entry | None:
-        """Return a block's entry, loading it and its missing ancestors from the chain."""
+    def _load_entry(self, header: Header) -> Entry | None:
+        """Return a block's entry, loading it and its missing ancestors from the chain.
+
+        Returns None if an ancestor is unknown, or if the branch forks below the final block.
+        """
         missing = [header]
         while (parent := self._entries.get(missing[-1].parent_hash)) is None:
-            above = self._lookup(missing[-1].parent_hash)
-            if above is None:
+            ancestor = self._lookup(missing[-1].parent_hash)
+            if ancestor is None:
                 return None
-            if above.number <= self._root.number:
-                if not self._deepen():
+            if ancestor.number <= self._root.number:
+                if not self._lower_root():
                     return None
                 if header.hash in self._entries:
-                    # On the head's own branch, below what was in memory.
+                    # The block is an ancestor of the old root, so lowering the root has loaded it.
                     return self._entries[header.hash]
                 continue
-            missing.append(above)
+            missing.append(ancestor)
         entry = parent
-        for step in reversed(missing):
-            entry = self._attach(step, entry)
+        for missing_header in reversed(missing):
+            entry = self._attach(missing_header, entry)
         return entry
 
     def _attach(self, header: Header, parent: Entry) -> Entry:
         entry = Entry(header, parent)
-        entry.weight = self._weigh(header)
+        entry.weight = self._stored_weight(header)
         if entry.weight and parent.total is not None:
             entry.total = parent.total + entry.weight
         parent.children.append(entry)
@@ -144,25 +153,25 @@ class BallotTree:
         self._consider(entry)
         return entry
 
-    def _deepen(self) -> bool:
-        """Make the root's parent the root."""
-        old = self._root
-        if old.number <= self._lowest():
+    def _lower_root(self) -> bool:
+        """Make the root's parent the root; return False if the root is final or its parent is unknown."""
+        old_root = self._root
+        if old_root.number <= self._final_height():
             return False
-        header = self._lookup(old.hash)
-        below = self._lookup(header.parent_hash) if header is not None else None
-        if below is None or old.total is None:
+        header = self._lookup(old_root.hash)
+        parent = self._lookup(header.parent_hash) if header is not None else None
+        if parent is None or old_root.total is None:
             return False
-        root = Entry(below, None)
-        root.weight = self._weigh(below)
-        root.total = old.total - old.weight
-        root.children = [old]
-        old.parent = self._root = self._entries[root.hash] = root
+        root = Entry(parent, None)
+        root.weight = self._stored_weight(parent)
+        root.total = old_root.total - old_root.weight
+        root.children = [old_root]
+        old_root.parent = self._root = self._entries[root.hash] = root
         return True
 
     def _prune(self) -> None:
         """Forget what forks below the final block, or far below the head."""
-        lowest = self._lowest()
+        lowest = self._final_height()
         if self._head.number - self._root.number > 2 * WINDOW:
             lowest = max(lowest, self._head.number - WINDOW)
         if lowest <= self._root.number:

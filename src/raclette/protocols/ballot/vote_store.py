@@ -1,4 +1,8 @@
-"""Store of received votes: the first of each voter at each (height, round)."""
+"""In-memory store of ballot votes: the first of each voter at each (height, round).
+
+`Polls` checks votes before it adds them, and counts them into *certificates*, the sets of votes that elect a block. The
+branch with the heaviest certificates is the chain. Voters are node ids. BAL-n are rules of spec/ballot.md.
+"""
 
 from raclette.protocols.ballot.election import Votes
 from raclette.protocols.ballot.messages import Vote
@@ -7,9 +11,9 @@ from raclette.protocols.ballot.messages import Vote
 HEIGHTS_KEPT = 8
 # BAL-40: the last round of a height in voting version 1.
 ROUNDS_MAX = 64
-# BAL-52: rounds whose votes are kept for each voter and height, the highest ones, in voting version 2.
+# BAL-52: two-phase voting has no last round, so only this many of a voter's highest rounds at a height are kept.
 ROUNDS_KEPT = 4
-# BAL-51: rounds below its highest in which a voter still votes, and whose votes it repeats. Fewer than are kept.
+# BAL-51: a voter still votes, and repeats votes, this many rounds below its highest. It is less than `ROUNDS_KEPT`.
 ROUNDS_BEHIND = 2
 
 
@@ -31,9 +35,10 @@ class Book:
         return self.votes(height, round_number).get(voter)
 
     def add(self, vote: Vote) -> bool:
-        """Add the voter's first vote at this place, and return whether it is kept.
+        """Add a vote and return whether it is kept. The voter must have no vote at this (height, round) yet.
 
-        Beyond `rounds_kept` the voter's lowest round is forgotten, which may be this vote's.
+        If the voter then has more than `rounds_kept` rounds at the height, its lowest is dropped, which may be this
+        one.
         """
         rounds = self._heights.setdefault(vote.height, {})
         rounds.setdefault(vote.round, {})[vote.voter] = vote
@@ -55,8 +60,8 @@ class Book:
         """Remove the votes for lower heights, which can change nothing any more."""
         for height in [height for height in self._heights if height < below]:
             del self._heights[height]
-        for place in [place for place in self._voted if place[0] < below]:
-            del self._voted[place]
+        for key in [key for key in self._voted if key[0] < below]:
+            del self._voted[key]
 
     def __len__(self) -> int:
         return sum(len(votes) for rounds in self._heights.values() for votes in rounds.values())

@@ -1,8 +1,14 @@
 """Voting in the ballot protocol: when a node votes, for which candidate, and what it does if none is elected.
 
-A voter votes once per (height, round) and persists the vote before sending it. Further rounds exist only if a candidate
-needs more than half of the weight (BAL-24), and open only on the votes of the previous round. In voting version 2, even
-rounds choose and odd ones confirm (`phases`).
+A *candidate* is a mined child of the head, and the head's *register* lists the voters and their weights. After each new
+head the voter collects candidates for a *window* (timer `WINDOW`), and then votes in round 0. Until a candidate is
+elected, the timer `ROUND` makes it retransmit votes and try further rounds. It votes once per (height, round), and
+persists the vote before sending it. `Polls` holds and counts all candidates and votes.
+
+Further rounds exist only if the quorum (`core.needed`) is at least 1/2 (`core.is_decisive`, BAL-24). A round is *open*
+once the votes held justify voting in it. In voting version 2 these rounds have two phases (`core.confirms`): even
+rounds choose a candidate, and odd ones confirm it. A *blank* vote confirms none, and names the head instead.
+`core.liars` is the fraction of the weight that may be Byzantine. BAL-n are rules of spec/ballot.md.
 """
 
 from collections import Counter
@@ -35,30 +41,34 @@ from raclette.protocols.parameters import repeat_interval
 
 WINDOW = "ballot/window"
 ROUND = "ballot/round"
-# BAL-31: so many votes are repeated to all voters at once; more go to `REPEATED_TO` voters at a time.
+# BAL-31: up to this many votes are retransmitted to all voters at once; more go to `REPEATED_TO` voters at a time.
 REPEATED_MAX = 256
 REPEATED_TO = 8
 
 
 class Voter:
-    """One node's vote on the children of its head. A node that is not registered only repeats what it heard."""
+    """One node's vote on the children of its head. A node that is not registered only retransmits others' votes."""
 
     def __init__(self, core: Core, polls: Polls, restored: Restored) -> None:
         self._core = core
         self._polls = polls
+        # This node's votes: height -> round -> hash voted for.
         self._own = restored.votes
         # Candidates that we voted for, by the key of their record.
         self._bodies = {records.body_key(block): block for block in restored.blocks}
         self._head: Header = core.chain.head
-        self._vote_at = 0
+        self._vote_at_ns = 0
         # Whether this head's window has ended, and whether the short window after a late first candidate runs.
-        self._is_over = self._is_short = False
+        self._window_ended = self._in_short_window = False
+        # Whether a window on this head has ended with a candidate. It is also set on a node that has no vote.
         self.has_voted = False
         self.round = 0
-        self._patience = 0
-        self._turn = 0
-        # Round with a leader -> timers that have found it open.
-        self._waited: Counter[int] = Counter()
+        # How often the round timeout has been doubled.
+        self._doublings = 0
+        # Index, modulo their number, of the next voter to which `_repeat_in_turn` sends.
+        self._next_recipient = 0
+        # Round with a leader -> number of round timeouts at which it was open (BAL-59).
+        self._leader_timeouts: Counter[int] = Counter()
         polls.on_agreed = self._on_agreed
 
     # --- the window -----------------------------------------------------------------------------------------------
@@ -67,50 +77,50 @@ class Voter:
         """Open the candidate window for a new head (BAL-13)."""
         core = self._core
         self._head = head
-        self._is_over = self._is_short = self.has_voted = False
-        self._waited.clear()
-        # BAL-55: what was learnt about the network's delay is forgotten step by step.
-        self._patience = max(0, self._patience - 1) if core.confirms else 0
+        self._window_ended = self._in_short_window = self.has_voted = False
+        self._leader_timeouts.clear()
+        # BAL-55: with two phases, a new head undoes only one doubling, since the network may still be slow.
+        self._doublings = max(0, self._doublings - 1) if core.confirms else 0
         self.round = max(self._own.get(head.number + 1, {}), default=0)
-        window = max(core.parameters.window_ms, self._delay_ms() if self._patience else 0)
-        self._vote_at = core.now + window * MILLISECOND
-        core.emit(CancelTimer(ROUND), SetTimer(WINDOW, self._vote_at - core.now))
+        window = max(core.parameters.window_ms, self._delay_ms() if self._doublings else 0)
+        self._vote_at_ns = core.now + window * MILLISECOND
+        core.emit(CancelTimer(ROUND), SetTimer(WINDOW, self._vote_at_ns - core.now))
 
     def on_candidate(self, header: Header) -> None:
         """Open a short window for competitors if the first candidate arrives after the regular one (BAL-13)."""
         core = self._core
-        if self.has_voted or self._is_short or header.parent_hash != self._head.hash or not self._is_over:
+        if self.has_voted or self._in_short_window or header.parent_hash != self._head.hash or not self._window_ended:
             return
-        self._is_short = True
+        self._in_short_window = True
         core.emit(SetTimer(WINDOW, core.parameters.claim_bound_ms * MILLISECOND))
 
     def on_window(self) -> None:
         """Vote at the end of the window, if there is a candidate."""
         core = self._core
-        if core.now < self._vote_at:
+        if core.now < self._vote_at_ns:
             # Either a late timer of an earlier head, or the clock was set back and time is frozen. Wait once.
-            core.emit(SetTimer(WINDOW, self._vote_at - core.now))
-            self._vote_at = core.now
+            core.emit(SetTimer(WINDOW, self._vote_at_ns - core.now))
+            self._vote_at_ns = core.now
             return
-        self._is_over, self._is_short = True, False
-        standing = self._polls.candidates(self._head.hash)
-        if self.has_voted or not standing:
+        self._window_ended, self._in_short_window = True, False
+        candidates = self._polls.candidates(self._head.hash)
+        if self.has_voted or not candidates:
             return
         self.has_voted = True
         if self.round == 0:
-            self._cast(0, self._choose(standing))
+            self._cast(0, self._choose(candidates))
         self._await_election()
 
-    def _choose(self, standing: list[Standing]) -> bytes:
+    def _choose(self, candidates: list[Standing]) -> bytes:
         """Return the best candidate (BAL-15). Version 1 with a quorum below 1/2 prefers one with an own transaction."""
         core = self._core
         register = core.register(self._head)
         account = register.accounts.get(core.node_id) if register is not None else None
         prefers_own = not core.is_decisive and not core.by_stake
         if prefers_own and account is not None and core.chain.pending_from(account):
-            own = [one for one in standing if core.chain.sends(one.block_hash, account)]
-            standing = own or standing
-        return min(standing).block_hash
+            with_own = [entry for entry in candidates if core.chain.sends(entry.block_hash, account)]
+            candidates = with_own or candidates
+        return min(candidates).block_hash
 
     def _cast(self, round_number: int, block_hash: bytes) -> None:
         """Persist and then send a vote, at most once per (height, round) (BAL-16)."""
@@ -136,9 +146,11 @@ class Voter:
         if key not in self._bodies:
             core.emit(Persist(key, block.encoded))
         self._bodies[key] = block
-        for old in [known for known, kept in self._bodies.items() if kept.number <= block.number - HEIGHTS_KEPT]:
-            del self._bodies[old]
-            core.emit(Persist(old, None))
+        for old_key in [
+            body_key for body_key, body in self._bodies.items() if body.number <= block.number - HEIGHTS_KEPT
+        ]:
+            del self._bodies[old_key]
+            core.emit(Persist(old_key, None))
 
     def on_start(self) -> None:
         """Resend own votes after a restart, unchanged (BAL-38)."""
@@ -153,7 +165,7 @@ class Voter:
 
     def _delay_ms(self) -> int:
         parameters = self._core.parameters
-        return min(parameters.round_ms << self._patience, parameters.round_cap_ms)
+        return min(parameters.round_ms << self._doublings, parameters.round_cap_ms)
 
     def _await_election(self) -> None:
         self._core.emit(SetTimer(ROUND, repeat_interval(self._delay_ms())))
@@ -162,7 +174,7 @@ class Voter:
         """Retransmit the held votes, and vote in the next round if it is open (BAL-31)."""
         core = self._core
         if self._delay_ms() < core.parameters.round_cap_ms:
-            self._patience += 1
+            self._doublings += 1
         self._repeat()
         register = core.register(self._head)
         if register is not None and core.confirms:
@@ -172,8 +184,9 @@ class Voter:
         self._await_election()
 
     def _repeat(self) -> None:
+        """Retransmit the votes of the latest rounds, and recover lost candidates (BAL-31, BAL-44)."""
         core, height = self._core, self._head.number + 1
-        for block in [kept for kept in self._bodies.values() if kept.header.parent_hash == self._head.hash]:
+        for block in [body for body in self._bodies.values() if body.header.parent_hash == self._head.hash]:
             if core.chain.header(block.hash) is None:  # BAL-44: the chain has forgotten what we voted for
                 self._polls.take(None, block, kept=True)
         if not self._own.get(height):
@@ -190,8 +203,8 @@ class Voter:
 
     def _repeat_candidate(self) -> None:
         """Resend the best candidate when there is no own vote to resend, so peers learn it or answer (BAL-44)."""
-        core, standing = self._core, self._polls.candidates(self._head.hash)
-        block = core.chain.block(min(standing).block_hash) if standing else None
+        core, candidates = self._core, self._polls.candidates(self._head.hash)
+        block = core.chain.block(min(candidates).block_hash) if candidates else None
         if block is not None:
             message = core.announcement(block, core.chain.certificate(self._head.hash))
             core.emit(Publish(message), Broadcast(message))
@@ -204,21 +217,25 @@ class Voter:
             core.emit(Broadcast(Ballots(own)))
         register = core.register(self._head)
         others = sorted(voter for voter in register.weights if voter != core.node_id) if register is not None else []
-        for voter in [others[(self._turn + place) % len(others)] for place in range(min(REPEATED_TO, len(others)))]:
+        for voter in [others[(self._next_recipient + i) % len(others)] for i in range(min(REPEATED_TO, len(others)))]:
             for start in range(0, len(votes), BALLOTS_MAX):
                 core.emit(Send(voter, Ballots(tuple(votes[start : start + BALLOTS_MAX]))))
-        self._turn += REPEATED_TO
+        self._next_recipient += REPEATED_TO
 
     def _next_round(self, register: Register) -> None:
-        """Vote in the next round after a split, in voting version 1 (BAL-32 to BAL-35)."""
+        """Vote in the next round after a split, in voting version 1 (BAL-32 to BAL-35).
+
+        A round is split if more than the quorum voted but no candidate won. The voter continues from the latest split
+        round in which at most one candidate may have been elected at another node, and must then vote for that one.
+        """
         core, polls, height = self._core, self._polls, self._head.number + 1
-        split = [
+        split_rounds = [
             number
             for number in polls.book.rounds(height)
             if number >= self.round and is_split(polls.held(height, number), register, core.needed)
         ]
-        for last in reversed(split):
-            votes = polls.held(height, last)
+        for split_round in reversed(split_rounds):
+            votes = polls.held(height, split_round)
             possible = still_possible(votes, register, core.needed, core.liars)
             if len(possible) <= 1:
                 break
@@ -226,19 +243,22 @@ class Voter:
             return
         choice = self._most_supported(votes, register, possible or sorted(support(votes, register)))
         if choice is not None:
-            self.round = last + 1
+            self.round = split_round + 1
             self._cast(self.round, choice)
 
     def _most_supported(self, votes: Votes, register: Register, eligible: list[bytes]) -> bytes | None:
-        """Return the known eligible candidate with the most weight, ignoring equivocating voters (BAL-34)."""
+        """Return the known eligible candidate with the most weight, ignoring equivocating voters (BAL-34).
+
+        If the heaviest eligible candidate is unknown, it is requested.
+        """
         polls = self._polls
-        standing = {one.block_hash for one in polls.candidates(self._head.hash)}
+        known_hashes = {entry.block_hash for entry in polls.candidates(self._head.hash)}
         honest = {voter: vote for voter, vote in votes.items() if not polls.is_convicted(vote)}
         weights = support(honest, register)
         ranked = sorted(eligible, key=lambda block_hash: (-weights.get(block_hash, 0), block_hash))
         if ranked:
             polls.require(ranked[0])
-        return next((block_hash for block_hash in ranked if block_hash in standing), None)
+        return next((block_hash for block_hash in ranked if block_hash in known_hashes), None)
 
     # --- two phases -----------------------------------------------------------------------------------------------
 
@@ -281,22 +301,29 @@ class Voter:
     def _phase_choice(self, register: Register, number: int) -> bytes | None:
         """Return the vote for a round; None if it is not open, or not yet due (BAL-48 to BAL-50, BAL-56, BAL-59)."""
         core, polls, height, head = self._core, self._polls, self._head.number + 1, self._head.hash
-        last = polls.held(height, number - 1)
-        has_turnout = register.has_turnout(last, core.needed)
+        previous = polls.held(height, number - 1)
+        has_turnout = register.has_turnout(previous, core.needed)
         if is_confirmation(number):
-            choice = agreed(last, register, core.liars) or (head if has_turnout else None)
+            # Confirm the agreed candidate, or vote blank after a turnout without agreement, or copy others' votes.
+            choice = agreed(previous, register, core.liars) or (head if has_turnout else None)
             return choice or joined(polls.held(height, number), register, core.needed, core.liars)
         if number and not has_turnout:
             return None
         if (leader := leader_of(register, head, number)) is not None:
-            self._waited[number] += 1
+            self._leader_timeouts[number] += 1
             vote = polls.held(height, number).get(leader)
+            # Follow the leader if its candidate is known, unless more than twice the Byzantine weight confirmed
+            # another.
             if vote is not None and self._most_supported({leader: vote}, register, [vote.block_hash]):
-                return locked(last, register, Fraction(2 * core.liars.part, core.liars.whole), head) or vote.block_hash
-            if self._waited[number] < (LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS):
+                return (
+                    locked(previous, register, Fraction(2 * core.liars.part, core.liars.whole), head) or vote.block_hash
+                )
+            if self._leader_timeouts[number] < (LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS):
                 return None
-        before = polls.held(height, number - 2)
-        choice = locked(last, register, core.liars, head)
-        choice = choice or self._most_supported(before, register, sorted(support(before, register)))
-        standing = polls.candidates(head)
-        return choice or (min(standing).block_hash if standing else None)
+        # Prefer a candidate that an honest voter confirmed, then the heaviest of the last even round, then the best
+        # ranked.
+        last_choices = polls.held(height, number - 2)
+        choice = locked(previous, register, core.liars, head)
+        choice = choice or self._most_supported(last_choices, register, sorted(support(last_choices, register)))
+        candidates = polls.candidates(head)
+        return choice or (min(candidates).block_hash if candidates else None)

@@ -2,6 +2,9 @@
 
 Voting version 2 weighs by stake. Version 1 weighs in bands, so that any stake weighs at most 14.8 times the least. The
 bands follow one, two and more standard deviations (68.2, 27.2, 4.6 percent), as in the original design.
+
+A register is derived from the members of the *roll*: the table in the chain's state that maps nodes to the accounts
+whose stake they vote with. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Iterable, Mapping
@@ -10,8 +13,9 @@ from dataclasses import dataclass
 from raclette.chain.validator_registry import Member
 from raclette.protocols.ballot.fractions import Fraction
 
-# BAL-3: weights in tenths: 1, 2.5 and 14.8. Shares of the voters in thousandths, from the top.
+# BAL-3: the weights of the three bands, in tenths: 1, 2.5 and 14.8.
 LOW_WEIGHT, MIDDLE_WEIGHT, TOP_WEIGHT = 10, 25, 148
+# Thousandths of the voters, richest first, that are in the top band, and in the top and middle bands together.
 TOP_PERMILLE = 46
 UPPER_PERMILLE = 46 + 272
 # BAL-45: parts into which version 2 divides the registered stake. Weights fit in 8 bytes whatever the ledger's unit is.
@@ -37,7 +41,7 @@ class Register:
         return len(self.weights)
 
     def has_turnout(self, voters: Iterable[bytes], needed: Fraction) -> bool:
-        """Return whether more than the quorum has voted, by heads (BAL-22) or by stake (BAL-46)."""
+        """Return whether `voters` exceed the quorum `needed`, by their number (BAL-22) or by stake (BAL-46)."""
         if self.by_stake:
             return needed.is_exceeded(sum(self.weights.get(voter, 0) for voter in voters), self.total)
         return needed.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
@@ -45,29 +49,29 @@ class Register:
 
 def register_of(members: Iterable[Member], *, by_stake: bool = False) -> Register:
     """Return the register for the roll at a block."""
-    listed = list(members)
+    roll = list(members)
     if by_stake:
-        return _by_stake(listed)
+        return _by_stake(roll)
     # BAL-2: by stake, ties by account. Zero stake does not count.
-    ranked = sorted((member for member in listed if member.stake > 0), key=lambda one: (one.stake, one.account))
-    weights = {member.node_id: band_weight(place, len(ranked)) for place, member in enumerate(ranked)}
+    ranked = sorted((member for member in roll if member.stake > 0), key=lambda voter: (voter.stake, voter.account))
+    weights = {member.node_id: band_weight(rank, len(ranked)) for rank, member in enumerate(ranked)}
     return Register(
         weights,
         {member.node_id: member.account for member in ranked},
-        frozenset(member.node_id for member in listed if member.stake <= 0),
+        frozenset(member.node_id for member in roll if member.stake <= 0),
         sum(weights.values()),
     )
 
 
-def _by_stake(listed: list[Member]) -> Register:
+def _by_stake(roll: list[Member]) -> Register:
     """Build a register with weights proportional to stake, so that splitting gains nothing (BAL-45)."""
-    total = sum(member.stake for member in listed if member.stake > 0)
-    shares = {member.node_id: member.stake * SHARES // total for member in listed if member.stake > 0}
+    total = sum(member.stake for member in roll if member.stake > 0)
+    shares = {member.node_id: member.stake * SHARES // total for member in roll if member.stake > 0}
     weights = {node_id: share for node_id, share in shares.items() if share}
     return Register(
         weights,
-        {member.node_id: member.account for member in listed if member.node_id in weights},
-        frozenset(member.node_id for member in listed if member.node_id not in weights),
+        {member.node_id: member.account for member in roll if member.node_id in weights},
+        frozenset(member.node_id for member in roll if member.node_id not in weights),
         sum(weights.values()),
         by_stake=True,
     )
