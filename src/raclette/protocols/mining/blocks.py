@@ -1,4 +1,9 @@
-"""The read-only view of blocks that a mining rule gets."""
+"""The read-only view of blocks that a mining rule gets.
+
+A *rule* (`rule.Rule`) is a user's variant of Bitcoin's fork choice, rewards or difficulty. A *stale* block is a mined
+block outside the chain; a later block may *reference* it, as Ethereum did with uncles. On a node, `chain_blocks`
+implements `Block`. The *solvers*, which search for the best attack on a rule, use `PlainBlock` and `Race`.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,10 @@
-"""The `Block` of a rule, read from the headers of a chain."""
+"""Implementations of `blocks.Block`, the view of a block that a mining rule gets, on the headers of a real chain.
+
+A *rule* is a user's variant of Bitcoin's fork choice, rewards or difficulty. A block may *reference* stale blocks
+(uncles) by carrying their headers. A header's *sealed form* has a hash in place of its own references; the hash of that
+form identifies the block for the rule. An *arrival* records when this node received a block. `blocks.Block` documents
+the properties. MIN-n are rules of spec/mining.md.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -16,10 +22,11 @@ LOOKBACK = 2_040
 
 
 class Source(NamedTuple):
-    """The data behind the blocks of one call. `arrivals` is None where all nodes must agree on the result."""
+    """The chain data that a block shares with all blocks reached from it."""
 
-    lookup: Lookup
-    lowest: int
+    lookup: Lookup  # finds a header by hash
+    lowest: int  # the height at which `parent` becomes None
+    # By the hash of the sealed form. None forbids reading arrivals, in calls on whose result all nodes must agree.
     arrivals: Mapping[bytes, Arrival] | None
 
 
@@ -77,14 +84,14 @@ class ChainBlock:
 
     @property
     def arrival(self) -> Arrival | None:
-        """MIN-3: a stored block whose arrival was not recorded, as before a restart, came first."""
-        return self._recorded() or Arrival(1_000 * self.timestamp, self.height - 1, 0)
+        """The recorded arrival; without one, as after a restart, the block came first at its timestamp (MIN-3)."""
+        return self._recorded_arrival() or Arrival(1_000 * self.timestamp, self.height - 1, 0)
 
     def beside(self, sealed: Header) -> "StaleBlock":
         """Return a stale block as seen from this block's chain."""
         return StaleBlock(sealed, self)
 
-    def _recorded(self) -> Arrival | None:
+    def _recorded_arrival(self) -> Arrival | None:
         if self._source.arrivals is None:
             raise Misuse("nodes differ in `arrival`, so only weight, compare, tie and references may read it")
         return self._source.arrivals.get(self._key)
@@ -96,7 +103,10 @@ class NewBlock(ChainBlock):
     __slots__ = ()
 
     def __hash__(self) -> int:
-        """Omit roots and nonce, or the order of a set of blocks would differ between miner and validators."""
+        """Hash only the height, so that a set of blocks has the same order for the miner and for validators.
+
+        The miner's header still lacks its roots and nonce.
+        """
         return self.height
 
     @property
@@ -105,7 +115,7 @@ class NewBlock(ChainBlock):
 
 
 class StaleBlock(ChainBlock):
-    """A sealed form beside the chain of `tip`. It has a parent only if that is on this chain."""
+    """A block outside the chain of `tip`, given by its sealed form. Its `parent` is None unless on that chain."""
 
     __slots__ = ("_tip",)
 
@@ -130,7 +140,7 @@ class StaleBlock(ChainBlock):
 
     @property
     def arrival(self) -> Arrival | None:
-        return self._recorded()
+        return self._recorded_arrival()
 
 
 def block_of(

@@ -1,6 +1,12 @@
-"""Calls of a rule's functions, with the kit's own conditions and checks of the results.
+"""Checked calls of a mining rule: wrappers that call the methods of `Rule` and validate their results.
 
-Engine, exam and solvers call a rule only through these functions, so that it means the same everywhere (MIN-1).
+A *rule* is user code that varies Bitcoin's fork choice, rewards or difficulty. The engine, the conformance tests and
+the search for attacks call it only through these functions, so that it means the same everywhere (MIN-1 in
+spec/mining.md).
+
+`ours` and `theirs` are the blocks above a fork, on the node's branch and on the competing one; `tied` counts the
+branches in a tie. A *stale* block is one outside the chain; a later block may *reference* it, like an uncle in
+Ethereum.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
@@ -13,7 +19,8 @@ from raclette.primitives.errors import ConfigError, InvalidHeader
 from raclette.protocols.mining.blocks import Block, Branch, Race
 from raclette.protocols.mining.rule import Number, Parameters, Rule
 
-# Five headers fit into a header's extra data.
+# Upper limits of a rule's `references_max` (five headers fit into a header's extra data), `reference_depth` (in
+# heights) and `reward_max` (in block rewards), and of the number of payments in one block.
 REFERENCES_MAX = 5
 REFERENCE_DEPTH_MAX = 64
 REWARD_MAX = 1_000
@@ -35,12 +42,12 @@ class Overpayment(RuleError):
 def create(kind: type[Rule], parameters: Parameters) -> Rule:
     """Create a rule and check the limits that it declares. Raises RuleError."""
     rule = kind.__new__(kind)
-    rule.parameters = parameters  # also if its constructor omits that of `Rule`
+    rule.parameters = parameters  # Set first, in case the subclass does not call `Rule.__init__`.
     _call(rule, rule.__init__, parameters)  # type: ignore[misc]  # the instance is of `kind`
-    for name, least, most in (("references_max", 0, REFERENCES_MAX), ("reference_depth", 1, REFERENCE_DEPTH_MAX)):
+    for name, low, high in (("references_max", 0, REFERENCES_MAX), ("reference_depth", 1, REFERENCE_DEPTH_MAX)):
         value = getattr(rule, name)
-        if type(value) is not int or not least <= value <= most:
-            raise RuleError(f"{type(rule).__name__}.{name} is {value!r}; expected an integer from {least} to {most}")
+        if type(value) is not int or not low <= value <= high:
+            raise RuleError(f"{type(rule).__name__}.{name} is {value!r}; expected an integer from {low} to {high}")
     if not _is_number(rule.reward_max) or not 0 < rule.reward_max <= REWARD_MAX:
         raise RuleError(
             f"{type(rule).__name__}.reward_max is {rule.reward_max!r}; expected an int or a Fraction above 0, "
@@ -55,7 +62,7 @@ def compare(rule: Rule, ours: Branch, theirs: Branch) -> Number:
         return len(ours) - len(theirs)
     result: Number = _call(rule, rule.compare, ours, theirs)
     if not _is_number(result):
-        raise _wrong(rule, "compare (or weight)", result, "an int or a Fraction")
+        raise _bad_result(rule, "compare (or weight)", result, "an int or a Fraction")
     return result
 
 
@@ -63,7 +70,7 @@ def tie(rule: Rule, ours: Branch, theirs: Branch, tied: int = 2) -> Number:
     """Return the probability that a node switches to `theirs` in a tie. Raises RuleError."""
     result: Number = _call(rule, rule.tie, ours, theirs, tied)
     if not _is_number(result) or not 0 <= result <= 1:
-        raise _wrong(rule, "tie", result, "an int or a Fraction from 0 to 1")
+        raise _bad_result(rule, "tie", result, "an int or a Fraction from 0 to 1")
     return result
 
 
@@ -74,24 +81,27 @@ def switch_probability(rule: Rule, ours: Branch, theirs: Branch, tied: int = 2) 
 
 
 def unreferenced(rule: Rule, parent: Block, blocks: Iterable[SomeBlock]) -> list[SomeBlock]:
-    """Return the `blocks` within `reference_depth` of a block on `parent` that its chain does not have or reference."""
+    """Return those `blocks` that a child of `parent` could still reference.
+
+    They are at most `reference_depth` heights below that child, and its chain neither contains nor references them.
+    """
     lowest = max(parent.height + 1 - rule.reference_depth, 1)
-    near = [block for block in blocks if lowest <= block.height <= parent.height]
+    eligible = [block for block in blocks if lowest <= block.height <= parent.height]
     ancestor: Block | None = parent
-    while near and ancestor is not None and ancestor.height >= lowest:
-        near = [block for block in near if block != ancestor and block not in ancestor.references]
+    while eligible and ancestor is not None and ancestor.height >= lowest:
+        eligible = [block for block in eligible if block != ancestor and block not in ancestor.references]
         ancestor = ancestor.parent
-    return near
+    return eligible
 
 
 def may_reference(rule: Rule, parent: Block, stale: Block) -> bool:
-    """Ask the rule about a block that `unreferenced` returned. Raises RuleError.
+    """Return whether a child of `parent` may reference `stale`, a result of `unreferenced`. Raises RuleError.
 
     `stale.parent` must be None unless that parent is an ancestor of `parent`.
     """
     result = _call(rule, rule.may_reference, parent, stale)
     if type(result) is not bool:
-        raise _wrong(rule, "may_reference", result, "True or False")
+        raise _bad_result(rule, "may_reference", result, "True or False")
     return result
 
 
@@ -106,7 +116,7 @@ def references(rule: Rule, parent: Block, candidates: Sequence[SomeBlock]) -> tu
         or any(block not in candidates or result.count(block) > 1 for block in result)
     ):
         expected = f"a list of at most references_max = {rule.references_max} different candidates"
-        raise _wrong(rule, "references", result, expected)
+        raise _bad_result(rule, "references", result, expected)
     return tuple(result)
 
 
@@ -116,11 +126,11 @@ def rewards(rule: Rule, block: Block) -> list[tuple[bytes, Number]]:
 
 
 def payments(rule: Rule, block: Block) -> list[tuple[Block, Number]]:
-    """Return `rewards` with the blocks whose miners are paid. Raises RuleError, Overpayment."""
+    """Return what `block` pays, as (block whose miner is paid, amount). Raises RuleError, Overpayment."""
     result = _call(rule, rule.rewards, block)
     if not isinstance(result, list | tuple) or len(result) > PAYMENTS_MAX or not all(map(_is_payment, result)):
         expected = f"a list of at most {PAYMENTS_MAX} pairs of a block and an int or a Fraction that is not negative"
-        raise _wrong(rule, "rewards", result, expected)
+        raise _bad_result(rule, "rewards", result, expected)
     total = sum(amount for _, amount in result)
     if total > rule.reward_max:
         raise Overpayment(
@@ -131,20 +141,27 @@ def payments(rule: Rule, block: Block) -> list[tuple[Block, Number]]:
 
 
 def difficulty(rule: Rule, parent: Block, usual: int) -> int:
-    """Return the difficulty that the rule asks of a block on `parent`. Raises RuleError."""
+    """Return the difficulty that the rule asks of a block on `parent`. Raises RuleError.
+
+    `usual` is the result of the chain's standard difficulty adjustment.
+    """
     result = _call(rule, rule.difficulty, parent, usual)
     if type(result) is not int:
-        raise _wrong(rule, "difficulty", result, "an int")
+        raise _bad_result(rule, "difficulty", result, "an int")
     return result
 
 
 def summary(rule: Rule, race: Race) -> Hashable | None:
-    """Return the rule's summary of a race, or None. Raises RuleError."""
+    """Return the rule's summary of a race, or None. Raises RuleError.
+
+    A race is a fork between an attacker and the honest miners. The search for attacks uses summaries to merge
+    equivalent states.
+    """
     result: Hashable | None = _call(rule, rule.summary, race)
     try:
         hash(result)
     except TypeError:
-        raise _wrong(rule, "summary", result, "a hashable value, such as a tuple of numbers") from None
+        raise _bad_result(rule, "summary", result, "a hashable value, such as a tuple of numbers") from None
     return result
 
 
@@ -161,15 +178,15 @@ def _call(rule: Rule, function: Callable[..., Any], *arguments: object) -> Any:
     """Call a rule's function; turn its exception into a RuleError with the line in the rule's file."""
     try:
         return function(*arguments)
-    except InvalidHeader:  # the chain lacks an ancestor
+    except InvalidHeader:  # The chain lacks an ancestor, which is not the rule's fault.
         raise
     except (Exception, SystemExit) as error:
         frames = extract_tb(error.__traceback__)[1:]
-        own = [frame for frame in frames if "protocols/mining/" not in frame.filename] or frames
-        place = f" ({own[-1].filename}:{own[-1].lineno})" if own else ""
+        rule_frames = [frame for frame in frames if "protocols/mining/" not in frame.filename] or frames
+        location = f" ({rule_frames[-1].filename}:{rule_frames[-1].lineno})" if rule_frames else ""
         name = getattr(function, "__name__", "function")
-        raise RuleError(f"{type(rule).__name__}.{name} raised {type(error).__name__}: {error}{place}") from error
+        raise RuleError(f"{type(rule).__name__}.{name} raised {type(error).__name__}: {error}{location}") from error
 
 
-def _wrong(rule: Rule, function: str, result: object, expected: str) -> RuleError:
+def _bad_result(rule: Rule, function: str, result: object, expected: str) -> RuleError:
     return RuleError(f"{type(rule).__name__}.{function} returned {shortened(result)}; expected {expected}")

@@ -1,4 +1,10 @@
-"""The engine of `nakamoto` with a rule in place of its fork choice, header rules, candidates and rewards."""
+"""The engine of `nakamoto` with a rule in place of its fork choice, header rules, candidates and rewards.
+
+A *rule* (`Rule`) is a user's variant of Bitcoin's proof of work, and `engine_of` turns it into a protocol that a node
+can run. A *candidate* is a block that is being mined. It may *reference* stale blocks (uncles) by carrying their
+headers. The proof of work covers a header's *sealed form*, in which a hash replaces those references; references are
+sealed forms themselves (`stale_headers`).
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -27,7 +33,7 @@ from raclette.protocols.parameters import parse_parameters
 
 
 class RuleMining(Mining):
-    """Candidates with references. The search is for the nonce of their sealed form."""
+    """Builder of candidates with references. The nonce search runs on a candidate's sealed form."""
 
     def __init__(
         self, setup: EngineSetup, rule: Rule, difficulty: RuleDifficulty, references: Callable[[Header], list[Header]]
@@ -40,6 +46,7 @@ class RuleMining(Mining):
         return sealed_form(super()._add_candidate(head, draft))
 
     def found(self, sealed: Header) -> Block | None:
+        """Return the candidate whose sealed form is `sealed`, with the nonce and its full references; else None."""
         for candidate in self._candidates:
             if sealed_form(candidate.header).prehash == sealed.prehash:
                 return Block(replace(sealed, extra_data=candidate.header.extra_data), candidate.transactions)
@@ -47,8 +54,10 @@ class RuleMining(Mining):
 
 
 class RuleEngine(nakamoto.Nakamoto):
-    """Proof-of-work engine of one node under `rule`; spec/mining.md numbers what the kit adds."""
+    """Proof-of-work engine of one node under `rule`; spec/mining.md specifies what it adds to `nakamoto`."""
 
+    # These replace the base class's fork choice, header validation and difficulty adjustment. `_rule` is only the last
+    # of them; the user's mining rule is `rule`.
     _tree: RuleTree
     _rules: RuleHeaders
     _rule: RuleDifficulty
@@ -73,7 +82,7 @@ class RuleEngine(nakamoto.Nakamoto):
     def _receive(
         self, now: int, peer: bytes | None, received: Block, effects: list[Effect], *, kept: bool = False
     ) -> None:
-        """Also renew the candidate if a block beside the head has arrived that it may have to reference."""
+        """Process a block, and rebuild the candidate if the block is stale, so that it can be referenced."""
         head, is_new = self._tree.head, received.hash not in self._tree
         super()._receive(now, peer, received, effects, kept=kept)
         is_stale = is_new and received.hash in self._tree and self._tree.head == head
@@ -103,7 +112,7 @@ class RuleEngine(nakamoto.Nakamoto):
         return sealed if block is None else block.header
 
     def would_win(self, now: int, tip: Header) -> bool:
-        """Return whether this node would be sure to adopt a withheld block that its chain has, if published now."""
+        """Return whether this node would certainly adopt `tip`, a stored but withheld block, if published now."""
         self._tree.now = now
         return self._tree.would_win(tip)
 
@@ -116,7 +125,10 @@ class RuleEngine(nakamoto.Nakamoto):
         return reward_of(self.rule, header, self._chain.header, self.reward(header.number))
 
     def likeness(self) -> None:
-        """Return None: nodes differ in their arrivals and draws."""
+        """Return None, so that the simulator never reuses one node's results for another.
+
+        Nodes differ in the arrival times of blocks and in their random tie-breaks.
+        """
 
     def status(self) -> dict[str, Any]:
         return super().status() | {"rule": type(self.rule).__name__}
@@ -124,7 +136,10 @@ class RuleEngine(nakamoto.Nakamoto):
 
 @dataclass(frozen=True)
 class RuleFactory:
-    """The `make_engine` of a module with a rule. Tools find the rule here."""
+    """The `make_engine` of a module with a rule. Tools find the rule here.
+
+    `kind` is the rule's class, and `model` the class of its parameters.
+    """
 
     kind: type[Rule]
     model: type[Parameters]
@@ -139,7 +154,8 @@ class RuleFactory:
 
     @property
     def declaration(self) -> Declaration:
-        """The declaration of a module that has none: that of `nakamoto`, without its texts."""
+        """The protocol's metadata if its module has no `DECLARATION`: that of `nakamoto`, adapted to the rule."""
+        # One set of parameters for each run of the conformance tests.
         exam: list[Values] = [{"time_refresh_ms": 200}, {"difficulty_rule": "fixed", "finality_depth": 6}]
         explanation = (
             "Any node may mine the next block. Finding a valid one takes many hashes, which makes attacks expensive. "
@@ -148,6 +164,7 @@ class RuleFactory:
         return replace(nakamoto.DECLARATION, description="", draft=self._draft, exam=exam, explanation=explanation)
 
     def _draft(self, parameters: Values, chain: ChainView, parent: Header, node_id: bytes, now_s: int) -> Draft:
+        """Return the header fields for a block on `parent`, without references."""
         difficulty = RuleDifficulty(self.rule(parameters), chain.genesis).after(parent, chain.header)
         timestamp = max(now_s, median_time_past(parent, chain.header) + 1)
         return Draft(timestamp, difficulty=difficulty, extra_data=node_id[:TAG_BYTES])
@@ -155,9 +172,9 @@ class RuleFactory:
 
 def engine_of(rule: type[Rule], parameters: type[Parameters] = Parameters) -> RuleFactory:
     """Return the `make_engine` of a module with this rule and this model of its parameters. Raises RuleError."""
-    for given, base in ((rule, Rule), (parameters, Parameters)):
-        if not (isinstance(given, type) and issubclass(given, base)):
-            raise RuleError(f"engine_of: got {given!r}; expected a subclass of mining.{base.__name__}")
+    for argument, base in ((rule, Rule), (parameters, Parameters)):
+        if not (isinstance(argument, type) and issubclass(argument, base)):
+            raise RuleError(f"engine_of: got {argument!r}; expected a subclass of mining.{base.__name__}")
     return RuleFactory(rule, parameters)
 
 

@@ -1,4 +1,10 @@
-"""Fork choice by a rule, and the record of arrivals that it reads."""
+"""Fork choice by a rule, and the record of arrivals that it reads.
+
+A *rule* is a user's variant of Bitcoin's proof of work. It may judge a block by its *arrival*: this node's clock and
+head height when it received the block, and the delay since the first block of that height. A rule identifies a block by
+its *sealed form*: the header with a hash in place of its references to stale blocks (uncles). The base class holds the
+tree, in which `Entry.total` is a branch's cumulative work. MIN-n are rules of spec/mining.md.
+"""
 
 from collections import ChainMap
 from collections.abc import Callable, Mapping
@@ -16,7 +22,7 @@ from raclette.protocols.mining.rule import Number, Rule
 from raclette.protocols.mining.stale_headers import sealed_form
 from raclette.protocols.nakamoto.forkchoice import BlockTree, Entry
 
-# Blocks whose arrival a node remembers: several times those of the longest race.
+# Blocks whose arrival a node remembers. `RACE_MAX` is the length of the longest branch that a rule compares.
 ARRIVALS_MAX = 8 * RACE_MAX
 
 
@@ -32,7 +38,7 @@ class RuleTree(BlockTree):
         self._signer = setup.signer
         # By the hash of the sealed form, in order of arrival.
         self._arrivals: dict[bytes, Arrival] = {}
-        # By height: the time (ms) of its first block, and the sealed forms.
+        # Height -> (event time in ms at which its first block arrived, sealed forms in order of arrival).
         self._heights: dict[int, tuple[int, list[Header]]] = {}
         # The last blocks of the other branches that tied with the head's.
         self._tied: set[bytes] = set()
@@ -51,41 +57,48 @@ class RuleTree(BlockTree):
         return [sealed for height in range(lowest, highest + 1) for sealed in self._heights.get(height, (0, []))[1]]
 
     def would_win(self, tip: Header) -> bool:
-        """Return whether this node would be sure to adopt a stored block if its unreceived branch arrived now."""
-        hidden: list[Header] = []
-        step: Header | None = tip
-        while step is not None and step.hash not in self and len(hidden) <= RACE_MAX:
-            hidden.append(step)
-            step = self._lookup(step.parent_hash)
-        arrivals = ChainMap(self._arrivals, {sealed_form(header).hash: self._arrival(header) for header in hidden})
+        """Return whether this node would certainly adopt `tip` if its branch arrived now.
+
+        This is for withheld blocks, which the chain has stored but which were not added to this tree.
+        """
+        withheld: list[Header] = []
+        ancestor: Header | None = tip
+        while ancestor is not None and ancestor.hash not in self and len(withheld) <= RACE_MAX:
+            withheld.append(ancestor)
+            ancestor = self._lookup(ancestor.parent_hash)
+        arrivals = ChainMap(self._arrivals, {sealed_form(header).hash: self._arrival(header) for header in withheld})
         branches = self._branches(self.head, tip.hash, arrivals)
         if branches is None:
             return tip.number > self._head.number
         return decisions.switch_probability(self._rule, *branches) == 1
 
     def _arrival(self, header: Header) -> Arrival:
-        now, head = self.now // MILLISECOND, self._head.number
-        clock = time_of_day(self._chain, self.now) // MILLISECOND
+        """Return the arrival of a block that is received now, without recording it."""
+        now_ms, head_height = self.now // MILLISECOND, self._head.number
+        clock_ms = time_of_day(self._chain, self.now) // MILLISECOND
         if header.number in self._heights:
-            return Arrival(clock, head, now - self._heights[header.number][0])
-        first = self._chain.canonical(header.number) if header.number <= head else None  # MIN-3
-        return Arrival(clock, head, 0 if first is None else max(clock - 1_000 * first.timestamp, 0))
+            return Arrival(clock_ms, head_height, now_ms - self._heights[header.number][0])
+        # No arrival is recorded at this height. If the chain has a block there, it counts as received at its timestamp.
+        first = self._chain.canonical(header.number) if header.number <= head_height else None  # MIN-3
+        return Arrival(clock_ms, head_height, 0 if first is None else max(clock_ms - 1_000 * first.timestamp, 0))
 
     def _record(self, sealed: Header) -> None:
         if sealed.hash in self._arrivals:
             return
         arrival = self._arrivals[sealed.hash] = self._arrival(sealed)
-        first = self.now // MILLISECOND - arrival.delay_ms
-        rivals = self._heights.setdefault(sealed.number, (first, []))[1]
+        first_ms = self.now // MILLISECOND - arrival.delay_ms
+        rivals = self._heights.setdefault(sealed.number, (first_ms, []))[1]
         if len(rivals) < RACE_MAX:
             rivals.append(sealed)
-        for record in (self._arrivals, self._heights):
-            if len(record) > ARRIVALS_MAX:
-                del record[next(iter(record))]  # type: ignore[arg-type]  # its own key
+        for table in (self._arrivals, self._heights):
+            if len(table) > ARRIVALS_MAX:
+                del table[next(iter(table))]  # type: ignore[arg-type]  # the key is from this table
 
     def _best_after(self, entry: Entry) -> Entry:
         """Return the head after `entry` was attached (MIN-11 to MIN-13)."""
         head = self._head
+        # `lead` is positive to keep the head, and negative to switch. A block that extends the head always wins. If the
+        # branches are too long or evicted, work decides instead of the rule.
         branches = ([], []) if entry.parent is head else self._branches(head.hash, entry.hash, self._arrivals)
         if branches is None:
             lead: Number = 1 if head.total >= entry.total else -1
@@ -96,14 +109,17 @@ class RuleTree(BlockTree):
             return entry
         if lead > 0 or branches is None:
             return head
+        # A tie. Count each branch once: the new block replaces its parent as a tip, and the 2 are the branches
+        # compared.
         self._tied.discard(branches[1][-1].header.parent_hash)
         chance = decisions.tie(self._rule, *branches, len(self._tied) + 2)
+        # random / 2**64 < chance, in integers.
         switches = self._draw(head, entry) * chance.denominator < chance.numerator << 64
         self._tied.add((head if switches else entry).hash)
         return entry if switches else head
 
     def _draw(self, head: Entry, entry: Entry) -> int:
-        """Return 64 bits that only this node can predict (MIN-12). The signature never leaves it."""
+        """Return 64 random bits that only this node can predict, from a signature that it never sends (MIN-12)."""
         return int.from_bytes(sha256(self._signer.sign(digest_of("raclette mining tie", head.hash, entry.hash)))[:8])
 
     def _branches(

@@ -4,6 +4,10 @@ Source: the evaluation code (github.com/nirenzang/Publish-or-Perish) of Zhang an
 Backward-Compatible Defense against Selfish Mining in Bitcoin", CT-RSA 2017; the paper's text was not consulted. As in
 that code, lengths and weights count blocks, not work. A block that competes with an honest one in time is referenced by
 the next honest block, so that it adds to the weight of both branches.
+
+Such a referenced competitor is an *uncle*. A block is *in time* unless it reaches a node below that node's head, or
+level with it but more than `propagation_ms` (tau) after the first block of its height. `mining.Rule` documents the
+methods that are overridden here.
 """
 
 from collections.abc import Hashable, Sequence
@@ -32,7 +36,7 @@ class PublishOrPerish(mining.Rule):
     reference_depth = 1
 
     def is_in_time(self, block: Block) -> bool:
-        """Return whether the block was above this node's head, or level with it and within tau of the first such."""
+        """Return whether the block arrived above the head, or level with it and within tau of that height's first."""
         arrival = block.arrival
         if arrival is None or block.height < arrival.head_height:
             return False
@@ -46,6 +50,7 @@ class PublishOrPerish(mining.Rule):
         return lead if abs(lead) >= self.parameters.k else self.weight(ours) - self.weight(theirs)
 
     def tie(self, ours: Branch, theirs: Branch, tied: int) -> Fraction:
+        """Switch to the n-th tied branch with probability 1/n, which leaves all n equally likely."""
         return Fraction(1, tied)
 
     def may_reference(self, parent: Block, stale: Block) -> bool:
@@ -56,11 +61,17 @@ class PublishOrPerish(mining.Rule):
         return [block for block in candidates if self.is_in_time(block)][: self.references_max]
 
     def summary(self, race: Race) -> Hashable:
-        """Return the difference in weight, and the uncles of the blocks that can still arrive or count in time."""
+        """Return the state of a race between attacker and honest miners, for the search for the best attack.
+
+        It has the honest lead in weight and, for the blocks from the honest tip's height up, the number of uncles of
+        each withheld one (which has no arrival) and whether each was in time.
+        """
         top = len(race.honest)
-        uncles = tuple(len(block.references) for block in race.attacker[max(top - 1, 0) :] if block.arrival is None)
-        rivals = tuple(self.is_in_time(block) for block in (*race.attacker[max(top - 1, 0) :], *race.honest[-1:]))
-        return self.weight(race.honest) - self.weight(race.attacker), uncles, rivals
+        uncle_counts = tuple(
+            len(block.references) for block in race.attacker[max(top - 1, 0) :] if block.arrival is None
+        )
+        in_time = tuple(self.is_in_time(block) for block in (*race.attacker[max(top - 1, 0) :], *race.honest[-1:]))
+        return self.weight(race.honest) - self.weight(race.attacker), uncle_counts, in_time
 
 
 make_engine = mining.engine_of(PublishOrPerish, Parameters)

@@ -1,4 +1,10 @@
-"""The interface of a mining rule. Every default is Bitcoin's behaviour."""
+"""The interface of a mining rule. Every default is Bitcoin's behaviour.
+
+To define a variant of proof of work, subclass `Rule`, override some methods, and pass the class to `engine_of`. This
+package (the *kit*) then runs it in the engine of `nakamoto`. A *stale* block is a mined block outside the chain; a
+later block may *reference* it, as Ethereum did with uncles. A *race* is a fork between an attacker and the honest
+miners, as explored by the search for the most profitable attack (`raclette.lab.attack`).
+"""
 
 from collections.abc import Hashable, Sequence
 from fractions import Fraction
@@ -94,4 +100,4 @@ class Bitcoin(Rule):
     """The rule of `nakamoto`: most work, first seen, one reward for each block of the chain."""
 
     def summary(self, race: Race) -> Hashable:
-        return ()
+        return ()  # Nothing matters beyond what the search records itself.

@@ -3,6 +3,10 @@
 A header carries the headers that it references, so a node needs no stale block to validate a chain. Those may have
 references themselves. To bound the size, work is done on a header's *sealed form*, in which a hash replaces the
 references, and references are sealed forms.
+
+A *stale* block is a mined block outside the chain (an uncle). Extra data is the miner's *tag*, a prefix of its node id,
+followed by the RLP list of references, if any. It exceeds `EXTRA_BYTES_MAX` only if there are references. MIN-n are
+rules of spec/mining.md.
 """
 
 from collections.abc import Sequence
@@ -31,7 +35,7 @@ def sealed_form(header: Header) -> Header:
 
 def references_in(header: Header) -> tuple[Header, ...]:
     """Return the sealed forms that a header references. Raises InvalidHeader."""
-    return () if len(header.extra_data) <= EXTRA_BYTES_MAX else _decoded(header.extra_data)
+    return () if len(header.extra_data) <= EXTRA_BYTES_MAX else _decode_references(header.extra_data)
 
 
 @lru_cache(maxsize=512)
@@ -40,12 +44,13 @@ def _with_hash(header: Header) -> Header:
 
 
 @lru_cache(maxsize=512)
-def _decoded(data: bytes) -> tuple[Header, ...]:
+def _decode_references(data: bytes) -> tuple[Header, ...]:
     try:
         headers = tuple(Header.decode(rlp.as_bytes(item)) for item in rlp.decode_list(data[TAG_BYTES:]))
     except DecodeError as error:
         raise InvalidHeader("extra-data", f"{len(data)} bytes that are no list of headers: {error}") from error
     for header in headers:
+        # A sealed form has either short extra data (no references), or exactly a tag and a hash.
         if EXTRA_BYTES_MAX < len(header.extra_data) != SEALED_EXTRA_BYTES:
             raise InvalidHeader("reference", f"{len(header.extra_data)} bytes of extra data: not a sealed form")
     return headers

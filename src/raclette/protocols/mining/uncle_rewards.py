@@ -4,6 +4,9 @@ Source of the constants: `pay_rewards` and `validate_ommers` in Ethereum's execu
 not consulted: Ritz and Zugenmaier, "The Impact of Uncle Rewards on Selfish Mining in Ethereum", 2018; Niu and Feng,
 "Selfish Mining in Ethereum", 2019. An uncle is a stale block whose parent is on the chain. Uncles add no weight, and
 the branch seen first wins a tie, so that gamma remains a property of the network.
+
+*Gamma* is the share of honest hash power that builds on a selfish miner's block in a tie. All amounts are in block
+rewards. `mining.Rule` documents the members that are overridden here.
 """
 
 from collections.abc import Sequence
@@ -14,6 +17,7 @@ from pydantic import Field
 from raclette.protocols import mining
 from raclette.protocols.mining import Block, Number
 
+# What a block earns for each uncle that it references.
 NEPHEW_REWARD = Fraction(1, 32)
 
 

@@ -18,6 +18,7 @@ class UniformTieBreaking(Rule):
         return Fraction(1, tied)
 
     def summary(self, race: Race) -> Hashable:
+        """Return an empty summary: the search for attacks needs no state of a fork beyond what it records itself."""
         return ()
 
 

@@ -1,4 +1,10 @@
-"""What all nodes derive from a rule and a chain's headers alone: difficulty, valid references and payments."""
+"""What all nodes derive from a rule and a chain's headers alone: difficulty, valid references and payments.
+
+A *rule* is a user's variant of Bitcoin's proof of work; `decisions` calls it and checks its results. A block may
+*reference* stale blocks (uncles) by carrying their *sealed forms* in its extra data. A sealed form is a header with a
+hash in place of its own references, and is what the *seal*, the proof of work, covers. `lookup` finds a header by hash.
+MIN-n are rules of spec/mining.md.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -19,7 +25,7 @@ from raclette.protocols.nakamoto.seal import DIFFICULTY_MAX, target_of
 
 
 def common_parameters(rule: Rule) -> nakamoto.Parameters:
-    """Return the rule's parameters without its own, which need not be hashable."""
+    """Return only the parameters of `nakamoto`. They serve as cache keys, and a rule's own may be unhashable."""
     return nakamoto.Parameters(**{name: getattr(rule.parameters, name) for name in nakamoto.Parameters.model_fields})
 
 
@@ -28,18 +34,21 @@ class RuleDifficulty:
 
     def __init__(self, rule: Rule, genesis: Header) -> None:
         self._rule = rule
-        self._usual = make_rule(common_parameters(rule), genesis)
+        self._standard = make_rule(common_parameters(rule), genesis)
         # MIN-2: the difficulty of the deepest reference must be computable as well.
         self._lookback = min(LOOKBACK, ANCESTORS_KEPT - 1 - rule.reference_depth)
 
     def after(self, parent: Header, lookup: Lookup) -> int:
+        """Return the difficulty of a child of `parent`: the rule's answer to the standard adjustment, clamped."""
         block = block_of(parent, lookup, lookback=self._lookback)
-        wanted = decisions.difficulty(self._rule, block, self._usual.after(parent, lookup))
+        wanted = decisions.difficulty(self._rule, block, self._standard.after(parent, lookup))
         return min(max(wanted, self._rule.parameters.least_difficulty), DIFFICULTY_MAX)
 
 
 @dataclass(frozen=True, slots=True)
 class _OnSealedForm:
+    """Adapter that applies a proof-of-work check to a header's sealed form."""
+
     seal: SealCheck
 
     def holds(self, header: Header, target: int) -> bool:
@@ -66,20 +75,25 @@ class RuleHeaders(HeaderRules):
         ]
 
     def _has_work(self, tip: ChainBlock, stale: ChainBlock, lookup: Lookup) -> bool:
-        """MIN-8. Without its parent, a block's exact difficulty is unknown."""
+        """Return whether a stale block has an acceptable difficulty and a valid proof of work (MIN-8).
+
+        If its parent is not on the chain of `tip`, the exact difficulty is unknown. It then needs at least half of that
+        of the chain's block at its height.
+        """
         if (parent := stale.parent) is not None:
-            is_right = stale.work == self._rule.after(parent.header, lookup)
+            difficulty_ok = stale.work == self._rule.after(parent.header, lookup)
         else:
             while tip.height > stale.height:
                 tip = tip.parent or stale
-            is_right = tip.work <= 2 * stale.work and stale.work <= DIFFICULTY_MAX
+            difficulty_ok = tip.work <= 2 * stale.work and stale.work <= DIFFICULTY_MAX
         try:
             super()._check_fields(replace(stale.header, extra_data=b""))
-        except InvalidHeader:  # with another `mix_hash`, the same work would count again
+        except InvalidHeader:  # The seal does not cover `mix_hash`: if it were free, one proof would count many times.
             return False
-        return is_right and self._plain_seal.holds(stale.header, target_of(stale.work))
+        return difficulty_ok and self._plain_seal.holds(stale.header, target_of(stale.work))
 
     def _check_link(self, header: Header, parent: Header, lookup: Lookup) -> None:
+        """Check the header against its ancestors, and that its references are valid and distinct."""
         super()._check_link(header, parent, lookup)
         sealed = references_in(header)
         valid = {stale.hash for stale in self.valid_references(parent, sealed, lookup)}
@@ -87,9 +101,10 @@ class RuleHeaders(HeaderRules):
             raise InvalidHeader("reference", f"block {header.number} has {len(sealed)} references, {len(valid)} valid")
 
     def _check_fields(self, header: Header) -> None:
-        count, most = len(references_in(header)), self._mining_rule.references_max
-        if count > most:  # MIN-7
-            raise InvalidHeader("extra-data", f"{count} references, at most {most}")
+        count, limit = len(references_in(header)), self._mining_rule.references_max
+        if count > limit:  # MIN-7
+            raise InvalidHeader("extra-data", f"{count} references, at most {limit}")
+        # References exceed the base class's limit on extra data, so hide them from it.
         super()._check_fields(replace(header, extra_data=b"") if count else header)
 
 
@@ -105,7 +120,10 @@ def shares(rule: Rule, header: Header, lookup: Lookup) -> list[tuple[bytes, Numb
 
 
 def reward_of(rule: Rule, header: Header, lookup: Lookup, block_reward: int) -> Reward:
-    """Return what a block pays in the ledger's smallest unit: each share rounded down, then added up (MIN-10)."""
+    """Return what a block pays in the ledger's smallest unit: each share rounded down, then added up (MIN-10).
+
+    The result is a plain amount if only the block's beneficiary is paid, and otherwise a `Split`.
+    """
     amounts: dict[bytes, int] = {}
     for account, share in shares(rule, header, lookup):
         if amount := share.numerator * block_reward // share.denominator:
