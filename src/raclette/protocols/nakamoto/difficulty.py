@@ -13,6 +13,9 @@ After a pause, or with an old genesis, the chain makes up for all missing blocks
 one block or pause adds is bounded and measured on the median of 11 timestamps; see `spec/nakamoto.md`. Window rules
 (Bitcoin, LWMA) would trust the window's ends or read dozens of headers, and Homestead's rule would let a future
 timestamp make its own block several times cheaper.
+
+A *difficulty* is the expected number of hashes, and its *target* the largest valid hash. Times are in seconds. NAK-n
+are rules of spec/nakamoto.md.
 """
 
 from functools import lru_cache
@@ -25,6 +28,7 @@ from raclette.protocols.nakamoto.medians import MEDIAN_SPAN, median_time_past
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.nakamoto.seal import DIFFICULTY_MAX, difficulty_of, target_of
 
+# `asert` calculates in fixed point with 16 binary places.
 RADIX_BITS = 16
 RADIX = 1 << RADIX_BITS
 # 2**x - 1 for 0 <= x < 1 as a cubic in 16-bit fixed point, scaled by 2**48 (error below 0.013 %).
@@ -39,9 +43,11 @@ PLACES = 64
 ONE = 1 << PLACES
 # The natural logarithm of 2 with 128 binary places.
 LN_2 = 0xB17217F7D1CF79ABC9E3B39803F2F6AF
-# Multiples of the golden ratio, modulo 1, are spread evenly: rounding errors of successive blocks cancel out.
+# The fractional part of the golden ratio, times `ONE`. Its multiples modulo 1 are spread evenly, so `ema` uses them as
+# rounding offsets: the rounding errors of successive blocks then cancel out.
 GOLDEN = 0x9E3779B97F4A7C15
-# Least time in intervals that a pause counts, and the part of `half_life_s` that it counts where that is more.
+# `ema` caps how much of a delay counts, so that a pause in mining hardly lowers the difficulty. The cap is the greater
+# of `PAUSE_INTERVALS` block intervals and the half-life divided by `PAUSE_PART`.
 PAUSE_INTERVALS = 5
 PAUSE_PART = 4
 # Intervals between a block and the median of the last 11 timestamps, on average.
@@ -142,7 +148,10 @@ class Asert:
 
 
 class Rising:
-    """NAK-14: another rule over a floor of 4 * digits + bits * floor(cbrt(height)) leading zero bits."""
+    """NAK-14: the difficulty of the rule `adjusting`, but at least a floor that rises with the height.
+
+    The floor asks for 4 * digits + bits * floor(cbrt(height)) leading zero bits.
+    """
 
     __slots__ = ("_adjusting", "_bits", "_digits")
 
@@ -163,33 +172,37 @@ class Rising:
 class Ema:
     """NAK-50 to NAK-52: the parent's difficulty, changed by the time that the parent took."""
 
-    __slots__ = ("_half_life", "_initial", "_interval", "_least", "_pause")
+    __slots__ = ("_half_life", "_initial", "_interval", "_minimum", "_pause_cap")
 
     def __init__(self, parameters: Parameters) -> None:
         self._initial = parameters.initial_difficulty
-        self._least = parameters.least_difficulty
+        self._minimum = parameters.least_difficulty
         self._interval = parameters.block_interval_s
         self._half_life = parameters.half_life_s
-        self._pause = max(self._half_life // PAUSE_PART, PAUSE_INTERVALS * self._interval)
+        self._pause_cap = max(self._half_life // PAUSE_PART, PAUSE_INTERVALS * self._interval)
 
     def after(self, parent: Header, lookup: Lookup) -> int:
         if parent.number < 2:  # NAK-50: genesis was not mined, so block 1 has no known solve time
             return self._initial
-        before = lookup(parent.parent_hash)
-        if before is None:
+        grandparent = lookup(parent.parent_hash)
+        if grandparent is None:
             raise InvalidHeader("ancestor-unknown", f"block {parent.number - 1} is missing below {parent.number}")
-        spare = self._interval - self._advance(parent, before, lookup)
+        seconds_ahead = self._interval - self._advance(parent, grandparent, lookup)
         threshold = parent.number * GOLDEN % ONE  # NAK-52
-        difficulty = scaled(parent.difficulty, spare, self._half_life, threshold)
-        return min(max(difficulty, self._least), DIFFICULTY_MAX)
+        difficulty = scaled(parent.difficulty, seconds_ahead, self._half_life, threshold)
+        return min(max(difficulty, self._minimum), DIFFICULTY_MAX)
 
     def _advance(self, parent: Header, before: Header, lookup: Lookup) -> int:
-        """Return the seconds by which `parent` advanced chain time (NAK-51); negative after a false timestamp."""
+        """Return the seconds by which `parent` advanced chain time (NAK-51); negative after a false timestamp.
+
+        `before` is the parent of `parent`. The result is the difference of their timestamps, split into the step of the
+        median time and the change of the timestamp's lead over that median, so that each part can be capped.
+        """
         median, median_before = median_time_past(parent, lookup), median_time_past(before, lookup)
-        lead_max = MEDIAN_LAG * self._interval + self._pause
+        lead_max = MEDIAN_LAG * self._interval + self._pause_cap
         lead = min(parent.timestamp - median, lead_max)
         lead_before = min(before.timestamp - median_before, lead_max)
-        return min(median - median_before, self._interval + self._pause) + lead - lead_before
+        return min(median - median_before, self._interval + self._pause_cap) + lead - lead_before
 
 
 @lru_cache(maxsize=64)

@@ -3,6 +3,11 @@
 An event causes at most one `Adopt`, after its blocks and the orphans that they connect are checked. The next candidate
 is built in a later event, once the chain has adopted the head, so that its transactions fit the state. The engine
 persists nothing: after a restart it repeats the fork choice on the stored blocks.
+
+The node feeds events to `Nakamoto.handle` and carries out the returned effects. The *chain* stores and executes blocks;
+the engine's *tree* holds only what the fork choice needs. A *candidate* is a block that is being mined, and it is
+*sealed* once its nonce is found. An *orphan* lacks its parent, and an *early* block is dated too far in the future.
+`peer` is None for a block that this node mined or stored itself. Times are in ns. NAK-n are rules of spec/nakamoto.md.
 """
 
 from collections.abc import Hashable
@@ -38,6 +43,7 @@ from raclette.protocols.nakamoto.seal import HashSeal, target_of
 from raclette.protocols.nakamoto.waiting import EARLY_MAX, EARLY_SECONDS_MAX, ORPHANS_MAX, WaitingRoom
 from raclette.protocols.parameters import parse_parameters
 
+# Timer that fires when a buffered early block can be validated again.
 RECHECK = "nakamoto/recheck"
 # Hashes of blocks found invalid, so that a second copy is not executed again.
 INVALID_MAX = 1_024
@@ -75,9 +81,11 @@ class Nakamoto:
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal_check: SealCheck) -> None:
         self._parameters = parameters
         self._chain: ChainView = setup.chain
+        # `_rule` computes difficulties; `_rules` validates headers.
         self._rule = make_rule(parameters, setup.chain.genesis)
         self._rules = rules_of(parameters, setup.chain.genesis, seal_check)  # type: ignore[arg-type]  # objects are hashable
         self.finalises = bool(parameters.finality_depth)
+        # Heights of the last final block, and of the head when finality was last evaluated.
         self._finalized = setup.chain.finalized.number
         self._height = setup.chain.head.number
         self._tree = BlockTree(
@@ -89,6 +97,7 @@ class Nakamoto:
         )
         self._orphans = WaitingRoom(ORPHANS_MAX)
         self._early = WaitingRoom(EARLY_MAX)
+        # Conditions for finality: a block has been on the branch long enough, and the branch gains work fast enough.
         self._settling = Settling(parameters)
         self._pace = Pace(parameters, setup.chain) if parameters.finality_depth else None
         self._invalid: dict[bytes, None] = {}
@@ -98,11 +107,15 @@ class Nakamoto:
         self._mining = Mining(setup, parameters, self._rule) if setup.active else None
 
     def _lowest(self) -> int:
+        """Return the final block's height, below which the tree accepts no fork."""
         return self._finalized
 
     @property
     def light_fork_max(self) -> int:
-        """NAK-34. Under `ghost` blocks beside the chain count as long as the tree remembers them."""
+        """Depth of the deepest fork whose blocks the node accepts from gossip; deeper ones need sync (NAK-34).
+
+        Under `ghost`, side blocks add weight, so it is the tree's whole window.
+        """
         return WINDOW if self._parameters.fork_choice == "ghost" else LIGHT_FORK_MAX
 
     @property
@@ -120,17 +133,17 @@ class Nakamoto:
             elif event.name in (MINE, REFRESH):
                 effects += self._mine(event.now)
         elif isinstance(event, Received):
-            self._hear(event, effects)
+            self._on_announcement(event, effects)
         elif isinstance(event, Sealed):
             self._sealed(event.now, event.header, effects)
         elif isinstance(event, Started):
             self._settling.adopted(event.now, self._height, self._height)
             effects += self._mine(event.now)
-        elif self._mining:
+        elif self._mining:  # `Pending`: the mempool has transactions.
             effects += self._mining.on_pending(event.now)
         return tuple(effects)
 
-    def _hear(self, event: Received, effects: list[Effect]) -> None:
+    def _on_announcement(self, event: Received, effects: list[Effect]) -> None:
         """Process a peer's block announcement, with or without body."""
         match event.message:
             case BlockAnnouncement(header, None):
@@ -145,35 +158,35 @@ class Nakamoto:
     ) -> None:
         """Check the block and the orphans that it connects, and adopt the resulting head.
 
-        NAK-32: a block `kept` in our store is never early, even if the clock was set back since.
+        NAK-32: `kept` marks a block from the local store, which is never early, even if the clock was set back since.
         """
         tree = self._tree
-        before, rival = tree.head, tree.rival
+        old_head, old_rival = tree.head, tree.rival
         queue = [(received, peer)]
-        for block, giver in queue:
+        for block, sender in queue:
             header = block.header
             time = judged_at(header, time_of_day(self._chain, now), before=kept)
-            if self._has(header.hash) or not self._judge(time, giver, block, effects):
+            if self._has(header.hash) or not self._validate(time, sender, block, effects):
                 continue
             tree.add(header)
             if self._orphans:
                 queue += self._orphans.take_children(header.hash)  # NAK-21
-        if tree.head != before or self._lacks_head:
-            self._adopt(now, before, effects)
-        elif tree.rival != rival and self._mining and self._mining.is_idle:
-            effects += self._mine(now)  # NAK-53
+        if tree.head != old_head or self._lacks_head:
+            self._adopt(now, old_head, effects)
+        elif tree.rival != old_rival and self._mining and self._mining.is_idle:
+            effects += self._mine(now)  # NAK-53: another branch has equal work, so mine a block to break the tie.
 
     def _has(self, block_hash: bytes) -> bool:
         """Return whether both the tree and the chain have the block; the chain evicts side blocks beyond a limit."""
         return block_hash in self._tree and self._chain.header(block_hash) is not None
 
-    def _judge(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> bool:
-        """Validate a block and return whether it is now in the chain's tree."""
+    def _validate(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> bool:
+        """Check and execute a block; return whether the chain accepted it. Buffers orphans and early blocks."""
         header = block.header
         if header.number <= self._finalized:
-            return False  # on a branch that can never win here; elsewhere it may be honest
+            return False  # It cannot change this node's chain. The peer may be honest, so it is not accused.
         if peer is not None and self._tree.is_far_below(header.number) and self._chain.header(header.hash) is not None:
-            return False  # weighed when it came; to weigh it again would take a walk through the chain
+            return False  # The fork choice saw it when it first arrived; adding it again would walk the chain.
         if self._invalid and (header.hash in self._invalid or header.parent_hash in self._invalid):
             self._reject(peer, block, "known-invalid", effects)
             return False
@@ -189,7 +202,7 @@ class Nakamoto:
         except NotYet:
             self._keep_early(now, peer, block, effects)
             return False
-        except FalseBody as fault:
+        except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.
             if peer is not None:
                 effects.append(Accuse(peer, fault.reason))
             return False
@@ -214,14 +227,14 @@ class Nakamoto:
             return
         self._orphans.put(block, peer)
         if peer is not None:
-            effects += self._ask_missing(peer, block.parent_hash)
+            effects += self._fetch_missing_ancestor(peer, block.parent_hash)
 
     def _ask(self, peer: bytes, header: Header) -> list[Effect]:
         """Fetch the block of an announced header unless it is known."""
         known = self._has(header.hash) or header.hash in self._orphans or header.hash in self._early
         return [] if known or header.hash in self._invalid else [Fetch(peer, header.hash)]
 
-    def _ask_missing(self, peer: bytes, block_hash: bytes) -> list[Effect]:
+    def _fetch_missing_ancestor(self, peer: bytes, block_hash: bytes) -> list[Effect]:
         """Request the first ancestor that is neither in the tree nor waiting (NAK-20)."""
         while (waiting := self._orphans.get(block_hash)) is not None:
             block_hash = waiting.block.parent_hash
@@ -237,8 +250,8 @@ class Nakamoto:
         earliest = self._early.earliest()
         if earliest is None:
             return []
-        matures = (earliest - self._parameters.future_limit_s) * SECOND
-        return [SetTimer(RECHECK, max(matures - now, 0))]
+        valid_at = (earliest - self._parameters.future_limit_s) * SECOND
+        return [SetTimer(RECHECK, max(valid_at - now, 0))]
 
     def _recheck(self, now: int, effects: list[Effect]) -> None:
         clock = time_of_day(self._chain, now)
@@ -249,10 +262,14 @@ class Nakamoto:
     # The head.
 
     def _adopt(self, now: int, before: bytes, effects: list[Effect]) -> None:
-        head, lacking = self._tree.head, 0
-        while self._chain.header(head) is None and (below := self._tree.ancestor(lacking + 1)) is not None:
-            head, lacking = below, lacking + 1
-        self._lacks_head = lacking > 0
+        """Adopt the tree's head in place of the head `before`, advance finality, and restart mining.
+
+        If the chain has evicted that block, its nearest ancestor that the chain still has is adopted.
+        """
+        head, evicted = self._tree.head, 0
+        while self._chain.header(head) is None and (ancestor := self._tree.ancestor(evicted + 1)) is not None:
+            head, evicted = ancestor, evicted + 1
+        self._lacks_head = evicted > 0
         effects.append(_adopt(head))
         depth = self._tree.fork_depth(before)
         if depth:
@@ -264,15 +281,15 @@ class Nakamoto:
             effects += self._mining.stop()  # NAK-25
             effects.append(_SETTLE)
 
-    def _finality(self, now: int, left: int, pace: Pace) -> list[Effect]:
-        """Finalise blocks that have been deep enough for long enough (NAK-6). `left` is the reorganisation depth."""
+    def _finality(self, now: int, reorg_depth: int, pace: Pace) -> list[Effect]:
+        """Finalise blocks that are deep and old enough (NAK-6), as far as the branch's rate of work allows."""
         depth = self._parameters.finality_depth
         head = self._chain.header(self._tree.head)
         if head is None:
             return []
-        kept = self._height - left
+        fork_height = self._height - reorg_depth
         self._height = head.number
-        self._settling.adopted(now, head.number, kept)
+        self._settling.adopted(now, head.number, fork_height)
         number = min(head.number - depth, self._settling.settled(now))
         if number > self._finalized:
             clock = time_of_day(self._chain, now) // SECOND
@@ -290,8 +307,8 @@ class Nakamoto:
         root = self._chain.header(self._tree.root)
         if root is None or self._chain.canonical(root.number) != root:
             return None
-        found = self._chain.canonical(number)
-        return found.hash if found is not None else None
+        header = self._chain.canonical(number)
+        return header.hash if header is not None else None
 
     # Mining.
 
@@ -311,14 +328,17 @@ class Nakamoto:
         else:
             effects += self._mine(now)
 
-    # The rest of the contract.
+    # The rest of the engine interface, which `engine.contract` documents.
 
     def likeness(self) -> Hashable | None:
-        """Return the key (`sim.fast.shared`); None while a timer is pending or finality depends on the clock."""
+        """Return a fingerprint of the state, so that the simulator can reuse results among nodes with equal ones.
+
+        None opts out: while the behaviour depends on the time, or invalid blocks are known. See `sim.fast.shared`.
+        """
         mining = self._mining
         if self._parameters.finality_depth or self._early or self._invalid or (mining and mining.waits):
             return None
-        # In a draw each miner waits for another time (NAK-53).
+        # In a tie, each miner's delay depends on its tag, a prefix of its node id (NAK-53).
         rival = None if self._parameters.mine_empty else (self._tree.rival, mining and self._tree.rival and mining.tag)
         return self._parameters, mining is not None, tuple(self._orphans), rival, self._tree.likeness()
 

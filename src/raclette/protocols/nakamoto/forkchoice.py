@@ -4,9 +4,12 @@
 whose subtree has the most work (Sompolinsky and Zohar, "Secure high-rate transaction processing in Bitcoin", FC 2015,
 section 3). Ties keep the branch seen first.
 
-The tree is a window on the chain's block tree, with totals relative to its root; deeper ancestors are loaded on demand.
+The tree is a window on the chain's block tree, with totals relative to its first head; ancestors are loaded on demand.
 Deviation: `ghost` compares forks deeper than `WINDOW` as `heaviest` does. Side blocks are not synced, so after a long
 partition each half would count only its own and never switch.
+
+The engine adds each validated header and then reads `BlockTree.head`. *Below* means at a lower height. NAK-n are rules
+of spec/nakamoto.md.
 """
 
 from collections.abc import Callable, Hashable
@@ -23,9 +26,10 @@ MARK_BYTES = 16
 
 
 class Entry(Linked):
-    """A block in the tree, with the work of its branch (`total`, relative) and `subtree` (`ghost` only).
+    """A block in the tree.
 
-    `mark` represents the block in `BlockTree.likeness`.
+    `weight` is its own work, `total` the cumulative work of its branch, and `subtree` the work of the block and all its
+    descendants (maintained only under `ghost`). `mark` is its summand in the tree's checksum.
     """
 
     __slots__ = ("children", "hash", "mark", "number", "parent", "subtree", "total", "weight")
@@ -62,11 +66,12 @@ class BlockTree:
         self._window = window
         self._root = self._head = Entry(head, weight(head), 0, None)
         self._entries = {head.hash: self._root}
-        self._moved = False
+        # Whether the head has moved since the last `_prune`.
+        self._head_moved = False
         # Whether a branch far below the head has grown since the head moved.
-        self._grows_below = False
+        self._deep_fork_grew = False
         # Sum of the marks of all entries: two trees with one sum hold the same blocks.
-        self._content = self._root.mark
+        self._checksum = self._root.mark
         # Hash of the preferred block.
         self.head = head.hash
         # Hash of another branch's last block if that branch has as much work as the head's.
@@ -98,11 +103,11 @@ class BlockTree:
             return False
         self._prune()
         parent = self._entries.get(header.parent_hash) or self._find(header.parent_hash)
-        # With its parent, a block below the root on the head's own branch was brought in itself.
+        # If the block is an ancestor of the old root, loading its parent has loaded the block as well.
         if parent is None or header.hash in self._entries:
             return False
         entry = self._attach(header, parent)
-        self._grows_below |= self.is_far_below(entry.number)
+        self._deep_fork_grew |= self.is_far_below(entry.number)
         best = self._best_after(entry)
         if best is self._head:
             if entry.total == best.total:
@@ -110,7 +115,7 @@ class BlockTree:
             return False
         self._head, self.rival = best, None
         self.head = best.hash
-        self._moved = True
+        self._head_moved = True
         return True
 
     def fork_depth(self, old_head: bytes) -> int:
@@ -137,13 +142,14 @@ class BlockTree:
         return entry.hash if entry is not None else None
 
     def likeness(self) -> Hashable:
-        """Return a key that is equal for trees that behave alike (see `sim.fast.shared.Comparable`).
+        """Return a fingerprint that is equal for trees that behave alike, so that simulated nodes can share results.
 
         Under `ghost` it includes sibling order, which breaks ties; under `heaviest` the head captures that.
         """
-        return self.head, self._root.hash, self._moved, self._grows_below, self._content
+        return self.head, self._root.hash, self._head_moved, self._deep_fork_grew, self._checksum
 
     def _best_after(self, entry: Entry) -> Entry:
+        """Return the head after `entry` was attached."""
         if not self._ghost:
             return entry if entry.total > self._head.total else self._head  # NAK-2, NAK-4
         return self._heaviest_subtree(entry)  # NAK-3
@@ -159,15 +165,17 @@ class BlockTree:
             ours = _parent(ours)
         while ours.parent is not theirs.parent:
             ours, theirs = _parent(ours), _parent(theirs)
+        # `ours` and `theirs` are now siblings. If their fork is deeper than the window, side blocks do not count.
         best = self._descend(theirs)
         if _parent(ours).number + self._window < max(self._head.number, best.number):
             is_heavier = best.total > self._head.total
         else:
             is_heavier = theirs.subtree > ours.subtree
-        return best if is_heavier else self._head  # a draw stays: NAK-4
+        return best if is_heavier else self._head  # NAK-4: a tie keeps the head.
 
     @staticmethod
     def _descend(entry: Entry) -> Entry:
+        """Return the leaf that is reached by always entering the heaviest subtree."""
         while entry.children:
             entry = max(entry.children, key=lambda child: child.subtree)  # the first of equals: NAK-4
         return entry
@@ -176,15 +184,15 @@ class BlockTree:
         weight = self._weight(header)
         entry = Entry(header, weight, parent.total + weight, parent)
         if self._ghost:
-            entry.mark *= len(parent.children) + 1
-        self._content += entry.mark
+            entry.mark *= len(parent.children) + 1  # makes the checksum depend on sibling order
+        self._checksum += entry.mark
         parent.children += (entry,)
         self._entries[entry.hash] = entry
         if self._ghost:
-            above: Entry | None = parent
-            while above is not None:
-                above.subtree += weight
-                above = above.parent
+            ancestor: Entry | None = parent
+            while ancestor is not None:
+                ancestor.subtree += weight
+                ancestor = ancestor.parent
         return entry
 
     def _find(self, block_hash: bytes) -> Entry | None:
@@ -206,7 +214,7 @@ class BlockTree:
         return entry
 
     def _deepen(self) -> bool:
-        """Make the root's parent the root."""
+        """Make the root's parent the root; return False if the root is final or its parent is unknown."""
         if self._root.number <= self._lowest():
             return False
         root_header = self._lookup(self._root.hash)
@@ -218,21 +226,21 @@ class BlockTree:
         root.subtree += old.subtree
         root.children = (old,)
         old.parent = self._root = self._entries[root.hash] = root
-        self._content += root.mark
+        self._checksum += root.mark
         return True
 
     def _prune(self) -> None:
-        """Forget what forks below the final block, and what has fallen out of twice the window.
+        """Raise the root to the final block, and shrink the tree to one window once it spans more than two.
 
-        The window moves only once the head has moved, and not while a branch below it grows: that would have to be
-        walked again for each new head, which may take longer than the next one takes to come.
+        It shrinks only after the head has moved, and not while a branch below the window grows. That branch would have
+        to be loaded again for each new head, which may take longer than a block interval.
         """
         lowest, root = self._lowest(), self._root
-        if self._moved:
-            if self._head.number - root.number > 2 * self._window and not self._grows_below:
+        if self._head_moved:
+            if self._head.number - root.number > 2 * self._window and not self._deep_fork_grew:
                 lowest = max(lowest, self._head.number - self._window)
-            self._grows_below = False
-        self._moved = False
+            self._deep_fork_grew = False
+        self._head_moved = False
         if lowest <= root.number:
             return
         root = self._head
@@ -241,7 +249,7 @@ class BlockTree:
         forgotten = [self._root]
         for entry in forgotten:
             del self._entries[entry.hash]
-            self._content -= entry.mark
+            self._checksum -= entry.mark
             forgotten.extend(child for child in entry.children if child is not root)
         root.parent = None
         self._root = root

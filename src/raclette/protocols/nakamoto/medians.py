@@ -6,8 +6,8 @@ from raclette.primitives.errors import InvalidHeader
 
 # A timestamp must exceed the median of this many blocks, which a minority of the work cannot control (Bitcoin).
 MEDIAN_SPAN = 11
-# Medians by block hash: a block's ancestors never change, so neither does its median, whichever node asks. A header is
-# asked about when it is checked, when it is mined on, and in the simulator by every node of the process.
+# Size of the process-wide cache of medians by block hash. A hash fixes all ancestors, so an entry holds for every node
+# of a simulation. A median is needed both to validate a block's children and to mine on it.
 MEDIANS_MAX = 4_096
 _medians: dict[bytes, int] = {}
 
@@ -17,10 +17,10 @@ def median_time_past(header: Header, lookup: Lookup) -> int:
 
     Raises InvalidHeader if `lookup` lacks an ancestor.
     """
-    known = _medians.get(header.hash)
-    if known is not None:
-        return known
-    tip = header.hash
+    cached = _medians.get(header.hash)
+    if cached is not None:
+        return cached
+    tip_hash = header.hash
     times = [header.timestamp]
     while len(times) < MEDIAN_SPAN and header.number > 0:
         ancestor = lookup(header.parent_hash)
@@ -30,5 +30,5 @@ def median_time_past(header: Header, lookup: Lookup) -> int:
         times.append(header.timestamp)
     if len(_medians) >= MEDIANS_MAX:
         _medians.clear()
-    median = _medians[tip] = sorted(times)[len(times) // 2]
+    median = _medians[tip_hash] = sorted(times)[len(times) // 2]
     return median

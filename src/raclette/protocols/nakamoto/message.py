@@ -15,7 +15,10 @@ ANNOUNCEMENT_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1024
 
 @dataclass(frozen=True, slots=True)
 class BlockAnnouncement:
-    """NAK-29: a new block's header; the body is transmitted separately. Authenticated by work, unsigned."""
+    """A new block's header, authenticated by its work alone (NAK-29 in spec/nakamoto.md).
+
+    The body travels separately; `block` is None until the node attaches it.
+    """
 
     kind: ClassVar[str] = "block"
 
@@ -23,7 +26,7 @@ class BlockAnnouncement:
     block: Block | None = None
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return no signatures."""
+        """Return the signatures that the node must verify before delivery: none."""
         return ()
 
     def with_block(self, block: Block) -> "BlockAnnouncement":

@@ -2,6 +2,11 @@
 
 A candidate is a block on the head without its nonce. It is replaced at once on a new head, at most every `refresh_ms`
 for new transactions, and every `time_refresh_ms` for a new timestamp. The search is memoryless, so no work is lost.
+
+The methods return effects for the node to carry out. `Seal` starts the nonce search, whose result comes back to
+`found`. The timers `MINE` and `REFRESH` both make the engine call `start`. `now` and all durations are in ns. Without
+the parameter `mine_empty`, a miner needs transactions, except to break a *tie* between branches of equal work. NAK-n
+are rules of spec/nakamoto.md.
 """
 
 from raclette.chain.block import Block
@@ -17,12 +22,12 @@ from raclette.protocols.nakamoto.seal import target_of
 
 MINE = "nakamoto/mine"
 REFRESH = "nakamoto/refresh"
-# A nonce may arrive for a candidate that was replaced while it travelled; older ones are not worth remembering.
+# Candidates that are remembered: the search may report a nonce for one that has just been replaced.
 CANDIDATES_MAX = 4
-# Longest wait on a new head for the time of its successor to come. Blocks that come quickly, and clocks that differ a
-# little, need no longer one; a chain that is further ahead was made by wrong clocks, and goes on at this pace.
+# Longest wait on a new head if the next timestamp would be too far in the future. That covers quick blocks and small
+# clock skew. A chain that is further ahead was made by wrong clocks, and continues with this wait before each block.
 REST_MAX = 2 * SECOND
-# Longest time that a miner waits before it ends a draw: REST_MAX, doubled for each empty block below, so many times.
+# The delay before breaking a tie is up to `REST_MAX`, doubled for each empty block at the tip, at most this often.
 DOUBLINGS_MAX = 5
 # Effects that stop the search and its renewal; they are immutable, hence shared.
 STOP: tuple[Effect, ...] = (StopSealing(), CancelTimer(REFRESH))
@@ -39,15 +44,16 @@ class Mining:
         self.tag = setup.signer.public_key[:TAG_BYTES]
         self._parameters = parameters
         self._rule = rule
-        self._refresh = parameters.refresh_ms * MILLISECOND
-        self._time_refresh = parameters.time_refresh_ms * MILLISECOND
+        self._refresh_ns = parameters.refresh_ms * MILLISECOND
+        self._time_refresh_ns = parameters.time_refresh_ms * MILLISECOND
         self._candidates: list[Block] = []
-        self._renew = SetTimer(REFRESH, self._time_refresh)
+        self._refresh_timer = SetTimer(REFRESH, self._time_refresh_ns)
         self._head: bytes | None = None
+        # When the latest candidate was built, and when the timer `REFRESH` is due (None: not set).
         self._built_at = 0
         self._refresh_at: int | None = None
         # Whether the first candidate on this head is delayed (NAK-24, NAK-53). In a tie, transactions end the delay.
-        self.waits = self._is_draw = False
+        self.waits = self._waits_in_tie = False
 
     @property
     def active(self) -> bool:
@@ -67,26 +73,26 @@ class Mining:
         if head.hash != self._head:
             self._candidates.clear()
             self._head, self.waits = head.hash, False
-        rested, self.waits, self._is_draw = self.waits, False, False
+        has_waited, self.waits, self._waits_in_tie = self.waits, False, False
         if not self._parameters.mine_empty and not self._chain.has_pending(head):  # NAK-26
             if rival is None:
                 self._candidates.clear()
                 self._refresh_at = None
                 return list(STOP)
-            delay = 0 if rested or self._candidates else self._delay_in_draw(head, rival)
+            delay = 0 if has_waited or self._candidates else self._tie_delay(head, rival)
             if delay:
-                self.waits = self._is_draw = True
+                self.waits = self._waits_in_tie = True
                 return [StopSealing(), SetTimer(MINE, delay)]
         clock = time_of_day(self._chain, now)
         timestamp = max(clock // SECOND, median_time_past(head, self._chain.header) + 1)  # NAK-24
-        early = (timestamp - self._parameters.future_limit_s) * SECOND - clock
-        if early > 0 and not (rested or self._candidates):
+        too_early_ns = (timestamp - self._parameters.future_limit_s) * SECOND - clock
+        if too_early_ns > 0 and not (has_waited or self._candidates):
             self.waits = True
-            return [StopSealing(), SetTimer(MINE, min(early, REST_MAX))]
+            return [StopSealing(), SetTimer(MINE, min(too_early_ns, REST_MAX))]
         difficulty = self._rule.after(head, self._chain.header)
         header = self._add_candidate(head, Draft(timestamp, self._beneficiary, difficulty, self.tag))
-        self._built_at, self._refresh_at = now, now + self._time_refresh
-        return [Seal(header, target_of(difficulty)), self._renew]
+        self._built_at, self._refresh_at = now, now + self._time_refresh_ns
+        return [Seal(header, target_of(difficulty)), self._refresh_timer]
 
     def _add_candidate(self, head: Header, draft: Draft) -> Header:
         """Build and remember a block; return the header to seal."""
@@ -96,28 +102,29 @@ class Mining:
             del self._candidates[0]
         return block.header
 
-    def _delay_in_draw(self, head: Header, rival: bytes) -> int:
+    def _tie_delay(self, head: Header, rival: bytes) -> int:
         """Return the delay (ns) before mining an empty block to break a tie with `rival` (NAK-53).
 
         After failed attempts it grows and differs per miner; otherwise many miners could tie indefinitely.
         """
-        empty, header = 0, head
-        while empty < DOUBLINGS_MAX and header.number and header.transactions_root == EMPTY_ROOT:
+        empty_blocks, header = 0, head
+        while empty_blocks < DOUBLINGS_MAX and header.number and header.transactions_root == EMPTY_ROOT:
             parent = self._chain.header(header.parent_hash)
             if parent is None:
                 break
-            empty, header = empty + 1, parent
-        if not empty:
+            empty_blocks, header = empty_blocks + 1, parent
+        if not empty_blocks:
+            # On the first attempt, the miners of the branch with the lower hash go first.
             return REST_MAX if rival < head.hash else 0
-        drawn = int.from_bytes(sha256(self.tag + head.hash)[:8])
-        return (REST_MAX << empty) * drawn >> 64
+        random_u64 = int.from_bytes(sha256(self.tag + head.hash)[:8])
+        return (REST_MAX << empty_blocks) * random_u64 >> 64
 
     def on_pending(self, now: int) -> list[Effect]:
         """Renew the candidate for new transactions once it is `refresh_ms` old (NAK-26)."""
-        if self._head is None or (self.waits and not self._is_draw):
+        if self._head is None or (self.waits and not self._waits_in_tie):
             return []
-        self.waits = self._is_draw = False
-        due = max(self._built_at + self._refresh, now) if self._candidates else now
+        self.waits = self._waits_in_tie = False
+        due = max(self._built_at + self._refresh_ns, now) if self._candidates else now
         if self._refresh_at is not None and self._refresh_at <= due:
             return []
         self._refresh_at = due
@@ -127,7 +134,7 @@ class Mining:
         """Stop mining on the old head (NAK-25)."""
         self._candidates.clear()
         self._head = self._refresh_at = None
-        self.waits = self._is_draw = False
+        self.waits = self._waits_in_tie = False
         return STOP
 
     def found(self, sealed: Header) -> Block | None:

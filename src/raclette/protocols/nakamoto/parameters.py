@@ -1,4 +1,8 @@
-"""Genesis parameters of a proof-of-work chain (`config.protocol`)."""
+"""Genesis parameters of a proof-of-work chain (`config.protocol`).
+
+`asert` and `ema` are difficulty adjustments (see `difficulty`). `asert` follows a *schedule* of one block per interval
+since genesis; `ema` follows a moving average of recent block times.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -12,14 +16,16 @@ from raclette.protocols import find_protocol
 from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 from raclette.protocols.probabilities import by_reorganisation
 
-# A tenth of the hash power replaces a block so deep once in 450 years, at five seconds a block; one that is 6 deep, as
-# some call final, every four hours. spec/nakamoto.md, "When finality fails", has the assumptions.
+# The least nonzero `finality_depth` that causes no warning. At five seconds a block, an attacker with a tenth of the
+# hash power replaces a block this deep once in 450 years, and one that is 6 deep every four hours. spec/nakamoto.md,
+# "When finality fails", has the assumptions.
 FINALITY_DEPTH = 20
+# The attacker's share of the hash power that the warning assumes.
 ATTACKER = Fraction(1, 10)
 # Time that a block takes to reach all miners, in block intervals; until then they mine on its parent.
 DELAY = Fraction(1, 10)
-# The default minimum is the initial difficulty divided by this. With a schedule a pause leads there, with `ema` only
-# departing miners: blocks stay on time if one miner in a thousand remains.
+# The default minimum difficulty is the initial one divided by one of these. Under a schedule, a pause in mining leads
+# to the minimum. Under `ema` only a loss of miners does, and blocks stay on time if one miner in a thousand remains.
 SCHEDULED_PARTS = 64
 EMA_PARTS = 1_024
 Positive = Annotated[int, Field(ge=1, le=2**63 - 1)]
@@ -58,6 +64,7 @@ class Parameters(ProtocolParameters):
         time_refresh_ms: time after which a candidate gets a new timestamp.
     """
 
+    # Values that a new genesis file gets. The defaults below apply if an existing file omits a parameter.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({"difficulty_rule": "ema"})
 
     fork_choice: Literal["heaviest", "ghost"] = "heaviest"
@@ -83,12 +90,13 @@ class Parameters(ProtocolParameters):
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """Return 1 only if all nodes are offline: one miner suffices."""
+        """Return the probability that the chain halts with `offline` nodes down: 1 if that is all of them, else 0."""
         return Fraction(offline >= len(stakes))
 
     def cautions(self) -> Iterator[str]:
         """Warn of a `finality_depth` that can split the chain permanently, and of scheduled difficulty."""
         if 0 < self.finality_depth < FINALITY_DEPTH:
+            # The effective honest hash power: work that is done while a block propagates is wasted.
             honest = (1 - ATTACKER) / (1 + (1 - ATTACKER) * DELAY)
             chance = by_reorganisation(ATTACKER / (ATTACKER + honest), self.finality_depth + 1)
             yield (

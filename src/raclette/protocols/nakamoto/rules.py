@@ -1,4 +1,8 @@
-"""Header validation for proof of work, used for gossiped blocks and for headers during sync."""
+"""Header validation for proof of work, used for gossiped blocks and for headers during sync.
+
+A header's *seal* is its proof of work. Its timestamp (s) must exceed the median of the last 11 (NAK-16), and must not
+be too far ahead of `now`, the local clock in ns. `lookup` finds a header by hash. NAK-n are rules of spec/nakamoto.md.
+"""
 
 from functools import lru_cache
 
@@ -12,14 +16,15 @@ from raclette.protocols.nakamoto.medians import MEDIAN_SPAN, median_time_past
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.nakamoto.seal import DIFFICULTY_MAX, target_of
 
-# Free text of the miner, as long as Ethereum allows.
+# Limit on a header's extra data, which the miner chooses freely. It is the same as in Ethereum.
 EXTRA_BYTES_MAX = 32
 
 
 def latest_witness(header: Header, lookup: Lookup) -> int:
     """Return the latest timestamp (s) among `header` and ten ancestors that reflects a clock; 0 if none.
 
-    The minimum that NAK-16 allows is skipped, since NAK-31 lets any miner use it.
+    A timestamp of the median plus one is skipped. It is the least that NAK-16 allows and is accepted at any time
+    (NAK-31), so it says nothing about clocks.
     """
     latest = 0
     for _ in range(MEDIAN_SPAN):
@@ -40,13 +45,13 @@ CHECKED_MAX = 4_096
 class HeaderRules:
     """Header rules of one chain, independent of the node (see `rules_of`)."""
 
-    __slots__ = ("_checked", "_future_limit", "_minimum", "_rule", "_seal")
+    __slots__ = ("_checked", "_future_limit_s", "_min_difficulty", "_rule", "_seal")
 
     def __init__(self, parameters: Parameters, rule: DifficultyRule, seal: SealCheck) -> None:
         self._rule = rule
         self._seal = seal
-        self._minimum = parameters.least_difficulty
-        self._future_limit = parameters.future_limit_s
+        self._min_difficulty = parameters.least_difficulty
+        self._future_limit_s = parameters.future_limit_s
         self._checked: dict[bytes, None] = {}
 
     def check(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
@@ -76,22 +81,28 @@ class HeaderRules:
 
     def check_time(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Raise NotYet if the header is further in the future than the limit and its ancestors allow."""
-        if header.timestamp <= now // SECOND + self._future_limit:  # NAK-17
+        if header.timestamp <= now // SECOND + self._future_limit_s:  # NAK-17
             return
+        # If an accepted ancestor is itself too far ahead, clocks were fast when it was made: measure from it instead.
         latest = latest_witness(parent, lookup)
-        if latest > now // SECOND + self._future_limit and header.timestamp <= latest + self._future_limit:  # NAK-33
+        if (
+            latest > now // SECOND + self._future_limit_s and header.timestamp <= latest + self._future_limit_s
+        ):  # NAK-33
             return
+        # The least valid timestamp is always accepted, so that a chain made by fast clocks can continue.
         if header.timestamp > median_time_past(parent, lookup) + 1:  # NAK-31
-            raise NotYet("time-too-new", f"{header.timestamp} is over {self._future_limit} s ahead of {now // SECOND}")
+            raise NotYet(
+                "time-too-new", f"{header.timestamp} is over {self._future_limit_s} s ahead of {now // SECOND}"
+            )
 
     def matures_at(self, header: Header) -> int:
-        """Return the first time (ns) at which `check_time` passes."""
-        return (header.timestamp - self._future_limit) * SECOND
+        """Return the time (ns) from which `check_time` passes, whatever the header's ancestors are."""
+        return (header.timestamp - self._future_limit_s) * SECOND
 
     def check_orphan(self, header: Header) -> None:
         """Check fields, minimum difficulty and proof of work without the parent. Raises InvalidHeader."""
         self._check_fields(header)
-        if not self._minimum <= header.difficulty <= DIFFICULTY_MAX:  # NAK-22
+        if not self._min_difficulty <= header.difficulty <= DIFFICULTY_MAX:  # NAK-22
             raise InvalidHeader("difficulty", f"{header.difficulty} is out of range")
         if not self._seal.holds(header, target_of(header.difficulty)):
             raise InvalidHeader("proof-of-work", f"block {header.number} is not sealed")

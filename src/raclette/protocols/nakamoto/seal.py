@@ -6,6 +6,8 @@ each nonce costs two compressions. `prehash` commits to every field but `mix_has
 The simulator does not hash: it draws the time at which a search ends and supplies the one nonce that `IdealSeal`
 accepts. Without the simulator's secret, a guess succeeds with probability 2**-64. Real hashes at a tiny
 difficulty would distort the retargeting under study, and make the winner depend on hash values instead of the seed.
+
+NAK-n are rules of spec/nakamoto.md.
 """
 
 from dataclasses import dataclass

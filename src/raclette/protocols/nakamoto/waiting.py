@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from raclette.chain.block import Block
 
-# An honest node is rarely more than a few blocks out of order; longer gaps are sync's business.
+# An honest node is rarely more than a few blocks out of order; block sync fills longer gaps.
 ORPHANS_MAX = 64
 # Clocks differ by seconds; a handful of blocks per node can be early at once.
 EARLY_MAX = 16
@@ -60,18 +60,18 @@ class WaitingRoom:
             self.take(next(iter(self._blocks)))
 
     def take(self, block_hash: bytes) -> Waiting | None:
-        """Remove and return."""
+        """Remove and return a buffered block; None if it is not buffered."""
         waiting = self._blocks.pop(block_hash, None)
         if waiting is not None:
             self._bytes -= _size(waiting.block)
         return waiting
 
     def take_children(self, parent_hash: bytes) -> list[Waiting]:
-        """Remove and return the blocks on `parent_hash`, first come first."""
+        """Remove and return the blocks on `parent_hash`, in order of arrival."""
         return self._take_all([key for key, value in self._blocks.items() if value.block.parent_hash == parent_hash])
 
     def take_until(self, timestamp: int) -> list[Waiting]:
-        """Remove and return the blocks whose time (s) is at most `timestamp`, first come first."""
+        """Remove and return the blocks whose time (s) is at most `timestamp`, in order of arrival."""
         return self._take_all([key for key, value in self._blocks.items() if value.block.header.timestamp <= timestamp])
 
     def earliest(self) -> int | None:
