@@ -1,4 +1,8 @@
-"""Proof of stake with a committee (senate) and a leader (director) drawn for each block. See spec/senate.md."""
+"""Proof of stake with a committee (senate) and a leader (director) drawn for each block. See spec/senate.md.
+
+The director, a stakeholder chosen by lottery, builds the block; the senate, whose seats are drawn by stake, votes on
+it. The protocol registry reads `make_engine` and `DECLARATION`, which describes the protocol to commands and tests.
+"""
 
 from collections.abc import Sequence
 
@@ -18,6 +22,7 @@ def make_engine(setup: EngineSetup) -> Engine:
 
 
 def _director(header: Header, known: Sequence[bytes]) -> bytes:
+    """Return the node id of the block's builder, or b"" if its header names none."""
     try:
         return read_extra(header).director
     except DecodeError:
@@ -31,12 +36,15 @@ DECLARATION = Declaration(
         "malicious": "protocol.malicious makes no node misbehave, as [[liars]] does; it only sets when a node joins "
         "the timeouts of others. Like any change of genesis, it redraws the lottery."
     },
+    # Stake counts once its node is enrolled, which takes effect after at most `enroll_delay_max` blocks.
     enrolls=True,
     enroll_delay_max=STAKE_AGE_MAX,
+    # The fault tolerance that the protocol claims.
     claim=at_most_one_in(6, "holders", "a sixth of the stake", "which seldom draws a third of the seats"),
     proposer=_director,
     draw=read_draw,
     votes_needed=lambda state, header: 0,  # each block has its own senate
+    # Parameters for the conformance tests (`exam`) and for the state-space search (`explore`).
     exam=[{"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}],
     explore={"seats": 64, "round_timeout_ms": 400, "round_timeout_cap_ms": 1_600, "entry_window_ms": 20},
     explanation=(

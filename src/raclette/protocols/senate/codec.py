@@ -1,6 +1,13 @@
 """Wire encoding of senate messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
 The size limit of each kind follows from the number of seats. Signers are in strictly ascending order of node id.
+
+A *senate* is the committee of one height, whose seats are drawn by stake, and a *director* the lottery winner that
+built a block. A *lock* is a quorum of PREPAREs. A *justification* starts a round: it holds a quorum of TIMEOUTs, each
+shortened to an `Excuse`, and their highest lock. A lock's *rank* is its round plus 1, or 0 for no lock.
+
+Decoding verifies no signature. It attaches *claims* (author, digest, signature) and *lots* (claims for outputs of a
+verifiable random function), which the node verifies afterwards. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Callable, Mapping
@@ -39,10 +46,10 @@ from raclette.protocols.wire import expect, frame, read, u64
 HEADER_BYTES_MAX = 1_280
 # The parts of a message that do not grow with the senate, and RLP prefixes.
 FIXED_BYTES_MAX = 512
-# In a list: a node, a signature, prefixes; of an excuse also rank and hash.
+# A vote in a list has a node id, a signature and RLP prefixes. An excuse adds its lock's rank and hash.
 VOTE_BYTES_MAX = NODE_ID_BYTES + SIGNATURE_BYTES + 8
 EXCUSE_BYTES_MAX = VOTE_BYTES_MAX + 48
-# In a certificate: a node, its seats, prefixes.
+# An owner in a certificate has a node id, a number of seats and RLP prefixes.
 OWNER_BYTES_MAX = NODE_ID_BYTES + 8
 HASH_BYTES = 32
 ROUND_MAX = 2**64 - 1
@@ -51,7 +58,7 @@ ENTRY, CANDIDATE, PROPOSAL, PREPARE, COMMIT, TIMEOUT, ROUND_CHANGE, COMMITTED, I
 
 
 class Finality(NamedTuple):
-    """A certificate that fits its header: the senate it names, and the COMMITs of a quorum of its seats in `round`."""
+    """A decoded certificate: the senate as (node id, seats) pairs, and a quorum of its COMMITs in `round`."""
 
     round: int
     owners: tuple[tuple[bytes, int], ...]
@@ -66,20 +73,20 @@ class Codec(Immutable):
         self.statements = statements
         self.seats = seats
         self.quorum = seats - (seats - 1) // 3
-        lock = seats * VOTE_BYTES_MAX + FIXED_BYTES_MAX
-        justification = seats * EXCUSE_BYTES_MAX + lock
-        certificate = seats * (VOTE_BYTES_MAX + OWNER_BYTES_MAX) + FIXED_BYTES_MAX
-        self._certificate_max = certificate
-        # SENATE-51: the largest payload of each kind.
+        lock_max = seats * VOTE_BYTES_MAX + FIXED_BYTES_MAX
+        justification_max = seats * EXCUSE_BYTES_MAX + lock_max
+        certificate_max = seats * (VOTE_BYTES_MAX + OWNER_BYTES_MAX) + FIXED_BYTES_MAX
+        self._certificate_max = certificate_max
+        # SENATE-51: kind byte -> (maximum payload in bytes, decoder).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
             ENTRY: (FIXED_BYTES_MAX, self._entry),
             CANDIDATE: (HEADER_BYTES_MAX + FIXED_BYTES_MAX, self._candidate),
-            PROPOSAL: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + justification, self._proposal),
+            PROPOSAL: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + justification_max, self._proposal),
             PREPARE: (FIXED_BYTES_MAX, self._prepare),
             COMMIT: (FIXED_BYTES_MAX, self._commit),
-            TIMEOUT: (FIXED_BYTES_MAX + lock, self._timeout),
-            ROUND_CHANGE: (FIXED_BYTES_MAX + justification, self._round_change),
-            COMMITTED: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + certificate, self._committed),
+            TIMEOUT: (FIXED_BYTES_MAX + lock_max, self._timeout),
+            ROUND_CHANGE: (FIXED_BYTES_MAX + justification_max, self._round_change),
+            COMMITTED: (HEADER_BYTES_MAX + FIXED_BYTES_MAX + certificate_max, self._committed),
             INQUIRY: (FIXED_BYTES_MAX, self._inquiry),
         }
 
@@ -90,18 +97,18 @@ class Codec(Immutable):
         match message:
             case Vote():
                 kind = PREPARE if isinstance(message, Prepare) else COMMIT
-                place = [_n(message.height), _n(message.round), message.block_hash, message.sender]
-                return frame(kind, [*place, message.claim.signature])
+                fields = [_n(message.height), _n(message.round), message.block_hash, message.sender]
+                return frame(kind, [*fields, message.claim.signature])
             case Entry():
-                place = [_n(message.height), message.seed, message.sender]
-                return frame(ENTRY, [*place, message.ticket.signature])
+                fields = [_n(message.height), message.seed, message.sender]
+                return frame(ENTRY, [*fields, message.ticket.signature])
             case Candidate():
                 return frame(CANDIDATE, [message.header.encoded, message.claim.signature])
             case Proposal():
                 return frame(PROPOSAL, self._proposal_items(message))
             case Timeout():
-                place = [_n(message.height), _n(message.round), message.sender]
-                return frame(TIMEOUT, [*place, lock_items(message.lock), message.claim.signature])
+                fields = [_n(message.height), _n(message.round), message.sender]
+                return frame(TIMEOUT, [*fields, lock_items(message.lock), message.claim.signature])
             case RoundChange():
                 return frame(ROUND_CHANGE, [_n(message.height), _justification_items(message.justification)])
             case Committed():
@@ -123,8 +130,8 @@ class Codec(Immutable):
 
     def encode_finality(self, round_number: int, owners: tuple[tuple[bytes, int], ...], votes: Votes) -> bytes:
         """Encode a block's stored certificate: the senate and a quorum of its COMMITs (SENATE-40)."""
-        named: list[Encodable] = [[node, _n(count)] for node, count in owners]
-        return rlp.encode([_n(round_number), named, _votes_items(votes)])
+        owner_items: list[Encodable] = [[node, _n(count)] for node, count in owners]
+        return rlp.encode([_n(round_number), owner_items, _votes_items(votes)])
 
     # --- from bytes -----------------------------------------------------------------------------------------------
 
@@ -199,14 +206,14 @@ class Codec(Immutable):
         for excuse_item in as_list(excuse_items):
             sender, rank, lock_hash, signature = expect(as_list(excuse_item), 4)
             rank_number = u64(rank)
-            named = as_bytes(lock_hash, HASH_BYTES if rank_number else 0)
-            excuses.append(Excuse(as_bytes(sender, NODE_ID_BYTES), rank_number, named, as_bytes(signature, 64)))
+            hash_bytes = as_bytes(lock_hash, HASH_BYTES if rank_number else 0)
+            excuses.append(Excuse(as_bytes(sender, NODE_ID_BYTES), rank_number, hash_bytes, as_bytes(signature, 64)))
         _check_order([excuse.sender for excuse in excuses], "repeated-signer")
         if not 1 <= len(excuses) <= self.seats or round_number < 1:
             raise DecodeError("senate-justification", f"{len(excuses)} timeouts for round {round_number}")
         lock = self.decode_lock(lock_item)
         highest = max(excuse.lock_rank for excuse in excuses)
-        # SENATE-25: the highest lock that is named is shown, and no other.
+        # SENATE-25: the attached lock must be the highest that the TIMEOUTs name, and of an earlier round.
         if (lock.round + 1 if lock is not None else 0) != highest or highest > round_number:
             raise DecodeError("senate-justification", "does not show the highest lock that its timeouts name")
         if lock is not None and not any(e.lock_rank == highest and e.lock_hash == lock.block_hash for e in excuses):
@@ -254,10 +261,10 @@ class Codec(Immutable):
         height = header.number
         lots = self.statements.lots(header)
         digest = self.statements.candidate_digest(height, header.hash)
-        directors = (Claim(lots[0].author, digest, director_signature),) if director_signature else ()
+        director_claims = (Claim(lots[0].author, digest, director_signature),) if director_signature else ()
         reason = reason_of(justification)
         claim = Claim(sender, self.statements.proposal_digest(height, round_number, header.hash, reason), signature)
-        proof = (claim, *directors, *lots, *self.justification_claims(height, justification))
+        proof = (claim, *director_claims, *lots, *self.justification_claims(height, justification))
         return Proposal(round_number, header, justification, director_signature, sender, claim, proof)
 
     def make_round_change(self, height: int, justification: Justification) -> RoundChange:
@@ -283,7 +290,7 @@ class Codec(Immutable):
         round_item, header_item, justification_item, director_signature, sender, signature = expect(items, 6)
         round_number = u64(round_item)
         justification = self.decode_justification(justification_item) if justification_item else None
-        # SENATE-24: above round 0, and only there, a proposal shows why its round exists.
+        # SENATE-24: a proposal carries a justification of its own round, except in round 0, where it has none.
         if (justification.round if justification is not None else 0) != round_number:
             raise DecodeError("senate-justification", f"not one for round {round_number}")
         # A quorum has checked a locked block's director signature, which may no longer be stored anywhere.
@@ -298,6 +305,7 @@ class Codec(Immutable):
         )
 
     def _vote(self, kind: str, items: list[Item]) -> tuple[int, int, bytes, bytes, Claim]:
+        """Decode the fields of a `Vote`: height, round, block hash, sender and claim."""
         height_item, round_item, hash_item, sender_item, signature = expect(items, 5)
         height, round_number = u64(height_item), u64(round_item)
         block_hash, sender = as_bytes(hash_item, HASH_BYTES), as_bytes(sender_item, NODE_ID_BYTES)
@@ -361,6 +369,7 @@ def _n(number: int) -> bytes:
 
 
 def _check_order(nodes: list[bytes], reason: str) -> None:
+    """Raise DecodeError with `reason` unless the node ids are strictly ascending."""
     for before, after in pairwise(nodes):
         if before >= after:
             raise DecodeError(reason, f"{after.hex()[:16]} is repeated or out of order")

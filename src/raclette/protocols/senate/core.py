@@ -2,6 +2,10 @@
 
 Only the height above the last final block is in progress; its `Work` is discarded once it is decided. Each part only
 changes state; at the end of an event the engine takes all steps that the new state allows.
+
+A *senate* is the committee of one height; *senators* own its seats, which are drawn by stake. Stakeholders announce
+lottery *tickets* in *entries*, and those with the best (*directors*) build *candidate* blocks. A *lock* is a quorum of
+PREPAREs, and a *justification* the quorum of TIMEOUTs that starts a round. SENATE-n are rules of spec/senate.md.
 """
 
 from typing import TypeVar
@@ -48,23 +52,27 @@ class Work:
         self.height = parent.number + 1
         self.seed = seed
         self.senate = senate
+        # This node's persistent voting record.
         self.word = Word(self.height)
         # Whether a block is needed; timers run only then.
         self.is_open = False
         # Whether the round's window for entries has passed.
         self.window_over = False
+        # This node's ticket, the VRF proof behind it, and whether the ticket has been announced.
         self.ticket: Ticket | None = None
         self.lot = b""
         self.is_entered = False
+        # Node id -> its announced ticket.
         self.entries: dict[bytes, Ticket] = {}
         # director -> its first block.
         self.candidates: dict[bytes, Candidate] = {}
-        # The same of those whose first block was false, without its body: a second one convicts them.
+        # The same for directors whose first block was invalid, without the body. A second block proves equivocation.
         self.refused: dict[bytes, Candidate] = {}
+        # The current round's justification and proposal, and whether this node has refused that proposal.
         self.justification: Justification | None = None
         self.proposal: Proposal | None = None
         self.is_refused = False
-        # When we last sent a new PREPARE.
+        # When this node last sent a new PREPARE, in ns.
         self.prepared_at: int | None = None
         self.prepares = Tally[Prepare](senate.weights)
         self.commits = Tally[Commit](senate.weights)
@@ -87,6 +95,7 @@ class Core(FinalisingCore):
         super().__init__(setup)
         self.parameters = parameters
         self.me = self.node_id
+        # An inactive node only observes, whatever its stake.
         self.active = setup.active
         self.statements = Statements(setup.chain.chain_id, setup.chain.genesis.hash)
         self.codec = Codec(self.statements, parameters.seats)
@@ -99,8 +108,8 @@ class Core(FinalisingCore):
         """Return the initial state of the height above the final block `parent`."""
         seed = self.statements.seed_after(parent)
         members = self.chain.members(self._weighed(parent).hash)
-        given = self.parameters
-        return Work(parent, seed, Senate(members, seed, given.seats, given.seat_draw, given.leader_order))
+        config = self.parameters
+        return Work(parent, seed, Senate(members, seed, config.seats, config.seat_draw, config.leader_order))
 
     def _weighed(self, parent: Header) -> Header:
         """Return the block whose state gives the stakes: `stake_age` below `parent`, or genesis (SENATE-8)."""
@@ -145,10 +154,10 @@ class Core(FinalisingCore):
         """
         if self.peer and node not in self.work.senate.stakes:
             node = self.peer
-        place = (node, reason, self.work.height, self.work.round)
-        if place in self._accused or node == self.me:
+        key = (node, reason, self.work.height, self.work.round)
+        if key in self._accused or node == self.me:
             return
-        self._accused[place] = None
+        self._accused[key] = None
         if len(self._accused) > ACCUSED_MAX:
             del self._accused[next(iter(self._accused))]
         self.emit(Accuse(node, reason, evidence))

@@ -3,6 +3,11 @@
 A better ticket is announced sooner, and a holder that has seen a better one stays silent, so only a few entries are
 sent per block. When the window closes, the best ticket's holder builds the block. In round r the best r+1 tickets
 qualify, so a silent winner costs a round, not the height.
+
+A *holder* is a node with stake. Its *ticket* comes from a *lot*: the output and proof of its verifiable random function
+for the input `alpha`. An `Entry` announces a ticket, and a `Candidate` carries a director's block to the *senate*, the
+committee that votes on it. `core.work` is the state of the current height, `work.rank` counts the known better tickets,
+and `work.word` is this node's persistent voting record. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Callable
@@ -32,7 +37,7 @@ class Directing:
 
     def __init__(self, core: Core, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
-        # Raises InvalidHeader; `now` in nanoseconds.
+        # Takes (header, parent, time in ns) and raises InvalidHeader.
         self.check_header = check_header
 
     # --- our own ticket -------------------------------------------------------------------------------------------
@@ -42,6 +47,7 @@ class Directing:
         core, work = self.core, self.core.work
         if work.ticket is None and core.stake:
             work.lot = core.signer.draw(core.statements.ticket_alpha(work.height, work.seed))
+            # Reading a lot's output needs neither its author nor its input.
             work.ticket = make_ticket(core.me, core.stake, Lot(b"", b"", work.lot).output)
 
     def entry_delay(self, window: int) -> int:
@@ -78,6 +84,7 @@ class Directing:
             return
         work.is_entered = True
         work.entries[core.me] = work.ticket
+        # After a restart, reuse the block on record: a second block for this height would be equivocation.
         block = core.chain.block(work.word.wrote) if work.word.wrote else self._build()
         if block is None:
             return
@@ -104,7 +111,7 @@ class Directing:
     # --- tickets of other nodes -----------------------------------------------------------------------------------
 
     def on_entry(self, entry: Entry) -> None:
-        """Record a holder's ticket, whose proof the gate has verified."""
+        """Record a holder's ticket, whose proof the node has already verified."""
         work = self.core.work
         if entry.seed != work.seed or entry.sender in work.entries:
             return
@@ -116,7 +123,7 @@ class Directing:
         work.entries[entry.sender] = ticket
 
     def ticket_of(self, director: bytes, lot: Lot) -> Ticket | None:
-        """Return a director's ticket; None if it is not on the roll with a stake."""
+        """Return a director's ticket; None if it has no registered stake at this height."""
         stake = self.core.work.senate.stakes.get(director, 0)
         return make_ticket(director, stake, lot.output) if stake else None
 
@@ -137,6 +144,7 @@ class Directing:
             # SENATE-19: its director will retransmit it.
             return
         if ticket is None:
+            # Keep the invalid block's signed header as evidence, in case its director signs another.
             if candidate.sender in work.senate.stakes and len(work.refused) < CANDIDATES_MAX:
                 work.refused.setdefault(candidate.sender, replace(candidate, block=None))
             return

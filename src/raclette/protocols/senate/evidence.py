@@ -7,6 +7,11 @@ RLP of [kind, height, round, author, first, signature, second, signature]:
 - CANDIDATE: two block hashes of one director at one height (round 0);
 - AMNESIA: `first` is [round, hash] of a COMMIT, `second` [lock rank, lock hash] of a TIMEOUT for `round`, which is not
   below the COMMIT's round but omits its lock.
+
+A *director* is a lottery winner that builds a candidate block. A proposal's `reason` is the hash of the TIMEOUT quorum
+that justifies its round, and empty in round 0. A node that sends COMMIT is *locked* on that block, so its later
+TIMEOUTs must name that lock or a higher one. A *lock rank* is the lock's round plus 1, or 0 for no lock. A `Claim` is
+(author, digest, signature). SENATE-n are rules of spec/senate.md.
 """
 
 from raclette.primitives import rlp
@@ -28,8 +33,8 @@ def two_votes(first: Vote, second: Vote) -> bytes:
 
 def two_proposals(first: Proposal, second: Proposal) -> bytes:
     """Encode evidence of two proposals of one leader in one round."""
-    shown: list[Encodable] = [[one.header.hash, reason_of(one.justification)] for one in (first, second)]
-    return _encode(PROPOSAL, first.header.number, first.round, first.claim, shown[0], second.claim, shown[1])
+    signed: list[Encodable] = [[message.header.hash, reason_of(message.justification)] for message in (first, second)]
+    return _encode(PROPOSAL, first.header.number, first.round, first.claim, signed[0], second.claim, signed[1])
 
 
 def two_candidates(first: Candidate, second: Candidate) -> bytes:
@@ -43,10 +48,10 @@ def shows_amnesia(commit: Commit, timeout: Timeout) -> bool:
     return _forgets(commit.round, commit.block_hash, timeout.round, timeout.excuse.lock_rank, timeout.excuse.lock_hash)
 
 
-def _forgets(committed: int, block_hash: bytes, timed_out: int, lock_rank: int, lock_hash: bytes) -> bool:
-    is_older = lock_rank < committed + 1
-    is_other = lock_rank == committed + 1 and lock_hash != block_hash
-    return timed_out >= committed and (is_older or is_other)
+def _forgets(commit_round: int, block_hash: bytes, timeout_round: int, lock_rank: int, lock_hash: bytes) -> bool:
+    is_older = lock_rank < commit_round + 1
+    is_other_block = lock_rank == commit_round + 1 and lock_hash != block_hash
+    return timeout_round >= commit_round and (is_older or is_other_block)
 
 
 def amnesia(commit: Commit, timeout: Timeout) -> bytes:
@@ -60,8 +65,8 @@ def amnesia(commit: Commit, timeout: Timeout) -> bytes:
 def _encode(
     kind: int, height: int, round_number: int, a: Claim, first: Encodable, b: Claim, second: Encodable
 ) -> bytes:
-    place: list[Encodable] = [int_to_bytes(kind), int_to_bytes(height), int_to_bytes(round_number), a.author]
-    return rlp.encode([*place, first, a.signature, second, b.signature])
+    prefix: list[Encodable] = [int_to_bytes(kind), int_to_bytes(height), int_to_bytes(round_number), a.author]
+    return rlp.encode([*prefix, first, a.signature, second, b.signature])
 
 
 def check_evidence(statements: Statements, evidence: bytes) -> tuple[Claim, Claim]:
@@ -104,10 +109,10 @@ def _proposal_digests(
     a, b = as_bytes(first[0], HASH_BYTES), as_bytes(second[0], HASH_BYTES)
     if a == b:
         raise DecodeError("evidence", "does not show a contradiction")
-    size = HASH_BYTES if round_number else 0
+    reason_bytes = HASH_BYTES if round_number else 0
     return (
-        statements.proposal_digest(height, round_number, a, as_bytes(first[1], size)),
-        statements.proposal_digest(height, round_number, b, as_bytes(second[1], size)),
+        statements.proposal_digest(height, round_number, a, as_bytes(first[1], reason_bytes)),
+        statements.proposal_digest(height, round_number, b, as_bytes(second[1], reason_bytes)),
     )
 
 
@@ -116,11 +121,11 @@ def _amnesia_digests(
 ) -> tuple[bytes, bytes]:
     if len(first) != 2 or len(second) != 2:
         raise DecodeError("evidence", "a lock is a round and a hash")
-    committed, rank = bytes_to_int(first[0], size_max=8), bytes_to_int(second[0], size_max=8)
+    commit_round, rank = bytes_to_int(first[0], size_max=8), bytes_to_int(second[0], size_max=8)
     block_hash, lock_hash = as_bytes(first[1], 32), as_bytes(second[1], 32 if rank else 0)
-    if not _forgets(committed, block_hash, round_number, rank, lock_hash):
+    if not _forgets(commit_round, block_hash, round_number, rank, lock_hash):
         raise DecodeError("evidence", "the timeout shows the lock")
     return (
-        statements.vote_digest(Commit.kind, height, committed, block_hash),
+        statements.vote_digest(Commit.kind, height, commit_round, block_hash),
         statements.timeout_digest(height, round_number, rank, lock_hash),
     )

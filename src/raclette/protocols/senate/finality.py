@@ -1,7 +1,11 @@
 """Senate finalisation from a quorum of COMMITs, whether counted locally, announced or synced.
 
-A certificate lists its senate and the header commits to it, so the gate can check signatures and weights without the
-parent. This module checks that it is the true senate, derived from state and seed, once the parent is final.
+A *senate* is the committee of one height, whose seats are drawn by stake. A certificate lists its senate and the header
+commits to it, so the node checks signatures and weights on arrival, without the parent. Once the parent is final, this
+module checks that it is the true senate, derived from state and seed.
+
+A block's *director* is the lottery winner that built it. `core.work` is the state of the current height, `work.word`
+this node's voting record, and `core.wanted` the open block requests. SENATE-n are rules of spec/senate.md.
 """
 
 from raclette.chain.block import Block
@@ -20,7 +24,7 @@ class Finality:
     def __init__(self, core: Core, directing: Directing) -> None:
         self.core = core
         self.directing = directing
-        # The block above our height that we asked for last.
+        # Hash of the block above the current height that was requested last.
         self._ahead = b""
 
     def on_quorum(self, round_number: int, block_hash: bytes, votes: Votes) -> bool:
@@ -32,7 +36,7 @@ class Finality:
             return False
         certificate = core.codec.encode_finality(round_number, work.senate.owners, votes)
         # SENATE-42: the deciding round's leader and the block's director announce it.
-        speaks = core.me in (work.senate.leader(round_number), self._director(block.header))
+        announces = core.me in (work.senate.leader(round_number), self._director(block.header))
         self.finalize(block.header, certificate)
         own = work.commits.get(core.me)
         if core.seats and (own is None or own.round < round_number) and not work.word.has_ended(round_number):
@@ -40,12 +44,13 @@ class Finality:
             # to persist; writing a record first also flushes the final block to disk (SENATE-30).
             core.persist_votes()
             core.send_to_senate(core.own_vote(Commit, work.height, round_number, block_hash))
-        if speaks:
+        if announces:
             claims = core.codec.decode_finality(block.header, certificate).claims
             core.emit(Publish(Committed(block.header, certificate, claims, block)))
         return True
 
     def _director(self, header: Header) -> bytes:
+        """Return the node id of the block's builder: the author of the lottery ticket in its header."""
         return self.core.statements.lots(header)[0].author
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
@@ -59,21 +64,22 @@ class Finality:
                 self._ahead = message.header.hash
             core.want(message.header.hash, peer)
         elif message.header.number == work.height and message.block is not None:
-            self._take(peer, message.block, message.certificate)
+            self._accept_certified(peer, message.block, message.certificate)
 
     def on_block(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified or a requested one."""
         core, work = self.core, self.core.work
         if block.number == work.height and certificate:
-            self._take(peer, block, certificate)
+            self._accept_certified(peer, block, certificate)
         elif block.number == work.height and block.hash in core.wanted and block.parent_hash == work.parent.hash:
             import_block(core.chain, block)
         if core.chain.header(block.hash) is not None:
             core.wanted.pop(block.hash, None)
 
-    def _take(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
+    def _accept_certified(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """Check the senate of this height's certificate, whose signatures are verified, and finalise (SENATE-43)."""
         core, work = self.core, self.core.work
+        # A block without a peer comes from this node's own store. `accuse` ignores the node itself.
         blamed = peer if peer is not None else core.me
         try:
             proof = core.codec.decode_finality(block.header, certificate)
@@ -87,7 +93,7 @@ class Finality:
             self.finalize(block.header, certificate)
 
     def finalize(self, header: Header, certificate: bytes) -> None:
-        """Adopt and finalise the block of this height, and begin the next."""
+        """Adopt and finalise the block of this height. The engine begins the next height afterwards."""
         core = self.core
         core.emit(Adopt(header.hash))
         core.emit(Finalize(header.hash, certificate))

@@ -1,20 +1,21 @@
-"""Stake-weighted lottery that selects a block's director; the lowest ticket wins.
+"""Stake-weighted lottery that selects the stakeholder who builds a block, its *director*; the lowest ticket wins.
 
-A ticket is the first 32 bytes of the holder's VRF output, read as u in (0, 1]. Tickets compare by -log(u) / stake,
+A holder's *draw* is the first 32 bytes of its VRF output, read as u in (0, 1]. Tickets compare by -log(u) / stake,
 which is exponential with a rate proportional to the stake. The chance to win is thus exactly the stake share, and
 splitting stake gains nothing. (With u / stake, a holder of 3 against 1 would win 5 times of 6 instead of 3 of 4.)
 
-The logarithm is computed in integers, so that every processor orders tickets alike.
+The logarithm is computed in integers, so that every processor orders tickets alike (SENATE-15 in spec/senate.md).
 """
 
 from functools import lru_cache
 from typing import NamedTuple
 
-# Units of a surprisal: 2**-128. By lack of precision a holder of next to nothing wins at most once in 2**128 draws.
+# Fractional bits of a *surprisal*, the fixed-point value of -log2(u). Rounding lets a holder with a negligible stake
+# win at most once in 2**128 draws.
 FRACTION_BITS = 128
 DRAW_BYTES = 32
 _DRAW_BITS = 8 * DRAW_BYTES
-# Guard bits of the squarings: each of the 128 steps loses less than one unit of the last.
+# Fractional bits during the squarings. Each of the 128 steps loses less than one unit in the last place.
 _WORK_BITS = 192
 # ln 2 in units of 2**-48.
 _LN2 = 195103586505167
@@ -55,6 +56,7 @@ def surprisal(draw: int) -> int:
     """
     value = draw + 1
     whole = value.bit_length() - 1
+    # Normalise to a mantissa in [1, 2). Squaring doubles its logarithm, so the next bit is 1 if the square reaches 2.
     value = value << _WORK_BITS >> whole
     fraction = 0
     for _ in range(FRACTION_BITS):

@@ -1,6 +1,12 @@
-"""Senate message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it.
+"""The immutable messages of the senate protocol (spec/senate.md).
 
-`sender` is the author's node id. Weights are never sent; they come from the chain's state.
+At each height the stakeholders (*holders*) draw lottery tickets, and those with the best (*directors*) build candidate
+blocks. A committee of seats drawn by stake, whose owners are the *senators*, votes on them in rounds.
+
+A `Claim` is a signature with its author and digest; a `Lot` is the same for an output of a verifiable random function
+(VRF). The node verifies all `claims()` of a message before the engine sees it, and a field `proof` holds them
+precomputed. `sender` is the author's node id. Weights come from the chain's state. A block's body travels separately
+from the message and is attached by `with_block`.
 """
 
 from dataclasses import dataclass, replace
@@ -11,6 +17,7 @@ from raclette.chain.header import Header
 from raclette.primitives.signing import Claim, Lot
 from raclette.protocols.certified import Decided
 
+# Pairs of (node id, signature), sorted by node id.
 Votes: TypeAlias = tuple[tuple[bytes, bytes], ...]
 
 

@@ -1,4 +1,10 @@
-"""The promises of a senate node, for the node's self-checks: its round, its lock, its blocks and its votes."""
+"""Extraction of the promises in a senate engine's stored records and outgoing messages.
+
+The node compares them to catch an engine that contradicts itself, or sends a vote that it has not stored
+(spec/self-checks.md). `VotePromise(kind, slot, value)` says that the node signs only this value in this slot.
+`LockPromise(kind, rank)` says that the rank never falls. The rank of "round" is (height, round, 1 after the TIMEOUT or
+else 0), and that of "lock" is (height, the lock's round plus 1 or else 0). SENATE-n are rules of spec/senate.md.
+"""
 
 from collections.abc import Sequence
 
@@ -11,9 +17,10 @@ from raclette.protocols.senate.messages import Candidate, Commit, Prepare, Propo
 def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     if key != records.WORD:
         return ()
+    # The voting record (`records.encode_word`), flattened: six fields, then the lock's round and block hash, if any.
     fields = first_strings(value, 8)
     height, round_number, is_over = map(int.from_bytes, fields[:3])
-    prepared, proposed, wrote, *lock = fields[3:]
+    prepared, proposed, own_block, *lock = fields[3:]
     lock_rank = int.from_bytes(lock[0]) + 1 if lock else 0
     promises: list[Promise] = [
         LockPromise("round", (height, round_number, is_over)),
@@ -23,8 +30,8 @@ def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
         promises.append(VotePromise("prepare", (height, round_number), prepared))
     if proposed:
         promises.append(VotePromise("proposal", (height, round_number), proposed))
-    if wrote:
-        promises.append(VotePromise("candidate", (height,), wrote))
+    if own_block:
+        promises.append(VotePromise("candidate", (height,), own_block))
     if lock:
         promises.append(VotePromise("commit", (height, lock_rank - 1), lock[1]))
     return promises

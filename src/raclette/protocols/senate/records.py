@@ -2,6 +2,9 @@
 
 One record holds the node's votes at the current height and is rewritten before each message. Others hold the round's
 justification, which no peer may have, and the bodies of prepared and own blocks, which the chain need not keep.
+
+The senate protocol decides each height in rounds. A *justification* is the quorum of TIMEOUTs that starts a round, and
+a *lock* a quorum of PREPAREs for one block. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Mapping
@@ -16,16 +19,17 @@ from raclette.protocols.records import BODY, read_records
 from raclette.protocols.senate.codec import Codec, lock_items
 from raclette.protocols.senate.messages import Lock, RoundChange
 
+# Keys of the voting record and of the justification. A block's key is `BODY` plus its hash.
 WORD = b"word"
 ROUND = b"round"
 
 
 @dataclass
 class Word:
-    """SENATE-31: own statements at `height`.
+    """This node's voting record at `height`, which keeps it from contradicting itself after a restart (SENATE-31).
 
-    `prepared` and `proposed` are block hashes in `round` (empty: none), `wrote` is that of our own candidate, and
-    `is_over` is set once the round's TIMEOUT was sent.
+    `prepared` and `proposed` are block hashes in `round`, and `is_over` is set once that round's TIMEOUT was sent.
+    `wrote` is the hash of the block that this node built for the height. An empty hash means none.
     """
 
     height: int
@@ -57,7 +61,7 @@ def encode_word(word: Word) -> bytes:
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
-    """Read everything back. Raises StoreDamaged naming the record."""
+    """Decode all records, given by key. Raises StoreDamaged, which names the unreadable record."""
     state = Restored()
     read_records(records, partial(_read, codec, state))
     return state

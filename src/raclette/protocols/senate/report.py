@@ -1,4 +1,8 @@
-"""The senate of a block, read from its certificate for `Declaration.draw`."""
+"""The senate of a block, for display to users; the protocol offers this as `Declaration.draw`.
+
+A *senate* is the committee of one height: a fixed number of seats, drawn by stake. A final block's certificate lists
+the owners of the seats and the deciding round. SENATE-n are rules of spec/senate.md.
+"""
 
 from raclette.chain.header import Header
 from raclette.primitives.errors import InvalidCertificate
@@ -9,9 +13,14 @@ from raclette.protocols.senate.statements import Statements, read_extra
 
 
 def read_draw(history: History, header: Header | None) -> Draw | None:
-    """Return the senate of a block, or of the next one for None. Return None for a block without a certificate."""
+    """Return a block's seats, quorum and deciding leader; None if the block has no valid certificate.
+
+    If `header` is None, describe the height in progress and its current leader.
+    """
+    # The engine's status output, in which node ids are hex strings that begin with "0x".
     status = history.consensus()
     height = status["height"] if header is None else header.number
+    # The height of the block whose state supplied the stakes.
     staked_at = max(0, height - 1 - status["stake_age"])  # SENATE-8
     if header is None:
         seats = {bytes.fromhex(node[2:]): count for node, count in status["seats"].items()}
@@ -25,7 +34,7 @@ def read_draw(history: History, header: Header | None) -> Draw | None:
     if status["leader_order"] == BY_STAKE:
         turns = order_turns(proof.owners, seed)
         leader = turns[proof.round % len(turns)]
-    else:  # the order of the seats follows only from the stakes
+    else:  # Leaders follow the order of the seats, which the certificate omits, so repeat the draw.
         senate = Senate(members_after(history, staked_at), seed, codec.seats, status["seat_draw"])
         leader = senate.leader(proof.round)
     return Draw(dict(proof.owners), codec.quorum, leader, staked_at)

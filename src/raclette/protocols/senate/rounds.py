@@ -2,6 +2,11 @@
 
 On timeout a senator sends TIMEOUT with its highest lock and stops voting in the round. A quorum of TIMEOUTs justifies
 the next round, and their highest lock binds its leader. A local timer alone never starts a round.
+
+A *senator* owns seats in the height's committee, and quorums count seats. A *lock* is a quorum of PREPAREs for a block.
+A *justification* holds the TIMEOUTs (as `excuses`) and their highest lock. A *holder* is any node with stake.
+`core.work` is the state of the current height, and `work.word` this node's voting record, whose `is_over` says that it
+has timed out in its round. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Callable
@@ -17,26 +22,26 @@ class Rounds:
 
     def __init__(self, core: Core, on_begin: Callable[[], None]) -> None:
         self.core = core
-        # Timers start again.
+        # Called when a round begins, to restart the timers.
         self.on_begin = on_begin
-        # Peers answered in the period that began at `_since`.
+        # Lagging peers that `help` has answered since `_period_start` (ns).
         self._helped: dict[bytes, None] = {}
-        self._since = 0
+        self._period_start = 0
 
     def time_out(self, round_number: int) -> bool:
         """Time out in the current or a later round, and return whether that is new (SENATE-32)."""
-        core, word = self.core, self.core.work.word
-        if not core.seats or round_number < word.round or (round_number == word.round and word.is_over):
+        core, record = self.core, self.core.work.word
+        if not core.seats or round_number < record.round or (round_number == record.round and record.is_over):
             return False
-        if round_number > word.round:
+        if round_number > record.round:
             self._enter(round_number)
-        word.is_over = True
+        record.is_over = True
         core.persist_votes()
         self.say_timeout()
         return True
 
     def say_timeout(self) -> None:
-        """Broadcast this round's TIMEOUT to all holders, since directors follow the rounds too."""
+        """Broadcast this round's TIMEOUT to all holders, since the round also determines who may build a block."""
         core, work = self.core, self.core.work
         timeout = core.own_timeout(work.height, work.round, work.word.lock)
         work.timeouts[core.me] = timeout
@@ -74,9 +79,9 @@ class Rounds:
         """Send `messages` to a holder, at most once per eighth of the round timeout (SENATE-52)."""
         core = self.core
         period = core.parameters.round_timeout_ms * MILLISECOND // 8
-        if core.now - self._since >= period:
+        if core.now - self._period_start >= period:
             self._helped.clear()
-            self._since = core.now
+            self._period_start = core.now
         if messages and peer in core.work.senate.stakes and peer not in self._helped:
             self._helped[peer] = None
             core.emit(*(Send(peer, message) for message in messages))
@@ -84,30 +89,34 @@ class Rounds:
     # --- acting ---------------------------------------------------------------------------------------------------
 
     def follow(self) -> bool:
-        """Join a round's timeout once more than T seats have, and return whether TIMEOUT was sent (SENATE-33)."""
+        """Join the highest round's timeout that more seats have reached than may be malicious (SENATE-33).
+
+        Return whether a TIMEOUT was sent.
+        """
         core, work = self.core, self.core.work
         if not core.seats:
             return False
-        beyond = 0
+        timed_out_seats = 0
         for timeout in sorted(work.timeouts.values(), key=lambda timeout: timeout.round, reverse=True):
-            beyond += work.senate.weights[timeout.sender]
-            if beyond > core.parameters.faults:
+            timed_out_seats += work.senate.weights[timeout.sender]
+            if timed_out_seats > core.parameters.faults:
                 return self.time_out(timeout.round)
         return False
 
     def advance(self) -> bool:
         """Begin the next round on a quorum of TIMEOUTs, and return whether one began (SENATE-34)."""
         work = self.core.work
+        # Round -> the seats that have timed out in it.
         ended: dict[int, int] = {}
         for timeout in work.timeouts.values():
             ended[timeout.round] = ended.get(timeout.round, 0) + work.senate.weights[timeout.sender]
         quorums = [number for number, seats in ended.items() if number >= work.round and seats >= work.senate.quorum]
         if not quorums:
             return False
-        last = max(quorums)
-        agreed = [timeout for _, timeout in sorted(work.timeouts.items()) if timeout.round == last]
-        excuses = tuple(timeout.excuse for timeout in agreed)
-        self.begin(last + 1, Justification(last + 1, excuses, highest_lock(agreed)))
+        last_ended = max(quorums)
+        timeouts = [timeout for _, timeout in sorted(work.timeouts.items()) if timeout.round == last_ended]
+        excuses = tuple(timeout.excuse for timeout in timeouts)
+        self.begin(last_ended + 1, Justification(last_ended + 1, excuses, highest_lock(timeouts)))
         return True
 
     def begin(self, round_number: int, justification: Justification) -> None:
@@ -128,9 +137,10 @@ class Rounds:
             work.justification = justification
 
     def _enter(self, round_number: int) -> None:
+        """Move to a round and clear the state of the previous one. The lock is kept."""
         work = self.core.work
-        word = work.word
-        word.round, word.is_over, word.prepared, word.proposed = round_number, False, b"", b""
+        record = work.word
+        record.round, record.is_over, record.prepared, record.proposed = round_number, False, b"", b""
         work.proposal = None
         work.justification = None
         work.is_refused = False

@@ -1,6 +1,11 @@
 """Digests that senate nodes sign or use as VRF input, and the header's extra data.
 
 Each digest is bound to the chain, to height and round where they apply, and to a domain per kind of statement.
+
+At each height, stakeholders draw lottery *tickets* from that height's *seed*. The winner (*director*) builds the block
+and draws the next seed. A *lot* is such a draw: an output of a verifiable random function (VRF) with its proof. *Alpha*
+is RFC 9381's name for the input. The *senate* is the height's committee, whose seats are drawn by stake. A `Claim` is a
+signature to be verified, with its author and digest. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Sequence
@@ -24,7 +29,7 @@ class Extra(NamedTuple):
     senate_root: bytes
 
     def encode(self) -> bytes:
-        """Return the RLP (362 bytes)."""
+        """Return the RLP (394 bytes)."""
         return rlp.encode(list(self))
 
 
@@ -55,6 +60,7 @@ class Statements(Immutable):
         """Return the seed of the height above `header` (SENATE-13). Raises DecodeError."""
         if header.number == 0:
             return digest_of("raclette/senate/first-seed", self.chain_id, self.genesis_hash)
+        # Reading a lot's output needs neither its author nor its input.
         return sha256(Lot(b"", b"", read_extra(header).next_lot).output)
 
     def ticket_alpha(self, height: int, seed: bytes) -> bytes:
@@ -84,7 +90,10 @@ class Statements(Immutable):
         return digest_of("raclette/senate/candidate", self.chain_id, height, block_hash)
 
     def proposal_digest(self, height: int, round_number: int, block_hash: bytes, reason: bytes = b"") -> bytes:
-        """Return the digest that a leader signs; `reason` binds it to its justification (SENATE-24)."""
+        """Return the digest that a leader signs.
+
+        `reason` is the hash of the TIMEOUT quorum that justifies the round, and empty in round 0 (SENATE-24).
+        """
         return digest_of("raclette/senate/proposal", self.chain_id, height, round_number, block_hash, reason)
 
     def vote_digest(self, phase: str, height: int, round_number: int, block_hash: bytes) -> bytes:

@@ -1,4 +1,7 @@
-"""Votes of one kind at one height, with their seats added up as they arrive."""
+"""Votes of one kind at one height, with their seats added up as they arrive.
+
+A voter (*senator*) weighs as much as the committee seats that it owns. SENATE-n are rules of spec/senate.md.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import TypeVar
@@ -12,6 +15,7 @@ class Tally(Mapping[bytes, V]):
     """One vote for each senator, by its node id. `seats` has the sums by round and block hash."""
 
     def __init__(self, weights: Mapping[bytes, int]) -> None:
+        # Node id -> its number of seats. Every voter must be listed.
         self._weights = weights
         self._votes: dict[bytes, V] = {}
         self.seats: dict[int, dict[bytes, int]] = {}
@@ -33,7 +37,7 @@ class Tally(Mapping[bytes, V]):
         self._add(vote, self._weights[sender])
 
     def _add(self, vote: V, seats: int) -> None:
-        """SENATE-4: rounds and blocks are never added together. Empty sums are deleted, which bounds the table."""
+        """Add `seats` to the sum for the vote's round and block (SENATE-4). Zero sums are deleted to bound memory."""
         sums = self.seats.setdefault(vote.round, {})
         sums[vote.block_hash] = sums.get(vote.block_hash, 0) + seats
         if not sums[vote.block_hash]:

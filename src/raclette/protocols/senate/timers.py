@@ -2,6 +2,10 @@
 
 They are the delay before a lottery entry ("entry"), the entry window ("window"), the leader timeout ("round"),
 retransmission ("repeat"), empty blocks ("idle") and the inquiry after a stall ("doubt").
+
+Stakeholders announce their lottery tickets in *entries*. When the window closes, the winner builds a *candidate* block,
+which the round's leader proposes to the voters (*senators*). A *hop* is one message delay, and `core.work` the state of
+the current height. SENATE-n are rules of spec/senate.md, and REP-n of spec/repetition.md.
 """
 
 from collections import deque
@@ -16,13 +20,15 @@ from raclette.protocols.timeouts import LONGEST_MS
 ENTRY, WINDOW, ROUND, REPEAT, IDLE, DOUBT = "entry", "window", "round", "repeat", "idle", "doubt"
 # Retransmissions per round timeout, so that a lost message is resent well before the round ends.
 REPEATS_PER_TIMEOUT = 4
-# The timeout doubles at most so often; the cap comes first.
+# Bound on the exponent of a doubled timeout. The timeout reaches its cap before this bound.
 DOUBLINGS_MAX = 32
 # The cap doubles after so many rounds of one height, since a hop may be longer than the cap.
 ROUNDS_PER_CAP = 32
-# Heights whose votes are measured. Their median ignores one outage, and one leader that tells some senators late.
+# Heights whose voting latency is kept. Their median ignores one outage, or one leader that delays its proposal to some
+# senators.
 VOTES_REMEMBERED = 3
-# A vote takes two hops, a round up to eight: payment, entry, candidate, proposal, PREPARE, COMMIT, and two to spare.
+# The leader timeout is at least this many voting latencies. Voting takes two hops, and a round up to eight:
+# transaction, entry, candidate, proposal, PREPARE, COMMIT, and two to spare.
 VOTES_PER_ROUND = 6
 # REP-9: a senator repeats up to four statements at a time, so it pauses for longer than other protocols.
 REPEAT_LEAST = 50 * MILLISECOND
@@ -36,7 +42,8 @@ class Timers:
         self._running: dict[str, None] = {}
         # Nanoseconds from our PREPARE to the decision, at the last heights that we helped to decide.
         self._votes: deque[int] = deque(maxlen=VOTES_REMEMBERED)
-        # When the idle interval ends, if the wall clock has shortened it, else 0; None without an interval.
+        # Wall-clock time (ns) at which an empty block is due, if a restart has shortened the idle timer to end then. It
+        # is 0 if the timer runs for the full interval, and None if the chain has no idle interval.
         self._idle_end: int | None = None
 
     def learn(self) -> None:
@@ -51,7 +58,7 @@ class Timers:
 
     @property
     def vote(self) -> int:
-        """SENATE-37: nanoseconds that a vote takes, two hops of a quorum: the median of the last heights, or 0."""
+        """The voting latency in ns, from PREPARE to decision: the median of the last heights, or 0 (SENATE-37)."""
         return sorted(self._votes)[(len(self._votes) - 1) // 2] if self._votes else 0
 
     def set(self, name: str, delay: int) -> None:
@@ -84,7 +91,8 @@ class Timers:
         parameters = self.core.parameters
         self.set(DOUBT, parameters.round_timeout_ms * MILLISECOND)
         if interval := parameters.idle_interval_ms * MILLISECOND:
-            # SENATE-36: otherwise each restart of the holders would postpone the block. Links get a second to come up.
+            # SENATE-36: after a restart, count from the last block's timestamp, or each restart would postpone the
+            # empty block. Links still get a second to come up.
             end = self.core.final.timestamp * SECOND + interval
             left = max(SECOND, end - time_of_day(self.core.chain, self.core.now)) if is_restart else interval
             self._idle_end = end if left < interval else 0
@@ -92,7 +100,7 @@ class Timers:
 
     @property
     def idle_due_since(self) -> int | None:
-        """`HealthReport.due_since` of the idle block."""
+        """For the health report: since when an empty block is due, as in `_idle_end`; None if none is due."""
         return None if IDLE in self._running else self._idle_end
 
     @property
@@ -111,7 +119,7 @@ class Timers:
 
     @property
     def entrance(self) -> int:
-        """Nanoseconds over which entrants spread their entries."""
+        """The configured entry window in ns. Entries are sent during its first half."""
         return self.core.parameters.entry_window_ms * MILLISECOND
 
     @property
