@@ -1,4 +1,7 @@
-"""Simplex consensus: one vote, one timer, one finalize per iteration; final after three hops. See spec/simplex.md."""
+"""Simplex consensus: one vote, one timer, one finalize per iteration; final after three hops. See spec/simplex.md.
+
+The protocol registry reads `make_engine` and `DECLARATION`, which describes the protocol to commands and tests.
+"""
 
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
@@ -17,10 +20,14 @@ DECLARATION = Declaration(
         "Chan and Pass's Simplex: final after three hops, a block every two; fewer than a third may fail or lie"
     ),
     fixed_committee=True,
+    # The engine can run inside another one.
     nests=True,
+    # The fault tolerance that the protocol claims, with its source.
     claim=less_than_a_third("Chan and Pass 2023, section 2"),
     proposer=proposer_in_extra_data,
+    # A leader times out after this multiple of the parameter.
     leader_timeout=("delta_ms", PATIENCE),
+    # Parameters for the conformance tests (`exam`) and for the state-space search (`explore`).
     exam=[{"delta_ms": 100}],
     explore={"delta_ms": 100, "delta_cap_ms": 400, "window": 4},
     explanation=(

@@ -1,6 +1,10 @@
 """Wire encoding of Simplex messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
 The size limit of each kind follows from the committee and the number of certificates in a proposal.
+
+A *certificate* is a quorum of equal votes in one *iteration* (a leader's turn). Its phase is NOTARIZED for the leader's
+block, DUMMY for skipping the iteration, or FINALIZED. Decoding verifies no signature: it attaches *claims* (author,
+digest, signature), which the node verifies afterwards. SIM-n are rules of spec/simplex.md.
 """
 
 from collections.abc import Callable
@@ -52,16 +56,17 @@ class Codec(Immutable):
     def __init__(self, committee: Committee, start: int = 0) -> None:
         self.committee = committee
         self.start = start
-        certificate = committee.votes_bytes_max + 60
-        self._finality_max = (DESCENDANTS_MAX + 1) * (HEADER_BYTES_MAX + 4) + certificate
-        proposal = HEADER_BYTES_MAX + VOTE_BYTES_MAX + PROOFS_MAX * certificate
-        # SIM-52: the largest payload of each kind.
+        # The 60 bytes cover a certificate's phase, iteration, hash and RLP prefixes; the 4 cover a header's prefix.
+        certificate_max = committee.votes_bytes_max + 60
+        self._finality_max = (DESCENDANTS_MAX + 1) * (HEADER_BYTES_MAX + 4) + certificate_max
+        proposal_max = HEADER_BYTES_MAX + VOTE_BYTES_MAX + PROOFS_MAX * certificate_max
+        # SIM-52: kind byte -> (maximum payload in bytes, decoder).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
-            PROPOSAL: (proposal, self._proposal),
+            PROPOSAL: (proposal_max, self._proposal),
             VOTE: (VOTE_BYTES_MAX, lambda items: self._vote(Phase.NOTARIZED, items)),
             DUMMY: (VOTE_BYTES_MAX, lambda items: self._vote(Phase.DUMMY, items)),
             FINALIZE: (VOTE_BYTES_MAX, lambda items: self._vote(Phase.FINALIZED, items)),
-            NOTARIZED: (certificate, self._notarized),
+            NOTARIZED: (certificate_max, self._notarized),
             FINALIZED: (HEADER_BYTES_MAX + self._finality_max, self._finalized),
             STATUS: (VOTE_BYTES_MAX, self._status),
         }
@@ -118,7 +123,7 @@ class Codec(Immutable):
         phase, iteration = Phase(number), u64(iteration_item)
         block_hash = DUMMY_HASH if phase is Phase.DUMMY else _block_hash(hash_item)
         if phase is Phase.DUMMY:
-            as_bytes(hash_item, 0)
+            as_bytes(hash_item, 0)  # raises unless the hash is empty
         return Certificate(phase, iteration, block_hash, decode_votes(self.committee, signers, signatures))
 
     def claims_of(self, certificate: Certificate) -> tuple[Claim, ...]:
@@ -135,9 +140,9 @@ class Codec(Immutable):
         if len(certificate) > self._finality_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self._finality_max}")
         try:
-            signers, signatures, chain = rlp.decode_list(certificate, 3)
+            signers, signatures, header_items = rlp.decode_list(certificate, 3)
             votes = decode_votes(self.committee, signers, signatures)
-            descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(chain))
+            descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(header_items))
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
         # SIM-25: an ancestor of a final block is final; the headers between are the proof.

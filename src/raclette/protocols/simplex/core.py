@@ -1,6 +1,10 @@
 """State of a Simplex replica, shared by voting, finality, recovery and timers.
 
 Each part only changes state; at the end of an event the engine takes all steps that the new state allows.
+
+An *iteration* is one leader's turn. It ends with a *notarization*: a quorum of votes for the leader's block, or for the
+*dummy* block, which skips it. A *finalization* is a quorum of FINALIZE votes. A `Phase` names one of these three kinds
+of vote. SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.chain.header import Header
@@ -21,8 +25,10 @@ class Slot:
     __slots__ = ("proposal", "refused", "votes")
 
     def __init__(self) -> None:
+        # Phase -> replica number -> vote.
         self.votes: dict[Phase, dict[int, Vote]] = {phase: {} for phase in Phase}
         self.proposal: Proposal | None = None
+        # Whether the leader's block was found invalid.
         self.refused = False
 
 
@@ -32,7 +38,8 @@ class Core(CommitteeCore):
     committee: Committee
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
-        # SIM-7: `me`. SIM-40: `persist`. SIM-70: `frame`. SIM-74: `start`.
+        # The base class supplies `me` (this replica's number, or None on an observer: SIM-7), `persist` (SIM-40),
+        # `frame` (an enclosing engine: SIM-70) and `start` (the starting block's number: SIM-74).
         committee = Committee(
             parameters.node_ids, setup.chain.chain_id, parameters.weights, alternate=parameters.alternate
         )
@@ -42,19 +49,20 @@ class Core(CommitteeCore):
 
         # The current iteration and our votes in it.
         self.promises = Promises()
-        # The iterations between our last FINALIZE before the start and the first one since, which needs no block.
+        # The iterations between our last FINALIZE before start-up and the first one since; None until that is sent. A
+        # FINALIZE with our key in this range is not one that this replica has recorded.
         self.missed: range | None = None
         self.final_iteration = self.iteration_of(self.final)
         # Finalization of `final` itself, if known; a proposal on top of it carries this.
         self.final_proof: Certificate | None = None
-        # iteration -> its notarized block, and its notarized dummy block; above the last final block's.
+        # Iteration -> the notarization of its block, and of its dummy block. Only iterations after `final_iteration`.
         self.notarized: dict[int, Certificate] = {}
         self.dummies: dict[int, Certificate] = {}
         self.slots: dict[int, Slot] = {}
         # (iteration, phase) whose votes changed in this event.
         self.touched: dict[tuple[int, Phase], None] = {}
 
-        # What happened during the current event, for the timers.
+        # Whether a block became final during the current event; the timers adapt to that.
         self.progressed = False
 
     # --- effects --------------------------------------------------------------------------------------------------
@@ -110,9 +118,9 @@ class Core(CommitteeCore):
         low, final = self.low, self.final_iteration
         for iteration in [known for known in self.slots if known <= low]:
             del self.slots[iteration]
-        for book in (self.notarized, self.dummies):
-            for iteration in [known for known in book if known <= final]:
-                self.forget(records.proof_key(book.pop(iteration)))
+        for notarizations in (self.notarized, self.dummies):
+            for iteration in [known for known in notarizations if known <= final]:
+                self.forget(records.proof_key(notarizations.pop(iteration)))
         # By iteration, not by number: a block that is left behind on a branch may have any number.
         self.forget_bodies(final)
 

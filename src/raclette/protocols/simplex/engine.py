@@ -8,6 +8,11 @@ Each iteration ends with a notarized block or a notarized dummy block. Dummy blo
 block's iteration is stored in its extra data. spec/simplex.md lists the deviations and numbers the rules.
 
 Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
+
+An *iteration* is one leader's turn. A block is *notarized* by a quorum of votes, and final with a quorum of FINALIZEs;
+a replica that times out votes for the *dummy* block. Votes are weighted by *seats*. `core.promises` is this replica's
+persistent voting record, and `core.me` its number, or None on an observer. `core.frame` stands for an enclosing engine,
+if there is one. The *host* is the runtime or simulator that delivers the events.
 """
 
 from typing import Any
@@ -80,6 +85,7 @@ class SimplexEngine(DecidingEngine):
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
+            # A `patient` event only lets the leader propose; it is too early to start the timeout.
             self._pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
             self.finality.on_block(event.block, event.certificate)
@@ -161,7 +167,10 @@ class SimplexEngine(DecidingEngine):
     # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """Check SIM-13, SIM-18 and SIM-71. Raises InvalidHeader, or NotYet if valid but too early."""
+        """Check iteration, proposer, seal and time (SIM-13, SIM-18, SIM-71).
+
+        Raises InvalidHeader, or NotYet if the header is valid but too early.
+        """
         self._check_follows(header, parent, now)
 
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
@@ -176,7 +185,10 @@ class SimplexEngine(DecidingEngine):
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
-        """Return whether a certificate has the key's FINALIZE of an iteration that this replica missed (TERM-58)."""
+        """Return whether a certificate has a FINALIZE by `node_id` that this replica's record does not account for.
+
+        That reveals an outdated voting record, or a second node with the same key (TERM-58 in spec/terms.md).
+        """
         core = self.core
         if not isinstance(message, Decided) or message.header.number <= core.final.number:
             return False
@@ -194,22 +206,23 @@ class SimplexEngine(DecidingEngine):
         return self.core.committee.ids
 
     def ballot(self, message: Message) -> VoteInfo | None:
-        """Return how the host may count this vote (SIM-8); None if weights are unequal.
+        """Return how the host may batch this vote with equal ones (SIM-8); None for no vote or unequal weights.
 
-        Votes beyond a quorum are useless (`spent_from` 0). A block's iteration is at least its height above the
-        starting block, so the h-th final block ends iteration h.
+        `acts_at` are the counts at which the engine must see the batch. Votes beyond a quorum are useless (`spent_from`
+        0). A block's iteration is at least its height above the starting block, so the votes of iteration h are useless
+        once h blocks are final.
         """
         committee = self.core.committee
         vote = message.vote if isinstance(message, Proposal) else message
         if not isinstance(vote, Vote) or not committee.equal:
             return None
         # SIM-54: f+1 DUMMY votes start the timer of a replica that knows of no work.
-        first = committee.faults + 1 if vote.phase is Phase.DUMMY else committee.quorum
-        acts_at = tuple(sorted({first, committee.quorum}))
-        place = (vote.kind, vote.iteration)
+        threshold = committee.faults + 1 if vote.phase is Phase.DUMMY else committee.quorum
+        acts_at = tuple(sorted({threshold, committee.quorum}))
+        slot = (vote.kind, vote.iteration)
         author = committee.ids[vote.sender]
         useless_from = self.core.start + vote.iteration
-        return VoteInfo(place, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
+        return VoteInfo(slot, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
 
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks; each iteration without a block has abandoned one leader."""

@@ -1,6 +1,10 @@
 """Simplex equivocation evidence: two signatures of one replica for one iteration that no honest replica makes.
 
 These are two VOTEs or two FINALIZEs for different blocks, or DUMMY with FINALIZE. VOTE with DUMMY is allowed.
+
+An *iteration* is one leader's turn. VOTE supports the leader's block, DUMMY asks to skip the iteration after a timeout,
+and FINALIZE promises never to send DUMMY in it. A `Claim` is (author, digest, signature), for the caller to verify.
+SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.primitives import rlp
@@ -40,16 +44,17 @@ def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]
     """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
     items = rlp.decode_list(evidence, 8)
     iteration, sender = u64(items[0]), decode_sender(committee, items[1])
-    said: list[tuple[Phase, bytes, bytes]] = []
-    for place in (2, 5):
-        number = bytes_to_int(items[place], size_max=1)
-        if number > max(Phase):
+    statements: list[tuple[Phase, bytes, bytes]] = []
+    # Each statement takes three items: phase, block hash and signature.
+    for offset in (2, 5):
+        phase_number = bytes_to_int(items[offset], size_max=1)
+        if phase_number > max(Phase):
             raise DecodeError("evidence", "does not name a statement")
-        phase, block_hash = Phase(number), as_bytes(items[place + 1], 32)
+        phase, block_hash = Phase(phase_number), as_bytes(items[offset + 1], 32)
         if (phase is Phase.DUMMY) != (block_hash == DUMMY_HASH):
             raise DecodeError("evidence", "a dummy block has no hash, others have one")
-        said.append((phase, block_hash, as_bytes(items[place + 2], SIGNATURE_BYTES)))
-    (first, first_hash, first_sign), (second, second_hash, second_sign) = said
+        statements.append((phase, block_hash, as_bytes(items[offset + 2], SIGNATURE_BYTES)))
+    (first, first_hash, first_sign), (second, second_hash, second_sign) = statements
     if not contradicts(first, first_hash, second, second_hash):
         raise DecodeError("evidence", "does not show a contradiction")
     author = committee.ids[sender]

@@ -1,6 +1,11 @@
 """Simplex finalisation from a quorum of FINALIZEs, whether counted locally, announced or synced.
 
 A finalization also covers all ancestors, since every chain that is later notarized contains them.
+
+An *iteration* is one leader's turn, and a block is *notarized* by a quorum of first-phase votes. A *finalization* is a
+quorum of the second-phase votes, FINALIZE. An ancestor's stored certificate is that quorum plus the headers up to the
+block that it names, the proof's `top`. `core.promises` is this replica's voting record, `core.wanted` its open block
+requests, and `core.me` its number, or None on an observer. SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.chain.block import Block
@@ -35,7 +40,7 @@ class Finality:
                 self.missing = certificate
             core.want_from(certificate)
             return
-        self.finalize(header, FinalityProof(certificate.votes, (), header, ()))
+        self.finalize(header, FinalityProof(certificate.votes, descendants=(), top=header, claims=()))
 
     def on_finalized(self, peer: bytes, message: Finalized) -> None:
         """Process a peer's announcement of a final block."""
@@ -67,12 +72,12 @@ class Finality:
             self.conflicts += 1
             return
         # SIM-25: oldest first, each with its own proof.
-        for place, step in enumerate(path):
-            self._finalize_one(step, (*path[place + 1 :], *proof.descendants), proof)
+        for index, ancestor in enumerate(path):
+            self._finalize_one(ancestor, (*path[index + 1 :], *proof.descendants), proof)
         core.final, core.final_iteration = header, core.iteration_of(header)
         core.final_proof = proof.certificate if proof.top is header else None
-        for step in path:
-            core.wanted.pop(step.hash, None)
+        for ancestor in path:
+            core.wanted.pop(ancestor.hash, None)
         self._on_new_final()
 
     def _on_new_final(self) -> None:
@@ -96,20 +101,22 @@ class Finality:
     def skip_to(self, iteration: int) -> None:
         """Jump to `iteration`, since a final block ends all iterations up to its own (SIM-24)."""
         core = self.core
-        said = core.promises
-        core.promises = Promises(iteration, b"", False, said.finalized_iteration, said.finalized_hash)
+        record = core.promises
+        # The new iteration has no votes yet. The record keeps the latest FINALIZE.
+        core.promises = Promises(iteration, b"", False, record.finalized_iteration, record.finalized_hash)
         if core.me is not None:
             core.persist_promises()
 
-    def _finalize_one(self, step: Header, descendants: tuple[Header, ...], proof: FinalityProof) -> None:
+    def _finalize_one(self, header: Header, descendants: tuple[Header, ...], proof: FinalityProof) -> None:
+        """Finalise one block. It gets no certificate if that would need too many headers of `descendants`."""
         core = self.core
         certificate = b""
         if len(descendants) <= core.descendants_max:
             certificate = core.codec.encode_finality(proof.votes, descendants)
-        core.emit(Adopt(step.hash), Finalize(step.hash, certificate))
-        top = descendants[-1] if descendants else step
+        core.emit(Adopt(header.hash), Finalize(header.hash, certificate))
+        top = descendants[-1] if descendants else header
         if core.me is not None and core.committee.leader(core.iteration_of(top)) == core.me and certificate:
             # SIM-48: the leader of the deciding block announces it to observers.
             digest = core.committee.digest(Phase.FINALIZED, core.iteration_of(top), top.hash)
             claims = core.committee.claims(digest, proof.votes)
-            core.emit(Publish(Finalized(step, certificate, claims, core.chain.block(step.hash))))
+            core.emit(Publish(Finalized(header, certificate, claims, core.chain.block(header.hash))))

@@ -1,6 +1,10 @@
-"""Simplex message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it.
+"""The immutable messages of Simplex (spec/simplex.md).
 
-`sender` is the author's replica number, not the delivering peer.
+An *iteration* is one leader's turn. It ends with a *notarization*: a quorum of votes for the leader's block, or for the
+*dummy* block, which skips the iteration. A vote's `phase` names the certificate that it counts towards.
+
+A `Claim` is a signature with its author and digest. The node verifies all `claims()` of a message before the engine
+sees it, and a field `proof` holds them precomputed. `sender` is the author's replica number, not the delivering peer.
 """
 
 from dataclasses import dataclass, replace
@@ -63,7 +67,7 @@ def make_vote(phase: Phase, iteration: int, block_hash: bytes, sender: int, clai
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """The leader's vote with the block attached, and the notarizations of all it skips and extends."""
+    """The leader's block and its vote for it, with certificates for the parent and the skipped iterations."""
 
     header: Header
     sender: int

@@ -1,4 +1,8 @@
-"""Genesis parameters of Simplex, with units, defaults and ranges."""
+"""Genesis parameters of Simplex, with units, defaults and ranges.
+
+An *iteration* is one leader's turn, and times out after three *Delta*, the assumed bound on a message's delay. Delta
+doubles with each timeout, up to a cap. SIM-n are rules of spec/simplex.md.
+"""
 
 from pydantic import Field, model_validator
 
@@ -33,7 +37,7 @@ class Parameters(CommitteeParameters):
 
     @model_validator(mode="after")
     def _consistent(self) -> "Parameters":
-        # SIM-61: a cap below the base would be the base.
+        # SIM-61
         if self.delta_cap_ms < self.delta_ms:
             raise ValueError(f"delta_cap_ms {self.delta_cap_ms} is less than delta_ms {self.delta_ms}")
         return self

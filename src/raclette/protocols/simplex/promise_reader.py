@@ -1,6 +1,11 @@
-"""The promises of a Simplex replica, for the node's self-checks: its iteration and its votes.
+"""Extraction of the promises in a Simplex engine's stored records and outgoing messages.
 
-DUMMY and FINALIZE share a slot, the iteration's outcome, since they exclude each other.
+The node compares them to catch an engine that contradicts itself, or sends a vote that it has not stored
+(spec/self-checks.md). `VotePromise(kind, slot, value)` says that the replica signs only this value in this slot.
+`LockPromise(kind, rank)` says that the rank never falls.
+
+A slot is an iteration, one leader's turn. DUMMY (skip the iteration) and FINALIZE (confirm its block) exclude each
+other, so both are promises of the one kind "outcome".
 """
 
 from collections.abc import Sequence
@@ -15,14 +20,15 @@ from raclette.protocols.simplex.statements import DUMMY_HASH
 def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     if key != records.STATE:
         return ()
-    number, voted, dummied, finalized, finalized_hash = first_strings(value, 5)
+    # The fields of the voting record, `records.Promises`. Zero, False and "no hash" are all empty strings.
+    number, voted_hash, dummied, finalized, finalized_hash = first_strings(value, 5)
     iteration = int.from_bytes(number)
     promises: list[Promise] = []
-    if voted:
-        promises.append(VotePromise("vote", (iteration,), voted))
+    if voted_hash:
+        promises.append(VotePromise("vote", (iteration,), voted_hash))
     if dummied:
         promises.append(VotePromise("outcome", (iteration,), DUMMY_HASH))
-    # Within an iteration the record only gains votes.
+    # Within an iteration the record only gains votes, so (iteration, number of votes) never falls.
     promises.append(LockPromise("iteration", (iteration, len(promises))))
     if finalized_hash:
         promises.append(VotePromise("outcome", (int.from_bytes(finalized),), finalized_hash))

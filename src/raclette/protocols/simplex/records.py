@@ -2,6 +2,9 @@
 
 The host writes a record before it sends the message that depends on it. Notarizations are stored because they cannot be
 rebuilt after all replicas crash, and bodies because the chain only guarantees to keep final blocks.
+
+An *iteration* is one leader's turn. A replica votes for the leader's block, and for a *dummy* block on timeout; a
+*notarization* is a quorum of either vote. FINALIZE is the second vote, for a notarized block (spec/simplex.md).
 """
 
 from collections.abc import Mapping
@@ -17,13 +20,18 @@ from raclette.protocols.simplex.codec import Codec
 from raclette.protocols.simplex.statements import Certificate, Phase
 from raclette.protocols.wire import expect, u64
 
+# The key of the voting record, and the key prefix of notarizations. A block's key is `BODY` plus its hash.
 STATE = b"state"
 PROOF = b"proof/"
 
 
 @dataclass
 class Promises:
-    """Own votes in the current iteration, and the highest own FINALIZE. An empty hash means none."""
+    """The replica's voting record, which keeps it from contradicting itself after a restart.
+
+    `voted` is the hash of the block that it voted for in `iteration`, and `dummied` whether it voted for the dummy
+    there. The last two fields describe its latest FINALIZE. An empty hash means no such vote.
+    """
 
     iteration: int = 1
     voted: bytes = b""
@@ -60,7 +68,7 @@ def encode_promises(promises: Promises) -> bytes:
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
-    """Read everything back. Raises StoreDamaged naming the record."""
+    """Decode all records, given by key. Raises StoreDamaged, which names the unreadable record."""
     state = Restored()
     read_records(records, partial(_read, codec, state))
     state.blocks.sort(key=lambda block: (block.number, block.hash))

@@ -2,6 +2,11 @@
 
 The paper assumes a lossless network. Here a stalled replica sends its status, and peers answer with what it lacks.
 Answers are bounded per peer and period.
+
+An *iteration* is one leader's turn. It ends with a *notarization*: a quorum of votes for the leader's block
+(`core.notarized`), or for the dummy block that skips it (`core.dummies`). A *tick* is a firing of the retransmission
+timer. `core.promises` is this replica's persistent voting record, `core.wanted` its open block requests, and `core.me`
+its number, or None on an observer. SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.protocols.blocks import import_block
@@ -30,23 +35,27 @@ class Recovery(Helping[Status]):
         self.voting = voting
         self.finality = finality
         self._backoff = StatusBackoff(IDLE_TICKS)
+        # (last final iteration, current iteration) at the previous tick.
         self._at_tick = (-1, -1)
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
     def on_tick(self, *, unsettled: bool) -> None:
-        """Request missing data if there was no progress since the last tick (SIM-44)."""
+        """Request missing data if there was no progress since the last tick (SIM-44).
+
+        `unsettled` says that the replica waits for something, so that a lack of progress may be due to a lost message.
+        """
         core = self.core
-        here = (core.final_iteration, core.iteration)
-        stuck = unsettled and here == self._at_tick
-        self._at_tick = here
+        position = (core.final_iteration, core.iteration)
+        stuck = unsettled and position == self._at_tick
+        self._at_tick = position
         if core.wanted and stuck:
             core.ask_again()
         if core.me is not None and self._backoff.tick(stalled=stuck):
             core.broadcast(self.status())
 
     def status(self) -> Status:
-        """Return this replica's STATUS."""
+        """Return this replica's STATUS. Its `gap` is the first unfinalised iteration without a known notarization."""
         core = self.core
         gap = core.final_iteration + 1
         while gap < core.iteration and (gap in core.notarized or gap in core.dummies):
@@ -67,21 +76,22 @@ class Recovery(Helping[Status]):
         first = max(core.final_iteration + 1, core.iteration - HELP_VOTES)
         answers += self._own_votes(range(first, core.iteration + 1), me)
         if status.iteration > core.iteration or status.final > core.final_iteration:
+            # The peer is ahead, so our own status makes it send what we lack.
             answers.append(self.status())
         return answers
 
-    def _certificates_from(self, gap: int, theirs: int) -> list[SimplexMessage]:
+    def _certificates_from(self, gap: int, peer_iteration: int) -> list[SimplexMessage]:
         """Return the notarizations from `gap` on, plus the last one, which brings the peer to our iteration."""
         core = self.core
         iterations = list(range(gap, core.iteration))[:HELP_CERTIFICATES]
         last = core.iteration - 1
-        if theirs < core.iteration and last > core.final_iteration and last not in iterations:
+        if peer_iteration < core.iteration and last > core.final_iteration and last not in iterations:
             iterations.append(last)
         return [
-            core.codec.make_notarized(book[iteration])
+            core.codec.make_notarized(by_iteration[iteration])
             for iteration in iterations
-            for book in (core.notarized, core.dummies)
-            if iteration in book
+            for by_iteration in (core.notarized, core.dummies)
+            if iteration in by_iteration
         ]
 
     def _own_votes(self, iterations: range, me: int) -> list[SimplexMessage]:
@@ -103,8 +113,8 @@ class Recovery(Helping[Status]):
         for block in state.blocks:
             core.bodies[block.hash] = core.iteration_of(block.header)
         for certificate in state.certificates:
-            book = core.dummies if certificate.phase is Phase.DUMMY else core.notarized
-            book[certificate.iteration] = certificate
+            by_iteration = core.dummies if certificate.phase is Phase.DUMMY else core.notarized
+            by_iteration[certificate.iteration] = certificate
         core.promises = state.promises
         # SIM-74: the starting block's certificate belongs to another engine.
         proof = core.chain.certificate(core.final.hash) if core.final.number > core.start else b""
@@ -112,8 +122,8 @@ class Recovery(Helping[Status]):
             finality = core.codec.decode_finality(core.final, proof)
             core.final_proof = finality.certificate if not finality.descendants else None
         core.forget_old()
-        # The crash came between storing a block and voting for it, so no vote was sent.
-        for block_hash in [known for known, begun in core.bodies.items() if begun >= core.iteration]:
+        # Drop each block that was stored for a vote which the crash then prevented.
+        for block_hash in [stored for stored, iteration in core.bodies.items() if iteration >= core.iteration]:
             if block_hash != core.promises.voted:
                 core.forget_body(block_hash)
 
@@ -133,15 +143,15 @@ class Recovery(Helping[Status]):
 
     def _repeat_votes(self, me: int) -> None:
         core = self.core
-        said = core.promises
-        words: list[tuple[Phase, int, bytes]] = []
-        if said.finalized_iteration > core.final_iteration:
-            words.append((Phase.FINALIZED, said.finalized_iteration, said.finalized_hash))
-        if said.voted:
-            words.append((Phase.NOTARIZED, said.iteration, said.voted))
-        if said.dummied:
-            words.append((Phase.DUMMY, said.iteration, DUMMY_HASH))
-        for phase, iteration, block_hash in words:
+        record = core.promises
+        votes: list[tuple[Phase, int, bytes]] = []
+        if record.finalized_iteration > core.final_iteration:
+            votes.append((Phase.FINALIZED, record.finalized_iteration, record.finalized_hash))
+        if record.voted:
+            votes.append((Phase.NOTARIZED, record.iteration, record.voted))
+        if record.dummied:
+            votes.append((Phase.DUMMY, record.iteration, DUMMY_HASH))
+        for phase, iteration, block_hash in votes:
             vote = core.own_vote(phase, iteration, block_hash, me)
             core.file_own(vote)
             core.broadcast(vote)

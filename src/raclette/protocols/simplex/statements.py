@@ -2,6 +2,9 @@
 
 VOTE: this block was proposed for iteration h. DUMMY: iteration h timed out. FINALIZE: this block was notarized in h,
 and the sender never votes DUMMY there. Safety rests on no honest replica sending DUMMY and FINALIZE in one iteration.
+
+An *iteration* is one leader's turn. A block is *notarized* by a quorum of VOTEs; a quorum of DUMMYs notarizes the
+*dummy block*, which skips the iteration. *Seats* are voting weights. SIM-n are rules of spec/simplex.md.
 """
 
 from enum import IntEnum
@@ -20,7 +23,7 @@ DUMMY_HASH = ZERO_HASH
 
 
 class Phase(IntEnum):
-    """Kind of a statement or certificate."""
+    """Kind of a certificate, and of the statements in it: VOTE, DUMMY and FINALIZE, in this order."""
 
     NOTARIZED = 0
     DUMMY = 1
@@ -63,7 +66,7 @@ def extra_data(node_id: bytes, iteration: int) -> bytes:
 
 
 def iteration_of(header: Header, start: int = 0) -> int:
-    """Return a block's iteration; 0 if it names none or its number is at most `start` (SIM-74)."""
+    """Return a block's iteration; 0 if it names none or is not above `start`, the starting block's number (SIM-74)."""
     extra = header.extra_data
     if header.number <= start or len(extra) != EXTRA_BYTES:
         return 0

@@ -1,6 +1,10 @@
 """Simplex timers: iteration timeout ("iteration"), empty filler block ("fill") and retransmission ("repeat").
 
 They are derived from the state after each event, never set inside a rule, so that no code path can miss one.
+
+An *iteration* is one leader's turn; a replica that times out votes for the *dummy* block, which skips it. *Delta* is
+the assumed bound on a message's delay, and `Patience` adapts it to the network. A leader without transactions waits one
+Delta and then proposes an empty *filler*, which finalises its parent. SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.engine.effects import CancelTimer, SetTimer
@@ -26,12 +30,14 @@ class Timers:
     def __init__(self, core: Core) -> None:
         self.core = core
         self.patience = Patience(core.committee, core.parameters.delta_ms, core.parameters.delta_cap_ms)
+        # The iteration for which the iteration timer runs; 0 if it is stopped.
         self._patience_for = 0
         # When the timer of the iteration was set, and for how many nanoseconds.
         self._patience_set = (0, 1)
+        # The iteration for which the fill timer runs; 0 if it is stopped.
         self._fill_for = 0
         self._repeat_runs = False
-        # The iteration in which the leader may fill up with an empty block.
+        # The last iteration whose fill timer has expired, so that its leader may propose a filler.
         self.filled_up = 0
 
     @property
@@ -68,7 +74,7 @@ class Timers:
         if self._patience_for:
             self._end_turn()
         else:
-            self.patience.on_turn(1, 1)
+            self.patience.on_turn(1, 1)  # time used, time allowed
         self.patience.on_final()
 
     def _end_turn(self) -> None:
@@ -91,7 +97,11 @@ class Timers:
             self.patience.on_lost(iteration, core.committee.leader(iteration))
 
     def update(self, *, patience: bool, fills_first: bool, fill: bool) -> None:
-        """Start, restart and stop timers so that exactly the needed ones run."""
+        """Start, restart and stop timers so that exactly the needed ones run.
+
+        `patience` and `fill` say whether the iteration timer and the fill timer are needed. `fills_first` adds one
+        Delta to the iteration's timeout, because the leader will first wait for its fill timer.
+        """
         core = self.core
         if not patience:
             if self._patience_for:

@@ -2,6 +2,11 @@
 
 A replica votes for the leader's first proposal that extends a notarized chain, and for the dummy block on timeout.
 Either notarization ends the iteration. After a block's notarization it sends FINALIZE, unless it has sent DUMMY.
+
+An *iteration* is one leader's turn, the *dummy block* stands for skipping it, and a *notarization* is a quorum of votes
+for a block or the dummy. A vote's `phase` names the certificate that it counts towards, and its weight is its sender's
+*seats*. A `Slot` holds one iteration's received votes and proposal. `core.promises` is this replica's persistent voting
+record, and `core.me` its number, or None on an observer. SIM-n are rules of spec/simplex.md.
 """
 
 from collections.abc import Callable, Sequence
@@ -25,7 +30,7 @@ ACCUSED_MAX = 1_024
 
 def signatures_for(votes: dict[int, Vote], block_hash: bytes) -> Votes:
     """Return (replica number, signature) of the votes for exactly this block, ascending."""
-    # SIM-6: votes for different blocks are never added together; those of different iterations never meet.
+    # SIM-6: votes for different blocks are never added together. `votes` are all of one iteration and phase.
     return tuple(
         sorted((number, vote.claim.signature) for number, vote in votes.items() if vote.block_hash == block_hash)
     )
@@ -37,7 +42,7 @@ class Voting:
     def __init__(self, core: Core, finality: Finality, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
         self.finality = finality
-        # Raises InvalidHeader; `now` in nanoseconds.
+        # Takes (header, parent, time in ns) and raises InvalidHeader.
         self.check_header = check_header
         # (iteration, sender) of equivocations already reported.
         self.accused: dict[tuple[int, int], None] = {}
@@ -45,7 +50,7 @@ class Voting:
     # --- receiving ------------------------------------------------------------------------------------------------
 
     def on_proposal(self, message: Proposal) -> None:
-        """Learn from its notarizations, and keep it until its turn; its signature is the leader's vote."""
+        """Record a proposal's certificates, count it as the leader's vote, and keep it until it can be voted on."""
         core = self.core
         for certificate in message.certificates:
             self.learn(certificate)
@@ -65,8 +70,8 @@ class Voting:
         if vote.sender == core.me or not core.in_window(vote.iteration):
             return
         slot = core.slot(vote.iteration)
-        for phase, said in slot.votes.items():
-            earlier = said.get(vote.sender)
+        for phase, phase_votes in slot.votes.items():
+            earlier = phase_votes.get(vote.sender)
             if earlier is not None and contradicts(phase, earlier.block_hash, vote.phase, vote.block_hash):
                 self._accuse(earlier, vote)
                 return
@@ -76,10 +81,10 @@ class Voting:
             core.touched[vote.iteration, vote.phase] = None
 
     def _accuse(self, earlier: Vote, later: Vote) -> None:
-        place = (later.iteration, later.sender)
-        if place in self.accused:
+        key = (later.iteration, later.sender)
+        if key in self.accused:
             return
-        self.accused[place] = None
+        self.accused[key] = None
         if len(self.accused) > ACCUSED_MAX:
             del self.accused[next(iter(self.accused))]
         # SIM-50: both signed statements, as one proof.
@@ -95,10 +100,10 @@ class Voting:
         if phase is Phase.FINALIZED:
             self.finality.on_quorum(certificate)
             return
-        book = core.dummies if phase is Phase.DUMMY else core.notarized
-        if iteration <= core.final_iteration or iteration in book:
+        by_iteration = core.dummies if phase is Phase.DUMMY else core.notarized
+        if iteration <= core.final_iteration or iteration in by_iteration:
             return
-        book[iteration] = certificate
+        by_iteration[iteration] = certificate
         # SIM-41: it could not be rebuilt after a crash of all replicas.
         core.persist_certificate(certificate)
         if iteration >= core.iteration and core.me is not None:
@@ -109,8 +114,8 @@ class Voting:
         core = self.core
         ahead = [
             certificate
-            for book in (core.dummies, core.notarized)
-            for iteration, certificate in book.items()
+            for by_iteration in (core.dummies, core.notarized)
+            for iteration, certificate in by_iteration.items()
             if iteration >= core.iteration
         ]
         if ahead:
@@ -119,13 +124,15 @@ class Voting:
     def _leave(self, certificate: Certificate, me: int) -> None:
         """Enter the iteration after the certificate's, relay it, and send FINALIZE if allowed (SIM-21)."""
         core = self.core
-        said = core.promises
+        record = core.promises
         finalizes = self.may_finalize(certificate)
         if finalizes and core.missed is None:
-            core.missed = range(said.finalized_iteration + 1, certificate.iteration)
+            # This is the first FINALIZE since start-up. `shows_unknown_vote` in the engine needs the gap before it.
+            core.missed = range(record.finalized_iteration + 1, certificate.iteration)
         finalized = (certificate.iteration, certificate.block_hash) if finalizes else ()
+        # The new iteration has no VOTE and no DUMMY yet. The record keeps the latest FINALIZE.
         core.promises = Promises(
-            certificate.iteration + 1, b"", False, *(finalized or (said.finalized_iteration, said.finalized_hash))
+            certificate.iteration + 1, b"", False, *(finalized or (record.finalized_iteration, record.finalized_hash))
         )
         core.forget_old()
         # SIM-42: persist the new iteration before sending anything.
@@ -186,7 +193,7 @@ class Voting:
             core.want_from(highest)
 
     def _accept(self, me: int) -> bool:
-        """Vote for the proposal of our iteration, if there is one and it may be voted for."""
+        """Vote for the current iteration's proposal if the rules allow it, and return whether a vote was sent."""
         core = self.core
         slot = core.slots.get(core.iteration)
         # SIM-11: never two votes in one iteration, restarts included.
@@ -221,12 +228,12 @@ class Voting:
     def extends_notarized(self, parent: Header, iteration: int) -> bool:
         """Return whether `parent` is notarized or final and only dummies follow it before `iteration` (SIM-12)."""
         core = self.core
-        begun = core.iteration_of(parent)
+        parent_iteration = core.iteration_of(parent)
         if parent.hash != core.final.hash:
-            known = core.notarized.get(begun)
-            if known is None or known.block_hash != parent.hash or core.path_from_final(parent) is None:
+            notarization = core.notarized.get(parent_iteration)
+            if notarization is None or notarization.block_hash != parent.hash or core.path_from_final(parent) is None:
                 return False
-        return all(between in core.dummies for between in range(begun + 1, iteration))
+        return all(between in core.dummies for between in range(parent_iteration + 1, iteration))
 
     def _refusal(self, parent: Header, header: Header, block: Block) -> str:
         """Return why the block is invalid (header, execution, roots: SIM-13); empty if valid. Raises NotYet."""
@@ -267,8 +274,8 @@ class Voting:
         """Return the latest notarized or final block that only dummies follow; None if data is missing (SIM-15)."""
         core = self.core
         for iteration in range(core.iteration - 1, core.final_iteration, -1):
-            known = core.notarized.get(iteration)
-            header = core.chain.header(known.block_hash) if known is not None else None
+            notarization = core.notarized.get(iteration)
+            header = core.chain.header(notarization.block_hash) if notarization is not None else None
             if header is not None and core.path_from_final(header) is not None:
                 return header
             if iteration not in core.dummies:
@@ -276,7 +283,11 @@ class Voting:
         return core.final
 
     def propose(self, *, fill: bool) -> None:
-        """Propose at once if transactions wait; an empty block only to finalise its parent (SIM-16)."""
+        """Propose a block if this replica leads and a block is needed (SIM-16).
+
+        That is so if transactions wait, or if `core.frame` (the node or an enclosing engine) asks for one. With `fill`,
+        an empty block is also proposed in order to finalise its parent.
+        """
         core = self.core
         if not core.is_leader or core.me is None or core.promises.voted:
             return
@@ -286,7 +297,7 @@ class Voting:
         fills = fill and parent.number > core.final.number
         if not (core.chain.has_pending(parent) or fills or core.frame.wanted(parent)):
             return
-        # SIM-18, SIM-72
+        # SIM-18, SIM-72: `build_block` sets the timestamp and the header fields of an enclosing engine.
         block = build_block(core, parent, extra_data(core.node_id, core.iteration))
         if parent.number == core.final.number and not core.is_worth(block):
             return
@@ -298,11 +309,11 @@ class Voting:
     def announce(self, block: Block, parent: Header, vote: Vote) -> None:
         """Broadcast a proposal with the notarizations since its parent; any excess is sent first (SIM-17)."""
         core = self.core
-        certificates = self._shown(parent, vote.iteration)
+        certificates = self._certificates_since(parent, vote.iteration)
         for certificate in certificates[:-PROOFS_MAX]:
             core.broadcast(core.codec.make_notarized(certificate))
-        shown = tuple(certificates[-PROOFS_MAX:])
-        message = core.codec.make_proposal(block.header, vote.claim.signature, shown)
+        attached = tuple(certificates[-PROOFS_MAX:])
+        message = core.codec.make_proposal(block.header, vote.claim.signature, attached)
         core.broadcast(message.with_block(block))
 
     def own_proposal(self, vote: Vote) -> Proposal | None:
@@ -312,17 +323,18 @@ class Voting:
         parent = core.chain.header(block.parent_hash) if block is not None else None
         if block is None or parent is None:
             return None
-        shown = tuple(self._shown(parent, vote.iteration)[-PROOFS_MAX:])
-        return core.codec.make_proposal(block.header, vote.claim.signature, shown).with_block(block)
+        attached = tuple(self._certificates_since(parent, vote.iteration)[-PROOFS_MAX:])
+        return core.codec.make_proposal(block.header, vote.claim.signature, attached).with_block(block)
 
-    def _shown(self, parent: Header, iteration: int) -> list[Certificate]:
+    def _certificates_since(self, parent: Header, iteration: int) -> list[Certificate]:
+        """Return the known certificates of `parent` and of the dummy blocks between it and `iteration`."""
         core = self.core
         certificates: list[Certificate] = []
-        begun = core.iteration_of(parent)
-        proof = core.final_proof if parent.hash == core.final.hash else core.notarized.get(begun)
+        parent_iteration = core.iteration_of(parent)
+        proof = core.final_proof if parent.hash == core.final.hash else core.notarized.get(parent_iteration)
         if proof is not None:
             certificates.append(proof)
-        between = range(begun + 1, iteration)
+        between = range(parent_iteration + 1, iteration)
         certificates += [core.dummies[skipped] for skipped in between if skipped in core.dummies]
         return certificates
 
