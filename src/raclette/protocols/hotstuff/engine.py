@@ -6,6 +6,15 @@ messages, and two rounds of votes finalise it. A leader that holds the previous 
 otherwise it waits one Delta to learn the highest certificate of every honest replica.
 
 spec/hotstuff.md numbers the rules that the code cites and justifies the deviations.
+
+*Delta* is the assumed bound on a message's delay. A proposal's `below` is the certificate that it builds on, and a
+vote's `below` that certificate's view. `Again` proposes a certified block once more, to finalise it without a child. A
+`Standpoint` reports a replica's highest certificates.
+
+The base class, `kit.Replica`, calls a view a *round*, a signed message a *word* and a certificate a `Quorum`. `say`
+signs, stores and sends a word, and `tell` sends a message as it is. `said` returns this replica's last word of a kind,
+and `heard` those of all replicas in a view. `keep` and `kept` store and load an unsigned message. `over(name, key, ms)`
+runs a timer and returns whether it has expired. `owes(tip)` says that a block up to `tip` still needs finality.
 """
 
 from typing import Any
@@ -33,8 +42,10 @@ class HotStuffEngine(Replica):
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
         # HS-10: certificates by view, from that of the last final block on.
         self.certificates: dict[int, Quorum[Vote]] = {}
+        # The timeout certificate of the highest view.
         self.timeouts: Quorum[Timeout] | None = None
-        # `_decided`: the view whose certificate, with the next one, made the last block final.
+        # `_relayed`, `_objected`: the last views in which `_relay_certificate` and `_object` acted. `_decided`: the
+        # view whose certificate, with the next one, made the last block final.
         self._relayed = self._objected = self._decided = 0
         # The view whose leader was last sent our STANDPOINT, and our lock at that time.
         self._reported = (0, 0)
@@ -49,7 +60,7 @@ class HotStuffEngine(Replica):
 
     @property
     def promise_reader(self) -> PromiseReader:
-        """What the node checks: the words of `messages`, including those that a subclass adds, and the lock."""
+        """The reader for the node's self-checks. It covers all `messages`, also those of a subclass, and the lock."""
         return with_lock(super().promise_reader)
 
     @property
@@ -150,9 +161,9 @@ class HotStuffEngine(Replica):
     def _judge_proposals(self, view: int) -> None:
         """Vote for the leader's proposal if it is valid and safe (HS-21)."""
         for proposal in self.heard(Proposal, view).values():
-            below = self.final.hash if proposal.below is None else proposal.below.word.block_hash
-            on_it = proposal.header.parent_hash == below
-            if on_it and self.is_safe(proposal.below) and self.accepts(proposal):
+            certified_hash = self.final.hash if proposal.below is None else proposal.below.word.block_hash
+            extends_certified = proposal.header.parent_hash == certified_hash
+            if extends_certified and self.is_safe(proposal.below) and self.accepts(proposal):
                 self._vote(view, proposal.header.hash, rank(proposal.below))
         again = self.heard(Again, view).get(self.leader(view))
         if again is not None and self.is_safe(again.below):
@@ -165,7 +176,10 @@ class HotStuffEngine(Replica):
         return rank(below) >= self.lock
 
     def excuses(self, round: int) -> bool:
-        """Return whether a known certificate of an earlier view outranks this view's proposal (HS-24, HS-33)."""
+        """Return whether a known certificate of an earlier view outranks this view's proposal (HS-24, HS-33).
+
+        Replicas may then refuse the proposal even on a fast network, so the view's failure is no sign of a short Delta.
+        """
         leader = self.leader(round)
         proposal = self.heard(Proposal, round).get(leader) or self.heard(Again, round).get(leader)
         return proposal is not None and any(rank(proposal.below) < known < round for known in self.certificates)
@@ -185,9 +199,9 @@ class HotStuffEngine(Replica):
             self.tell(self.shows()[0], self.leader(view))
 
     def _relay_certificate(self, view: int, tip: Header) -> None:
-        """Broadcast our view's certificate if the next view lasts for one Delta (HS-22)."""
-        ended = self.certificates.get(view - 1)
-        if ended is None or not self.leads(view - 1):
+        """As the previous view's leader, broadcast its certificate once `view` has lasted for one Delta (HS-22)."""
+        certificate = self.certificates.get(view - 1)
+        if certificate is None or not self.leads(view - 1):
             return
         if view > self._relayed and self.has_work(tip) and self.over("next leader", view, self.parameters.delta_ms):
             self._relayed = view
@@ -221,11 +235,11 @@ class HotStuffEngine(Replica):
 
     def _time_out(self, view: int, tip: Header) -> None:
         """Send TIMEOUT when the view expires while work waits or f+1 others timed out (HS-30, HS-32)."""
-        others = self.committee.weigh(self.heard(Timeout, view)) > self.committee.faults
-        patience = VIEW_DELTAS * self.delta_ms
-        if (self.has_work(tip) or others) and self.over("view", view, patience):
-            gave_up = self.said(Timeout)
-            if gave_up is None or gave_up.round < view:
+        others_timed_out = self.committee.weigh(self.heard(Timeout, view)) > self.committee.faults
+        timeout_ms = VIEW_DELTAS * self.delta_ms
+        if (self.has_work(tip) or others_timed_out) and self.over("view", view, timeout_ms):
+            last_timeout = self.said(Timeout)
+            if last_timeout is None or last_timeout.round < view:
                 self.say(Timeout(view))
                 self._report(view + 1)
 
@@ -254,8 +268,8 @@ class HotStuffEngine(Replica):
 
         After a fork this convicts more than f replicas (Sheng et al., CCS 2021, HotStuff-view).
         """
-        sank = isinstance(first, Vote) and isinstance(second, Vote) and first.below > second.below
-        return sank or super().contradicts(first, second)
+        lock_fell = isinstance(first, Vote) and isinstance(second, Vote) and first.below > second.below
+        return lock_fell or super().contradicts(first, second)
 
     def proves(self, proof: Decision) -> bytes:
         """Return the hash of the block that two consecutive certificates finalise (HS-41)."""

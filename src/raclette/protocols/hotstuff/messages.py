@@ -1,4 +1,9 @@
-"""HotStuff-2 message types."""
+"""HotStuff-2 message types.
+
+`@message` makes a frozen dataclass whose encoding follows from its fields. A `Word` is a signed message with a field
+`round`, here the view; a `BlockWord` also carries a block. A `Note` is unsigned. A `Quorum[X]` is a certificate: one
+message X (its `word`) with the signatures of a quorum. HS-n are rules of spec/hotstuff.md.
+"""
 
 from raclette.chain.header import Header
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word, message
@@ -6,8 +11,9 @@ from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word, message
 
 @message
 class Vote(Word):
-    """HS-4: vote, sent to two leaders, for a block proposed on the sender's highest certificate, of view `below`."""
+    """HS-4: a vote, sent to this view's leader and the next. `below` is the view of the proposal's certificate."""
 
+    # Fewer votes than a quorum have no effect, so they may be delivered in one batch.
     needs_quorum = True
     block_hash: Hash
     below: int
@@ -15,7 +21,7 @@ class Vote(Word):
 
 @message
 class Proposal(BlockWord):
-    """HS-5: the leader's block, on the block that `below` certifies; None if that is where the chain starts."""
+    """HS-5: the leader's block. `below` certifies its parent, and is None if that is the chain's starting block."""
 
     below: Quorum[Vote] | None
 
@@ -48,7 +54,10 @@ class Standpoint(Note):
 
 @message
 class Decision(Note):
-    """HS-9: certificates of consecutive views that finalise the first one's block; `child` links two blocks."""
+    """HS-9: a proof of finality: certificates of two consecutive views, which finalise the first one's block.
+
+    If `second` certifies a child of that block, `child` is its header; if it certifies the same block, None.
+    """
 
     first: Quorum[Vote]
     second: Quorum[Vote]

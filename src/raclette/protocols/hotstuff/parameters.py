@@ -1,4 +1,8 @@
-"""Genesis parameters of HotStuff-2, with units, defaults and ranges."""
+"""Genesis parameters of HotStuff-2, with units, defaults and ranges.
+
+*Delta* is the assumed bound on a message's delay. It doubles, up to a cap, while views fail on a slow network. HS-n are
+rules of spec/hotstuff.md.
+"""
 
 from collections.abc import Mapping
 from types import MappingProxyType
@@ -8,7 +12,8 @@ from pydantic import Field, model_validator
 
 from raclette.protocols import kit
 
-# One Delta each: learning the highest certificate, the proposal, the votes, and the next leader's message.
+# A view's timeout in Deltas. One each is for learning the highest certificate, the proposal, the votes, and the next
+# leader's message.
 VIEW_DELTAS = 4
 
 
@@ -17,7 +22,8 @@ class Parameters(kit.Parameters):
 
     timeout_names = ("delta_ms",)
 
-    # A crashed leader delays a block by up to six Deltas: its view, and one each for HS-22 and HS-20.
+    # Written into a new genesis in place of the field's default. A crashed leader delays a block by up to six Deltas:
+    # four for its view, one until the last certificate is relayed (HS-22), and one that the next leader waits (HS-20).
     deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({"delta_ms": 300})
 
     # Well above the latency of a full block.

@@ -1,4 +1,9 @@
-"""The promises of a HotStuff-2 replica, for the node's self-checks: the kit's, and the lock of its last vote."""
+"""Extraction of the promises in a HotStuff-2 engine's stored records, for the node's self-checks.
+
+A *promise* is what a record or signed message binds the replica to; the node checks that its engine breaks none
+(spec/self-checks.md). The reader of `protocols.kit` covers one signed message (*word*) per kind and view. This module
+adds that the *lock*, the view of the certificate that the last vote builds on, never falls.
+"""
 
 from collections.abc import Sequence
 
@@ -7,6 +12,7 @@ from raclette.protocols.hotstuff.messages import Vote
 from raclette.protocols.kit.messaging import SAID
 from raclette.protocols.kit.promise_reader import first_fields
 
+# The key of the record that holds this replica's last vote.
 _VOTE = SAID + Vote.kind.encode()
 
 
@@ -17,7 +23,8 @@ def with_lock(words: PromiseReader) -> PromiseReader:
         promises = words.in_record(key, value)
         if key != _VOTE:
             return promises
-        _, _, below = first_fields(value, 3)
-        return *promises, LockPromise("lock", (int.from_bytes(below),))
+        # A vote's fields are its view, the block's hash, and the view of the certificate below the block.
+        _, _, lock_view = first_fields(value, 3)
+        return *promises, LockPromise("lock", (int.from_bytes(lock_view),))
 
     return PromiseReader(in_record, words.in_message)
