@@ -1,6 +1,10 @@
 """Encoding and signing of kit messages, for the wire and for disk: one kind byte, then the fields.
 
 Signatures cover both. Each kind has a maximum size, derived from its field types and checked before decoding.
+
+The *kit* is the set of base classes for writing a consensus protocol. Its messages are a `Word` (signed), a `Note`
+(unsigned) or a `Decided` (a final block with its certificate). A `Form` is the encoder, decoder and size limit of one
+type. Decoding verifies no signature: it attaches a `Claim` (author, digest, signature), which the node verifies.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,8 +27,9 @@ from raclette.protocols.kit.words import Note, Word
 from raclette.protocols.wire import expect, frame, read
 
 WordT = TypeVar("WordT", bound=Word)
+# The maximum size in bytes and the decoder of one kind of message.
 Reader: TypeAlias = tuple[int, Callable[[list[Item]], Message]]
-# Items of a tuple in a record: far more than rounds can pass without a final block.
+# Limit on the items of a tuple in a stored record. It is far above the number of rounds between two final blocks.
 RECORD_ITEMS_MAX = 1 << 24
 
 
@@ -41,6 +46,7 @@ class Codec(Immutable):
         # Records are trusted and may hold tuples that are too long for a message.
         self._record_forms = Forms(committee, self.digest, RECORD_ITEMS_MAX)
         self._name = name
+        # Message class -> kind byte, and kind byte -> reader.
         self._numbers = {kind: number for number, kind in enumerate(messages, 1)}
         self._kinds = {number: self._reader(kind) for kind, number in self._numbers.items()}
 
@@ -48,8 +54,8 @@ class Codec(Immutable):
 
     def digest(self, word: Word) -> bytes:
         """Return the digest to sign, which covers chain id, kind and every field."""
-        said = rlp.encode(self.forms.fields(type(word)).write(word))
-        return digest_of(f"raclette/{self._name}/{word.kind}", self.committee.chain_id, said)
+        encoded_fields = rlp.encode(self.forms.fields(type(word)).write(word))
+        return digest_of(f"raclette/{self._name}/{word.kind}", self.committee.chain_id, encoded_fields)
 
     def sign(self, word: WordT, signer: Signer) -> WordT:
         """Return a signed copy of `word`."""

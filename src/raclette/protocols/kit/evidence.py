@@ -1,4 +1,8 @@
-"""Equivocation evidence: two signed messages that no honest replica signs together."""
+"""Equivocation evidence: two signed messages that no honest replica signs together.
+
+This serves all protocols that are built on `protocols.kit`. A `Word` is a signed message, and its `Claim` is (author,
+digest, signature). `Speaker` is the base class of their engines; its `contradicts` says which pairs are forbidden.
+"""
 
 from typing import TYPE_CHECKING
 

@@ -3,6 +3,9 @@
 Fields may be `int` (64 bits), `bool`, `bytes`, `Hash`, an `IntEnum`, a `Header`, a `Quorum` of words, a signed word
 without a block, a note, a tuple of any of these, or one of them or None. Each value has one encoding and a known
 maximum size. A tuple of words has at most as many as there are replicas, since each may hold a quorum.
+
+A *word* is a signed message, a *note* an unsigned one, and a `Quorum` one word with a quorum's signatures. A *form* is
+the RLP codec of one type. `Annotated[bytes, n]` has exactly n bytes, and `Annotated[tuple[X, ...], n]` at most n items.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -32,11 +35,12 @@ PREFIX = 5
 AUTHOR_BYTES = SIGNATURE_BYTES + 10
 
 
-_SAID: Mapping[Any, str] = {int: "an int from 0 to 2**64 - 1", Hash: "a Hash: 32 bytes"}
+# Descriptions of types for error messages.
+_DESCRIPTIONS: Mapping[Any, str] = {int: "an int from 0 to 2**64 - 1", Hash: "a Hash: 32 bytes"}
 
 
 class Form(NamedTuple):
-    """Encoder, decoder (raises DecodeError), maximum size and most nested RLP lists of one type."""
+    """The codec of one type: encoder, decoder (raises DecodeError), maximum bytes, and depth of nested RLP lists."""
 
     write: Callable[[Any], Encodable]
     read: Callable[[Item], Any]
@@ -55,7 +59,7 @@ class Forms:
         self._committee = committee
         self._digest = digest
         self._messages: dict[type, Form] = {}
-        # The messages whose forms are being made.
+        # The message classes whose forms are being built, to detect one that contains itself.
         self._enclosing: list[type] = []
         self._known: dict[Any, Form] = {
             int: Form(_u64_bytes, u64, 8 + PREFIX),
@@ -84,13 +88,14 @@ class Forms:
             has_words = isinstance(inner[0], type) and issubclass(inner[0], Word)
             return _tuple(self.of(inner[0]), self._committee.size if has_words else self._items_max)
         if origin in (Union, UnionType) and len(inner) == 2 and NoneType in inner:
-            return _optional(self.of(next(one for one in inner if one is not NoneType)))
+            return _optional(self.of(next(option for option in inner if option is not NoneType)))
         if isinstance(kind, type) and issubclass(kind, IntEnum):
             return Form(int_to_bytes, lambda item: _member(kind, item), 8 + PREFIX)
         if isinstance(kind, type) and issubclass(kind, Note):
             return self.fields(kind)
         if isinstance(kind, type) and issubclass(kind, Word) and not issubclass(kind, BlockWord):
             return _within_size(self.signed(kind))
+        # The error quotes the list of types from this module's docstring.
         may_be = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
         raise Misuse(f"{_named(kind)} cannot be encoded; accepted are {may_be}")
 
@@ -109,34 +114,34 @@ class Forms:
 
     def signed(self, kind: type[Word]) -> Form:
         """Return the form of a signed word: its fields, its author's number and the signature."""
-        said, committee = self.fields(kind), self._committee
+        unsigned, committee = self.fields(kind), self._committee
 
         def write(word: Word) -> Encodable:
             if type(word) is not kind:
                 raise TypeError(type(word).__name__)
             if word.sender not in committee.numbers:
                 raise Misuse(f"no replica has signed this {kind.__name__}; accepted is a word from `heard` or `said`")
-            return [said.write(word), int_to_bytes(committee.numbers[word.sender]), word.claim.signature]
+            return [unsigned.write(word), int_to_bytes(committee.numbers[word.sender]), word.claim.signature]
 
         def read(item: Item) -> Word:
             fields, sender, signature = expect(as_list(item), 3)
-            word: Word = said.read(fields)
+            word: Word = unsigned.read(fields)
             author = committee.ids[decode_sender(committee, sender)]
             return replace(word, claim=Claim(author, self._digest(word), as_bytes(signature, SIGNATURE_BYTES)))
 
-        return Form(write, read, said.size_max + AUTHOR_BYTES + PREFIX, said.depth + 1)
+        return Form(write, read, unsigned.size_max + AUTHOR_BYTES + PREFIX, unsigned.depth + 1)
 
     def _fields(self, kind: type) -> Form:
         if "__dataclass_fields__" not in kind.__dict__:
             raise Misuse(f"{kind.__name__} is not a message class; accepted is a class with @message above it")
         hints = field_types(kind)
-        names = told(kind)
+        names = told(kind)  # the encoded fields, in order
         forms = []
         for name in names:
             try:
                 forms.append(self.of(hints[name]))
-            except Misuse as wrong:
-                raise Misuse(f"{kind.__name__}.{name}: {wrong}") from None
+            except Misuse as error:
+                raise Misuse(f"{kind.__name__}.{name}: {error}") from None
 
         def write(value: Any) -> Encodable:
             try:
@@ -155,19 +160,19 @@ class Forms:
 
     def _quorum(self, kind: type[Word]) -> Form:
         """Return the form of a quorum: the word, the signers' bit field and their signatures."""
-        said, committee = self.fields(kind), self._committee
+        unsigned, committee = self.fields(kind), self._committee
 
         def write(quorum: Quorum[Any]) -> Encodable:
             numbers = committee.numbers
             votes = tuple((numbers[claim.author], claim.signature) for claim in quorum.votes)
-            return [said.write(quorum.word), *encode_votes(votes)]
+            return [unsigned.write(quorum.word), *encode_votes(votes)]
 
         def read(item: Item) -> Quorum[Any]:
             fields, signers, signatures = expect(as_list(item), 3)
-            word = said.read(fields)
+            word = unsigned.read(fields)
             return Quorum(word, committee.claims(self._digest(word), decode_votes(committee, signers, signatures)))
 
-        return Form(write, read, said.size_max + committee.votes_bytes_max + PREFIX, said.depth + 1)
+        return Form(write, read, unsigned.size_max + committee.votes_bytes_max + PREFIX, unsigned.depth + 1)
 
 
 @cache
@@ -178,8 +183,8 @@ def field_types(kind: type) -> dict[str, Any]:
 
 def _named(kind: Any) -> str:
     """Describe a type for error messages."""
-    if kind in _SAID:
-        return _SAID[kind]
+    if kind in _DESCRIPTIONS:
+        return _DESCRIPTIONS[kind]
     return kind.__name__ if isinstance(kind, type) else str(kind)
 
 
@@ -246,23 +251,26 @@ def _member(kind: type[IntEnum], item: Item) -> IntEnum:
         raise DecodeError("field-enum", str(error)) from None
 
 
-def _tuple(form: Form, most: int) -> Form:
+def _tuple(form: Form, items_max: int) -> Form:
     def write(values: tuple[Any, ...]) -> Encodable:
-        if len(values) > most:
-            raise Misuse(f"{len(values)} items in a tuple; accepted are at most {most}")
+        if len(values) > items_max:
+            raise Misuse(f"{len(values)} items in a tuple; accepted are at most {items_max}")
         return list(map(form.write, values))
 
     def read(item: Item) -> tuple[Any, ...]:
         items = as_list(item)
-        if len(items) > most:
-            raise DecodeError("field-items", f"{len(items)}, at most {most}")
+        if len(items) > items_max:
+            raise DecodeError("field-items", f"{len(items)}, at most {items_max}")
         return tuple(map(form.read, items))
 
-    return Form(write, read, most * form.size_max + PREFIX, form.depth + 1)
+    return Form(write, read, items_max * form.size_max + PREFIX, form.depth + 1)
 
 
 def _within_size(form: Form) -> Form:
-    """Refuse an inner word above its own limit, as with a long header. A replica that forwarded it would be blamed."""
+    """Return `form` with a size check on decoding, for a word inside another message.
+
+    Such a word could exceed its own limit, as with a long header, and a replica that forwarded it would be blamed.
+    """
 
     def read(item: Item) -> Any:
         if (size := len(rlp.encode(item))) > form.size_max:

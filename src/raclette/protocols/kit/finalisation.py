@@ -1,4 +1,11 @@
-"""Finalisation for kit protocols: from local quorums, from peers' announcements and from sync."""
+"""Finalisation for kit protocols: from local quorums, from peers' announcements and from sync.
+
+`Learner` is the middle layer of `Replica`, the base class that the *kit* offers for writing a consensus protocol. Each
+protocol defines its *proof* of finality, such as a quorum of *words* (signed messages). A block's stored *certificate*
+is a proof for it, or for a descendant (`top`) plus the headers up to that one. A *claim* is a signature with its
+author. Inherited are `final` (the last final header), `wanted` (the open block requests) and `me` (this replica's
+number, or None on an *observer*, which has no vote).
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -52,6 +59,7 @@ class Learner(Speaker):
         """Return a block's header. If it is missing, request it from a signer of `shown` and return None."""
         header = self.chain.header(block_hash)
         if header is None:
+            # `shown` is a message or quorum that names the block. If only this node signed it, nothing is requested.
             holder = next((claim.author for claim in claims_in(shown) if claim.author != self.node_id), self.node_id)
             self.want_until(block_hash, holder, max((word.round for word in words_in(shown)), default=self.round))
         return header
@@ -66,10 +74,10 @@ class Learner(Speaker):
 
     def finalize_found(self) -> None:
         """Finalise decided blocks that have arrived since their decision."""
-        found = {block: proof for block, proof in self._missing.items() if self.chain.header(block) is not None}
-        if found:
-            self._missing = {block: proof for block, proof in self._missing.items() if block not in found}
-            for block_hash, proof in found.items():
+        arrived = {block: proof for block, proof in self._missing.items() if self.chain.header(block) is not None}
+        if arrived:
+            self._missing = {block: proof for block, proof in self._missing.items() if block not in arrived}
+            for block_hash, proof in arrived.items():
                 self.finalize(block_hash, proof)
             # Only a few requests are kept, so those of other decided blocks may have been dropped.
             for block_hash, proof in self._missing.items():
@@ -82,15 +90,16 @@ class Learner(Speaker):
         return header is None or header.number >= self.final.number
 
     def _settle(self, header: Header, decoded: DecodedCertificate) -> None:
+        """Finalise a known block and its ancestors, or count a conflict if it does not extend the final chain."""
         if header.number <= self.final.number:
             return
         path = self.path_from_final(header)
         if path is None:
             self.conflicts += 1
             return
-        for place, step in enumerate(path):
-            self._settle_one(step, DecodedCertificate(decoded.proof, (*path[place + 1 :], *decoded.descendants)))
-            self.wanted.pop(step.hash, None)
+        for index, block in enumerate(path):
+            self._settle_one(block, DecodedCertificate(decoded.proof, (*path[index + 1 :], *decoded.descendants)))
+            self.wanted.pop(block.hash, None)
         self._moved(header)
         self.on_final(decoded.proof)
 
@@ -101,15 +110,16 @@ class Learner(Speaker):
         """Return whether this replica announces `top` to observers. By default its proposer does."""
         return top.extra_data.startswith(self.node_id)
 
-    def _settle_one(self, step: Header, decoded: DecodedCertificate) -> None:
+    def _settle_one(self, header: Header, decoded: DecodedCertificate) -> None:
         certificate = self.codec.finality.encode(decoded, self.descendants_max)
-        self.emit(Adopt(step.hash), Finalize(step.hash, certificate))
-        top = decoded.descendants[-1] if decoded.descendants else step
+        self.emit(Adopt(header.hash), Finalize(header.hash, certificate))
+        top = decoded.descendants[-1] if decoded.descendants else header
         if certificate and self.me is not None and self.announces(top, decoded.proof):
-            proof = tuple(claims_in(decoded.proof))
-            self.emit(Publish(Settled(step, certificate, proof, self.chain.block(step.hash))))
+            claims = tuple(claims_in(decoded.proof))
+            self.emit(Publish(Settled(header, certificate, claims, self.chain.block(header.hash))))
 
     def _moved(self, final: Header) -> None:
+        """Record a new last final block, and drop the bodies, requests and words of the rounds up to it."""
         self.final = final
         # The chain sends `Pending` again after adopting the block if transactions remain.
         self._pending = False

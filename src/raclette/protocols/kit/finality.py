@@ -1,4 +1,9 @@
-"""Finality certificates: a protocol's proof for a block, or for a descendant plus the headers in between."""
+"""Finality certificates: a protocol's proof for a block, or for a descendant plus the headers in between.
+
+Each protocol on the kit defines its own type of proof, such as a quorum of votes. A `Form` is that type's encoder,
+decoder and size limit. A certificate is the RLP of [descendants' headers, proof]. This module verifies no signature; it
+returns them as *claims* for the node to verify.
+"""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
@@ -29,8 +34,9 @@ def descendants_in(certificate: bytes) -> tuple[Header, ...]:
     return _headers_in(rlp.decode_list(certificate, 2)[0])
 
 
-def _headers_in(chain: Item) -> tuple[Header, ...]:
-    return tuple(Header.decode(as_bytes(part)) for part in as_list(chain)[: DESCENDANTS_MAX + 1])
+def _headers_in(header_items: Item) -> tuple[Header, ...]:
+    """Decode the headers, but at most one beyond the limit, which suffices to reject the list as too long."""
+    return tuple(Header.decode(as_bytes(part)) for part in as_list(header_items)[: DESCENDANTS_MAX + 1])
 
 
 class Finality:
@@ -39,6 +45,7 @@ class Finality:
     def __init__(self, form: Form, proves: Proves) -> None:
         self._form = form
         self._proves = proves
+        # The 4 and the 10 bytes are room for RLP prefixes.
         self.size_max = form.size_max + DESCENDANTS_MAX * (HEADER_BYTES_MAX + 4) + 10
 
     def encode(self, decoded: DecodedCertificate, descendants_max: int = DESCENDANTS_MAX) -> bytes:
@@ -52,8 +59,8 @@ class Finality:
         if len(certificate) > self.size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self.size_max}")
         try:
-            chain, item = rlp.decode_list(certificate, 2)
-            descendants = _headers_in(chain)
+            header_items, item = rlp.decode_list(certificate, 2)
+            descendants = _headers_in(header_items)
             proof = self._form.read(item)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error

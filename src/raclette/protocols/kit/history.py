@@ -1,4 +1,9 @@
-"""The questions that a lemma can ask about a run. `lab/history.py` and `lab/final_blocks.py` answer them."""
+"""The questions that a lemma can ask about a run. `lab/history.py` and `lab/final_blocks.py` answer them.
+
+A *lemma* is a step of a protocol's safety proof, written as a function that simulations check. It gets a `History`, and
+either a *word* (a signed message, such as a vote) or a `FinalBlock`. A *liar* is a Byzantine replica of the simulation,
+an *observer* a node without a vote, and *seats* are voting weights.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable

@@ -1,4 +1,9 @@
-"""Lemmas: the steps of a protocol's safety proof, as functions that the exam and the hunt check. No node runs them."""
+"""Lemmas: the steps of a protocol's safety proof, as functions that the exam and the hunt check. No node runs them.
+
+The *exam* is a protocol's conformance test, and the *hunt* is randomised simulation with faults and Byzantine nodes. A
+lemma is called with each *word* (signed message) of an honest replica, or with each block that one finalises, and with
+the `History` of what honest replicas signed before. It returns False for a violation.
+"""
 
 import inspect
 from collections.abc import Callable
@@ -26,7 +31,7 @@ class Lemma:
 
     @property
     def name(self) -> str:
-        """The invariant's name, in findings and for `--without`."""
+        """The name under which violations are reported, and by which the option `--without` disables the check."""
         return "lemma-" + self.holds.__name__.strip("_").replace("_", "-")
 
     @property

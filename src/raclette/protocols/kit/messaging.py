@@ -1,4 +1,10 @@
-"""Sending and receiving for kit protocols: signing, write-ahead persistence, vote counting, equivocation checks."""
+"""Sending and receiving for kit protocols: signing, write-ahead persistence, vote counting, equivocation checks.
+
+This is the lowest layer of `Replica`, the base class that the *kit* offers for writing a consensus protocol. A *word*
+is a signed message for a round, and its `claim` is (author, digest, signature). If its class sets `once`, an honest
+replica signs only one per round. A *note* is an unsigned message, and a `Quorum` one word with a quorum's signatures.
+Replicas are identified by number and weighted by *seats*; `me` is None on an *observer*, which has no vote.
+"""
 
 from abc import abstractmethod
 from collections.abc import Sequence
@@ -23,7 +29,7 @@ from raclette.protocols.records import BODY, read_records
 
 WordT = TypeVar("WordT", bound=Word)
 NoteT = TypeVar("NoteT", bound=Note)
-# Records: the last word of each kind, and notes; the kind is the rest of the key.
+# Key prefixes of the stored records: this replica's last word of each kind, and its notes. The kind follows the prefix.
 SAID, KEPT = b"said/", b"kept/"
 # Rounds before and after our own of which words are kept.
 WINDOW = 64
@@ -41,9 +47,10 @@ class Speaker(CommitteeCore):
     def __init__(
         self, setup: EngineSetup, parameters: CommitteeParameters, own: Sequence[type], proves: Proves
     ) -> None:
-        for said in ("name", "messages", "proof"):
-            if not hasattr(self, said):
-                raise Misuse(f"{type(self).__name__} lacks `{said}`; see protocols/kit/example.py")
+        """Restore the records. `own` are the kit's message classes; `proves` maps a proof to its block's hash."""
+        for attribute in ("name", "messages", "proof"):
+            if not hasattr(self, attribute):
+                raise Misuse(f"{type(self).__name__} lacks `{attribute}`; see protocols/kit/example.py")
         committee = parameters.committee(setup.chain.chain_id)
         super().__init__(setup, committee)
         self.codec = Codec(self.name, committee, (*own, *self.messages), self.proof, proves)
@@ -53,7 +60,9 @@ class Speaker(CommitteeCore):
         self._latest: dict[tuple[type, int], Word] = {}
         # (kind, round) -> digest -> replica -> signature: equal words.
         self._tallies: dict[tuple[type, int], dict[bytes, dict[int, bytes]]] = {}
+        # Kind -> the last word that this replica signed.
         self._last: dict[str, Word] = {}
+        # (class, round or None) -> the note that `keep` stored.
         self._kept: dict[tuple[type, int | None], Message] = {}
         # Peer that delivered the current message; not always its author.
         self.teller = b""
@@ -78,10 +87,10 @@ class Speaker(CommitteeCore):
         """
         if self.me is None:
             return False
-        before = self._last.get(word.kind)
-        if word.once and before is not None and before.round >= word.round:
+        previous = self._last.get(word.kind)
+        if word.once and previous is not None and previous.round >= word.round:
             # `advance` repeats its words at every event, and comparing fields is much faster than a digest.
-            return have_equal_fields(before, word) or before.claim.digest == self.codec.digest(word)
+            return have_equal_fields(previous, word) or previous.claim.digest == self.codec.digest(word)
         signed = self.codec.sign(word, self.signer)
         if isinstance(signed, BlockWord) and signed.block is not None:
             self.persist_body(signed.block, word.round)
@@ -126,10 +135,10 @@ class Speaker(CommitteeCore):
 
         One note is kept per kind; with `round`, one per round, until a block of that round or a later one is final.
         """
-        place = (type(note), round)
-        if self._kept.get(place) != note:
+        key = (type(note), round)
+        if self._kept.get(key) != note:
             self._check_quorums(note)
-            self._kept[place] = note
+            self._kept[key] = note
             self.persist(_key_of(note, round), self.codec.encode_record(note))
 
     def kept(self, kind: type[NoteT]) -> NoteT | None:
@@ -138,8 +147,8 @@ class Speaker(CommitteeCore):
 
     def kept_notes(self, kind: type[NoteT]) -> list[NoteT]:
         """Return all kept notes of this kind: the one without a round first, then by round."""
-        places = sorted((place for place in self._kept if place[0] is kind), key=lambda place: place[1] or 0)
-        return [cast(NoteT, self._kept[place]) for place in places]
+        places = sorted((key for key in self._kept if key[0] is kind), key=lambda key: key[1] or 0)
+        return [cast(NoteT, self._kept[key]) for key in places]
 
     def restore(self, key: bytes, value: bytes) -> bool:
         """Restore a protocol-specific record during construction. Returns False for an unknown key."""
@@ -170,7 +179,7 @@ class Speaker(CommitteeCore):
 
     def has_spoken(self, replica: int, round: int) -> bool:
         """Return whether any word of `replica` for `round` was received."""
-        return any(replica in book for book in self._heard.get(round, {}).values())
+        return any(replica in by_replica for by_replica in self._heard.get(round, {}).values())
 
     def hear(self, word: Word) -> Quorum[Any] | None:
         """Record a word and accuse its author if it equivocates. Returns the quorum that it completes, if any."""
@@ -196,7 +205,10 @@ class Speaker(CommitteeCore):
         return check_evidence(self, evidence)
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
-        """Return whether a word, or a certificate, has the key's signature for a round after its record (TERM-58)."""
+        """Return whether a word or certificate has a signature by `node_id` that is newer than this replica's records.
+
+        That reveals outdated records, or a second node with the same key (TERM-58 in spec/terms.md).
+        """
         if isinstance(message, Word):
             return message.sender == node_id and self._is_unsaid(message)
         if not isinstance(message, Decided) or message.header.number <= self.final.number:
@@ -206,12 +218,13 @@ class Speaker(CommitteeCore):
         return any(vote.author == node_id for quorum in unsaid for vote in quorum.votes)
 
     def _is_unsaid(self, word: Word) -> bool:
+        """Return whether the word is of a `once` kind, and of a later round than any that this replica has signed."""
         last = self._last.get(word.kind)
         return word.once and (last is None or last.round < word.round)
 
     def _judge(self, number: int, word: Word) -> None:
         """Check a word against its author's words of the same round and its latest of the same kind."""
-        pairs = [(book[number], word) for book in self._heard[word.round].values() if number in book]
+        pairs = [(by_replica[number], word) for by_replica in self._heard[word.round].values() if number in by_replica]
         last = self._latest.get((type(word), number), word)
         self._latest[type(word), number] = word if last.round < word.round else last
         pairs.append((last, word) if last.round <= word.round else (word, last))
@@ -221,13 +234,14 @@ class Speaker(CommitteeCore):
                 return
 
     def _count(self, number: int, word: Word) -> Quorum[Any] | None:
+        """Count the word of replica `number`. Return a quorum only if this word is the one that completes it."""
         tallies = self._tallies.setdefault((type(word), word.round), {})
         if not word.once and sum(number in votes for votes in tallies.values()) >= OFTEN:
             return None
         votes = tallies.setdefault(word.claim.digest, {})
-        before = self.committee.weigh(votes)
+        seats_before = self.committee.weigh(votes)
         votes[number] = word.claim.signature
-        if not before < self.committee.quorum <= self.committee.weigh(votes):
+        if not seats_before < self.committee.quorum <= self.committee.weigh(votes):
             return None
         ids, digest = self.committee.ids, word.claim.digest
         claims = [Claim(ids[voter], digest, votes[voter]) for voter in self.committee.fewest(votes)]
@@ -235,11 +249,11 @@ class Speaker(CommitteeCore):
 
     def forget_words(self) -> None:
         """Drop the words and notes of finished rounds."""
-        final = self.round_of(self.final)
-        for place in [place for place in self._kept if place[1] is not None and place[1] <= final]:
-            self.forget(_key_of(cast(Note, self._kept.pop(place)), place[1]))
+        final_round = self.round_of(self.final)
+        for key in [key for key in self._kept if key[1] is not None and key[1] <= final_round]:
+            self.forget(_key_of(cast(Note, self._kept.pop(key)), key[1]))
         self._heard = {round: words for round, words in self._heard.items() if self.is_current(round)}
-        self._tallies = {place: tally for place, tally in self._tallies.items() if place[1] in self._heard}
+        self._tallies = {key: tally for key, tally in self._tallies.items() if key[1] in self._heard}
 
     @abstractmethod
     def round_of(self, header: Header) -> int:

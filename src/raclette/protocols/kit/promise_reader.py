@@ -1,6 +1,9 @@
-"""The promises of a kit replica, for the node's self-checks: one word of each `once` kind in a round, ascending.
+"""Extraction of the promises in the stored records and outgoing messages of a protocol built on the kit.
 
-Signatures are deterministic, so a word's signature stands for all its fields.
+The node compares them to catch an engine that contradicts itself, or sends a vote that it has not stored
+(spec/self-checks.md). A *word* is a signed message. If its class sets `once`, a replica signs only one per round
+(`VotePromise`), and its round never falls (`LockPromise`). The last word of each kind is stored under the key `SAID`
+plus the kind. Signatures are deterministic, so a word's signature stands for all its fields.
 """
 
 from collections.abc import Sequence
@@ -14,7 +17,7 @@ from raclette.protocols.kit.words import Word
 
 def first_fields(record: bytes, count: int) -> list[bytes]:
     """Return the first fields of a stored word, beginning with its round."""
-    return first_strings(record, count, start=1)
+    return first_strings(record, count, start=1)  # skips the kind byte
 
 
 def word_reader(messages: Sequence[type]) -> PromiseReader:
@@ -26,6 +29,7 @@ def word_reader(messages: Sequence[type]) -> PromiseReader:
         if kind is None:
             return ()
         round = (int.from_bytes(first_fields(value, 1)[0]),)
+        # A stored word ends with its signature.
         return VotePromise(kind, round, value[-SIGNATURE_BYTES:]), LockPromise(kind, round)
 
     def in_message(message: Message) -> Sequence[Promise]:

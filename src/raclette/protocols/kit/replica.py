@@ -49,13 +49,18 @@ from raclette.protocols.parameters import repeat_interval
 from raclette.protocols.retransmission import Helping
 from raclette.protocols.timeouts import Patience
 
-# Name of the kit's own retransmission timer.
+# Terms: a *word* is a signed message, and a *note* an unsigned one. *Seats* are voting weights, and f is the number
+# that may be faulty. `me` is this replica's number, or None on an observer. A round is *lost* if it times out, and a
+# `Patience` is a timeout that adapts to such losses. `frame` stands for an enclosing engine, if there is one. The
+# *host* is the runtime or simulator that delivers the events.
+
+# Name of the kit's own retransmission timer. Each of its firings is a *tick*.
 REPEAT = "say again"
 # Ticks between retransmissions of an idle replica; bounds how soon a restarted or partitioned one catches up.
 IDLE_TICKS = 16
 # Without progress, the retransmission interval doubles up to this, so that it cannot saturate slow links or processors.
 PAUSE_MS_MAX = 2_000
-# Where timeouts that adapt stop growing, unless messages prove to be slower.
+# Default cap on adaptive timeouts. The cap itself rises if messages prove to be slower.
 TIMEOUT_CAP_MS = 30_000
 
 
@@ -102,10 +107,12 @@ class Replica(Learner, DecidingEngine):
                 self._handlers[kind] = handler
         # Digest -> round of invalid proposals.
         self._refused: dict[bytes, int] = {}
-        # Timers by name, with their `since` key: awaited by `advance`, running, and expired.
+        # Timers by name, with the `since` key given to `over`: those that the last `advance` asked for (with their
+        # milliseconds), those that run, and those that have expired.
         self._awaited: dict[str, tuple[Hashable, int]] = {}
         self._running: dict[str, Hashable] = {}
         self._over: dict[str, Hashable] = {}
+        # (final height, round) at the previous tick, and the ticks since the last retransmission.
         self._at_tick: tuple[int, int] = (0, 0)
         self._idle_ticks = 0
         # Timeouts that `adapt` has made, and lost rounds whose leaders have sent nothing.
@@ -114,7 +121,7 @@ class Replica(Learner, DecidingEngine):
         self._lost_since_final: set[int] = set()
         # The round of another leader in which the longest timer has run out, until that round ends.
         self._expired: int | None = None
-        # The longest timer that runs: its name, when it was set, its milliseconds, and the round.
+        # The longest running timer, which measures the leader's turn: (name, start in ns, duration in ms, round).
         self._turn: tuple[str, int, int, int] | None = None
         # Ticks without progress, and the most ticks between retransmissions: a power of two.
         self._still = 0
@@ -248,7 +255,11 @@ class Replica(Learner, DecidingEngine):
         self._on_lost(round, {claim.author for claim in votes})
 
     def _on_lost(self, round: int, signers: Collection[bytes] = ()) -> None:
-        """Lengthen timeouts if the round's leader is among `signers` or has spoken; else wait for its messages."""
+        """Count a lost round towards longer timeouts, if its leader is known to be alive.
+
+        A crashed leader says nothing about the network's delay. So unless the leader is among `signers` or has sent a
+        word for the round, the round waits in `_silent` until such a word arrives.
+        """
         leader = self.leader(round)
         if round == self._expired:
             self._expired = None
@@ -267,19 +278,21 @@ class Replica(Learner, DecidingEngine):
 
     @property
     def _is_stalled(self) -> bool:
-        """Whether as many rounds as a rotation has are lost since the last final block, which liars cannot cause."""
+        """Whether a full rotation's worth of rounds is lost since the last final block; f faults cannot cause that."""
         return len(self._lost_since_final) >= self.committee.seats
 
     def _learn(self, round: int, following: int) -> None:
         """Lengthen timeouts from round `following` on, if `round` and others failed under f+1 live leaders."""
         leader = self.leader(round)
         for patience in self._adapting:
+            # A round that began before the timeout last grew says nothing about its present length.
             if round >= patience.since:
                 patience.on_lost(round, leader)
                 if patience.confirms_delay(leader) or self._is_stalled:
                     patience.lengthen(following)
 
     def _moved(self, final: Header) -> None:
+        """Advance to a new final block, and let the timeouts shrink if the leaders were fast."""
         super()._moved(final)
         self._lost_since_final.clear()
         self._silent = {round: None for round in self._silent if self.is_current(round)}
@@ -293,9 +306,9 @@ class Replica(Learner, DecidingEngine):
     def _measure_turn(self) -> None:
         """Record how much of its time the leader has used."""
         if self._turn is not None:
-            _, since, ms, _ = self._turn
+            _, started_at, ms, _ = self._turn
             for patience in self._adapting:
-                patience.on_turn(self.now - since, max(ms, 1) * MILLISECOND)
+                patience.on_turn(self.now - started_at, max(ms, 1) * MILLISECOND)
 
     def _begin_timer(self, name: str, ms: int) -> None:
         """Start a timer. The longest one measures the leader's turn."""
@@ -327,6 +340,7 @@ class Replica(Learner, DecidingEngine):
         elif isinstance(event, TimerFired):
             self._fire(event.name)
         elif isinstance(event, Pending):
+            # A `patient` event only lets the leader propose; it is too early to start a timeout.
             self._pending = self._pending or (not event.patient and self.chain.has_pending(self.final))
         elif isinstance(event, BlockReceived):
             self.on_block(event.block, event.certificate)
@@ -352,6 +366,7 @@ class Replica(Learner, DecidingEngine):
             self._handlers[type(message)](message)
 
     def _take(self, word: Word) -> None:
+        """Count a received or own word, and call the protocol's handler and `on_quorum` as they apply."""
         number = self.committee.numbers.get(word.sender)
         if number is not None and isinstance(word, BlockWord) and not self.may_propose(number, word.round):
             self.accuse(number, f"{word.kind}-out-of-turn")
@@ -359,7 +374,7 @@ class Replica(Learner, DecidingEngine):
         quorum = self.hear(word)
         if word.round in self._silent and number == self.leader(word.round):
             del self._silent[word.round]
-            # The timer of this round runs already.
+            # The leader was slow, not crashed. The current round's timer already runs, so adapt from the next one.
             self._learn(word.round, self.round + 1)
         if type(word) in self._handlers and self.is_current(word.round):
             self._handlers[type(word)](word)
@@ -367,12 +382,14 @@ class Replica(Learner, DecidingEngine):
             self.on_quorum(quorum)
 
     def _go_on(self) -> None:
+        """Count this replica's new words and call `advance`, until it signs no more. Then update the timers."""
         while self.me is not None:
             own, self._own = self._own, []
             for word in own:
                 self._take(word)
             if self._expired is not None and self._expired < self.round:
-                # Others may wait longer, as after our restart; then no quorum gives up, yet our votes are missing.
+                # The round ended after our timer. If others wait longer, as after our restart, no quorum times out, yet
+                # our votes are missing. So count the round as lost.
                 self._on_lost(self._expired)
             self._awaited.clear()
             self.advance()
@@ -384,7 +401,7 @@ class Replica(Learner, DecidingEngine):
         """Restore unfinalised blocks, resend the last signed messages and count them locally."""
         for block in sorted(self.restored, key=lambda block: (block.number, block.hash)):
             self.bodies[block.hash] = self.round_of(block.header)
-            self.is_sound(block)
+            self.is_sound(block)  # called to put the block back into the chain
         self.restored.clear()
         self.forget_bodies(self.round_of(self.final))
         self._own += [self._with_body(word) for word in self._last.values()]
@@ -393,6 +410,7 @@ class Replica(Learner, DecidingEngine):
     # --- time -----------------------------------------------------------------------------------------------------
 
     def _fire(self, name: str) -> None:
+        """Handle an expired timer: mark a protocol's timer for `over`, or on a tick retransmit if that is due."""
         if name not in self._running:
             return
         since = self._running.pop(name)
@@ -405,15 +423,15 @@ class Replica(Learner, DecidingEngine):
         if name != REPEAT:
             self._over[name] = since
             return
-        here = self.final.number, self.round
+        position = self.final.number, self.round
         self._refused = {digest: round for digest, round in self._refused.items() if self.is_current(round)}
         self._idle_ticks += 1
-        self._still = self._still + 1 if here == self._at_tick else 0
+        self._still = self._still + 1 if position == self._at_tick else 0
         if (self._is_due_again() and (self._awaited or self.wanted)) or self._idle_ticks >= IDLE_TICKS:
             self._idle_ticks = 0
             self.ask_again()
             self._repeat()
-        self._at_tick = here
+        self._at_tick = position
 
     def _is_due_again(self) -> bool:
         """Return whether to retransmit: after 1, 2, 4, ... stalled ticks, then every `_pause_max`."""
@@ -497,13 +515,14 @@ class Replica(Learner, DecidingEngine):
         if not message.needs_quorum and self.parameters.faults_and_quorum(committee.seats) is not None:
             # Such a protocol may act at any count, such as 2f+1, which a batch would hide.
             return None
-        place = (message.kind, message.round)
-        # A block's round is never below its number above the one that we start from.
+        # The host may hold equal votes back and deliver them together when their count reaches one of `acts_at`.
+        slot = (message.kind, message.round)
+        # A block's round is at least its height above the starting block, so the round is over at this final height.
         useless_from = self.start + message.round
         # f+1 include an honest replica: many protocols give up a round at that threshold.
-        first = committee.quorum if message.needs_quorum else committee.faults + 1
-        acts_at = tuple(sorted({first, committee.quorum}))
-        return VoteInfo(place, message.claim.digest, message.sender, acts_at, useless_from, 0)
+        threshold = committee.quorum if message.needs_quorum else committee.faults + 1
+        acts_at = tuple(sorted({threshold, committee.quorum}))
+        return VoteInfo(slot, message.claim.digest, message.sender, acts_at, useless_from, 0)
 
     def status(self) -> dict[str, Any]:
         """Return the replica's state for status output."""
@@ -532,9 +551,9 @@ class _Helper(Helping[Standing]):
         core = self.core
         proven = core.proven
         settled = self.decided(Settled, core.codec.finality_claims, proven) if status.final < proven.number else None
-        helps = core.helps(status.round) if status.round < core.round else []
-        helps = [message for message in helps if core.codec.fits(message)]
-        return [*([] if settled is None else [settled]), *helps]
+        updates = core.helps(status.round) if status.round < core.round else []
+        updates = [message for message in updates if core.codec.fits(message)]
+        return [*([] if settled is None else [settled]), *updates]
 
 
 # Without `Parameters`, which `raclette.protocols.kit` exports: pydoc would list the methods of pydantic first.

@@ -3,6 +3,10 @@
 A `Word` is a signed message; the signature covers its kind and every field. A `Quorum` is one word signed by a quorum
 of replicas. A field may hold quorums, and words that others have signed. A `Note` is unsigned and only as trustworthy
 as the signatures in it.
+
+A `Claim` is (author, digest, signature). The *host*, which runs the protocol's engine, has all `claims()` of a message
+verified before the engine sees it. The functions below walk through nested messages; their argument `thing` is a
+message, a quorum, a tuple or any other field value.
 """
 
 import re
@@ -33,14 +37,14 @@ def message(kind: type[T]) -> type[T]:
     """
     if not issubclass(kind, Word | Note):
         raise Misuse(f"{kind.__name__}: accepted as a message is a class made from Word, BlockWord or Note")
-    for name, said in get_annotations(kind).items():
-        is_same = name == "round" and said in (int, "int")
-        if hasattr(kind.__base__, name) and not is_same and "ClassVar" not in str(said):
+    for name, annotation in get_annotations(kind).items():
+        redeclares_round = name == "round" and annotation in (int, "int")
+        if hasattr(kind.__base__, name) and not redeclares_round and "ClassVar" not in str(annotation):
             raise Misuse(f"{kind.__name__}.{name}: the name {name!r} is used by the base class; choose another")
-    made: Any = dataclass(frozen=True, slots=True)(kind)
+    message_class: Any = dataclass(frozen=True, slots=True)(kind)
     if "kind" not in kind.__dict__:
-        made.kind = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", kind.__name__).lower()
-    return made  # type: ignore[no-any-return]
+        message_class.kind = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", kind.__name__).lower()
+    return message_class  # type: ignore[no-any-return]
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +114,7 @@ def quorums_in(thing: Any) -> Iterator[Quorum[Any]]:
         for item in thing:
             yield from quorums_in(item)
     elif isinstance(thing, Note | Word):
-        for name in _deep(cast(Hashable, type(thing))):
+        for name in _nested_fields(cast(Hashable, type(thing))):
             yield from quorums_in(getattr(thing, name))
 
 
@@ -125,7 +129,7 @@ def claims_in(thing: Any) -> Iterator[Claim]:
         for item in thing:
             yield from claims_in(item)
     elif isinstance(thing, Note | Word):
-        for name in _deep(cast(Hashable, type(thing))):
+        for name in _nested_fields(cast(Hashable, type(thing))):
             yield from claims_in(getattr(thing, name))
 
 
@@ -139,7 +143,7 @@ def words_in(thing: Any) -> Iterator[Word]:
     elif isinstance(thing, Note | Word):
         if isinstance(thing, Word):
             yield thing
-        for name in _deep(cast(Hashable, type(thing))):
+        for name in _nested_fields(cast(Hashable, type(thing))):
             yield from words_in(getattr(thing, name))
 
 
@@ -155,14 +159,14 @@ def carried_by(thing: Any) -> Iterator[Word]:
 
 def inner_values(message: Note | Word) -> tuple[Any, ...]:
     """Return the values of the fields that may contain a signature."""
-    return tuple(getattr(message, name) for name in _deep(cast(Hashable, type(message))))
+    return tuple(getattr(message, name) for name in _nested_fields(cast(Hashable, type(message))))
 
 
 @cache
-def _deep(kind: Any) -> tuple[str, ...]:
+def _nested_fields(kind: Any) -> tuple[str, ...]:
     """Return the fields that may contain a signature. Cached, since it runs for every message."""
     plain = {int, bool, bytes, Hash, Header}
-    types = {one.name: one.type for one in fields(kind)}
+    types = {declared.name: declared.type for declared in fields(kind)}
     return tuple(name for name in told(kind) if types[name] not in plain)
 
 
@@ -179,9 +183,9 @@ def _field_reader(kind: Any) -> Callable[[Word], object]:
 
 def told(kind: type) -> list[str]:
     """Return the names of a message's encoded fields, in order. Signature and block body are sent separately."""
-    beside = {"claim"} if issubclass(kind, Word) else set()
-    beside |= {"block"} if issubclass(kind, BlockWord) else set()
-    return [one.name for one in fields(kind) if one.name not in beside]
+    excluded = {"claim"} if issubclass(kind, Word) else set()
+    excluded |= {"block"} if issubclass(kind, BlockWord) else set()
+    return [declared.name for declared in fields(kind) if declared.name not in excluded]
 
 
 __all__ = ["UNSIGNED", "BlockWord", "Hash", "Note", "Quorum", "Word", "message"]

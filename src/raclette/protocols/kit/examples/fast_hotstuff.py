@@ -166,7 +166,7 @@ class FastHotstuff(Replica):
             self.rise(Highest(self.highest.certificate, timeouts))
 
     def rise(self, highest: Highest) -> None:
-        """Adopt a higher certificate or later timeouts, also for a restart."""
+        """Adopt a higher certificate or later timeouts, and persist them for a restart."""
         self.highest = highest
         self.keep(self.highest)
 
