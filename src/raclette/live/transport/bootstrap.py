@@ -1,8 +1,12 @@
 """Server side of joining: sends the genesis file and snapshots in parts, and other nodes' addresses.
 
-A file is read from disk part by part, so its size costs no memory. All such peers share one rate limit. They learn
-the addresses and keys of validators, configured peers and the tracker; also the chain's resets, which they
-cannot verify. A tracker names a few of its nodes.
+A *joining peer* is a new machine that knows only this process's address. It requests the genesis file, which defines
+the chain, or a snapshot of a recent state (spec/network.md). Files are read from disk part by part, so their size costs
+no memory. All joining peers share one rate limit.
+
+The first part of the genesis file also names validators, configured peers and the *tracker* (the peer discovery
+server). It carries the chain's *resets* too: replacements of the validator set by the operators, without a vote, which
+the receiver cannot verify.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -27,7 +31,7 @@ from raclette.primitives.hashing import HASH_BYTES
 
 # A part that would wait longer is refused: the connection has `handshake_timeout`, 5 s by default.
 WAIT_SECONDS_MAX = 2.0
-# About 30 resets of four validators. A chain with more sends none, and `join` needs their files.
+# Enough for about 30 resets of four validators. With more, none is sent, and `raclette join` needs them as files.
 RESETS_BYTES_MAX = 32 * 1_024
 # Reason for refusing a request for a snapshot.
 NO_SNAPSHOT = "no-snapshot"
@@ -46,8 +50,10 @@ class GenesisPart(NamedTuple):
     peers: tuple[PeerAddress, ...] = ()
     tracker: PeerAddress | None = None
     resets: tuple[bytes, ...] = ()
+    # The numbers of the first and the last block that the sender offers; both 0 if unknown.
     first: int = 0
     final: int = 0
+    # Only from a tracker: some nodes to ask for blocks or a snapshot.
     nodes: tuple[PeerAddress, ...] = ()
 
 
@@ -83,9 +89,11 @@ class Links(Protocol):
 
 
 class Bootstrap:
-    """Answers to peers without a genesis file. `validators` returns their node ids; `resets` are encoded borders.
+    """The rate-limited server of joining peers' requests. Times are seconds of the event loop's clock.
 
-    A tracker has no `snapshots`; its `nodes` are the addresses of the peers that are present.
+    `file` is the genesis file, and `validators` returns the current validators' node ids. `configured` are the peers
+    from the settings, and `tracker` is "id@host:port" or empty. `resets` are already encoded. On a tracker, `snapshots`
+    is None and `nodes` returns the addresses of the registered peers that are present.
     """
 
     def __init__(
@@ -117,7 +125,7 @@ class Bootstrap:
 
     def answer(self, now: float, offset: int, count: int) -> tuple[float, bytes]:
         """Return the seconds to wait before sending, and the encoded part. Raises PeerFault."""
-        wait = self._wait(now)
+        wait = self._rate_delay(now)
         try:
             with self._file.open("rb") as file:
                 size = file.seek(0, 2)
@@ -139,12 +147,13 @@ class Bootstrap:
         """Return the seconds to wait before sending, and the encoded part of a snapshot. Raises PeerFault."""
         if self._snapshots is None:
             raise PeerFault(NO_SNAPSHOT, "it makes no snapshots")
-        wait = self._wait(now)
+        wait = self._rate_delay(now)
         part = self._snapshots.part(now, wanted, offset, min(count, GENESIS_PART_BYTES_MAX))
         self._charge(now + wait, part.data)
         return wait, encode_snapshot_part(part)
 
-    def _wait(self, now: float) -> float:
+    def _rate_delay(self, now: float) -> float:
+        """Return the seconds until the rate limit allows another part. Raises PeerFault if that is too long."""
         wait = max(0.0, self._busy_until - now)
         if wait > WAIT_SECONDS_MAX:
             raise PeerFault("busy", "others are fetching the genesis file or a snapshot")
@@ -154,19 +163,22 @@ class Bootstrap:
         self._busy_until = start + max(len(data), GENESIS_PART_COST_MIN) / GENESIS_BYTES_PER_SECOND
 
     def _peers(self) -> tuple[PeerAddress, ...]:
-        """Return the configured peers and the validators with known addresses; former ones only while linked."""
+        """Return the configured peers and the validators with known addresses, or a random sample if too many.
+
+        A configured peer that is a former validator is included only while it is linked.
+        """
         validators = frozenset(self._validators())
-        present = validators | {link.hello.node_id for link in self._links.links()}
-        found = {
+        validators_or_linked = validators | {link.hello.node_id for link in self._links.links()}
+        by_node_id = {
             peer.node_id: peer
             for peer in self._configured
-            if peer.node_id in present or not self._was_validator(peer.node_id)
+            if peer.node_id in validators_or_linked or not self._was_validator(peer.node_id)
         }
-        said = (PeerAddress(link.hello.node_id, link.hello.host, link.hello.port) for link in self._links.links())
-        for peer in (*self._links.wanted, *said):
+        declared = (PeerAddress(link.hello.node_id, link.hello.host, link.hello.port) for link in self._links.links())
+        for peer in (*self._links.wanted, *declared):
             if peer.node_id in validators and peer.host:
-                found.setdefault(peer.node_id, peer)
-        peers = tuple(found.values())
+                by_node_id.setdefault(peer.node_id, peer)
+        peers = tuple(by_node_id.values())
         return peers if len(peers) <= GENESIS_PEERS_MAX else tuple(SystemRandom().sample(peers, GENESIS_PEERS_MAX))
 
 

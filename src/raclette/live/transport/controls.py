@@ -1,4 +1,9 @@
-"""The transport's own frames (`Control` in wire.proto), encoded and strictly decoded."""
+"""The transport's own frames (`Control` in wire.proto), encoded and strictly decoded.
+
+Control frames manage a connection and never reach the node. Each side's first frame is a *hello*, which describes the
+sender and its chain; pings and pongs check liveness; a *goodbye* is the last frame. A new machine that needs the
+genesis file or a snapshot of the state sends a request for it instead of a hello. See spec/network.md.
+"""
 
 from typing import NamedTuple, TypeAlias
 from unicodedata import category
@@ -12,10 +17,11 @@ from raclette.live.transport.refusals import compare
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.signing import NODE_ID_BYTES
 
+# Size of the random id of a process, which distinguishes a restarted peer from a second connection.
 INSTANCE_BYTES = 8
 # The reason for refusing a control frame that a newer version may have sent.
 UNKNOWN_KIND = "control-kind"
-# Reasons are slugs, details one log line; longer ones from peers are truncated.
+# A goodbye's reason is a short code such as "shutdown", and its detail one log line. Longer texts are truncated.
 REASON_CHARS_MAX = 40
 DETAIL_CHARS_MAX = 200
 SOFTWARE_CHARS_MAX = 64
@@ -123,7 +129,7 @@ def decode_control(payload: bytes) -> Control:
         raise DecodeError("control-encoding", str(error)) from error
     match message.WhichOneof("body"):
         case "hello":
-            return _greeting(message.hello)
+            return _decode_greeting(message.hello)
         case "ping":
             return Ping(message.ping.nonce)
         case "pong":
@@ -152,7 +158,10 @@ def check_name(name: str) -> str:
 
 
 def heard_name(name: str) -> str:
-    """Validate a peer's name like `check_name`, but allow characters newer than this Python. Raises DecodeError."""
+    """Validate and return a name that was received from a peer. Raises DecodeError.
+
+    Unlike `check_name`, this allows unassigned code points (category "Cn"): the peer may know a newer Unicode version.
+    """
     readable = all(letter.isprintable() or category(letter) == "Cn" for letter in name)
     if len(name.encode()) > NAME_BYTES_MAX or not readable or name != name.strip():
         raise _bad_name(name)
@@ -173,7 +182,7 @@ def check_host(host: str, port: int) -> None:
         raise DecodeError("bad-address", f"{printable(host, 40)!r}")
 
 
-def _greeting(message: wire.Hello) -> Greeting:
+def _decode_greeting(message: wire.Hello) -> Greeting:
     if len(message.node_id) != NODE_ID_BYTES or len(message.instance) != INSTANCE_BYTES:
         raise DecodeError("bad-hello", "node id or instance of the wrong size")
     try:

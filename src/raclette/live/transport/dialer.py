@@ -1,7 +1,8 @@
 """Outbound connections: one task per wanted peer dials until it is linked, and again when the link is lost.
 
-Waits double from `redial_first` to `redial_last`, with jitter, and reset after a link that lasted. A peer's configured
-and learned addresses are tried in turn, with one wait after all of them.
+A peer is *wanted* if the transport is to keep a *link* (an authenticated connection) with it. In each round, the peer's
+configured addresses (`want`) and learned ones (`suggest`) are tried in turn. The back-off between rounds doubles from
+the limit `redial_first` to `redial_last`, with jitter, and resets after a link that outlasted it.
 """
 
 import asyncio
@@ -19,12 +20,12 @@ from raclette.live.transport.link import Link
 from raclette.live.transport.name_lookups import NameLookups, Unresolved
 from raclette.primitives.units import SECOND
 
-# TLS server name. It is ignored, but omitting it would reveal what was dialled.
+# The TLS server name (SNI) of every dial, in place of the dialled host. The acceptor ignores it.
 SERVER_NAME = "raclette"
 # Addresses remembered per peer besides the configured ones: the latest few that other peers reported.
 PLACES_MAX = 4
-# Peers dialled at once: each handshake takes milliseconds of both sides' processors, and where hundreds begin together
-# none is done in time. Honest ones are done within TURN_SECONDS; after that the next one begins anyway.
+# The number of slots for concurrent dials, and how long a dial may hold one. Each handshake takes milliseconds of CPU
+# time on both sides, so if hundreds began together, all would time out. An honest peer needs less than TURN_SECONDS.
 DIALS_AT_ONCE, TURN_SECONDS = 8, 1.0
 
 
@@ -46,46 +47,48 @@ class Dialer:
         self._make_link = make_link
         self._link_to = link_to
         self._banned_for = banned_for
-        self._spread = random.Random()
+        self._jitter = random.Random()
         self._names = NameLookups()
-        self._turns = asyncio.Semaphore(DIALS_AT_ONCE)
+        self._dial_slots = asyncio.Semaphore(DIALS_AT_ONCE)
         self._tasks: dict[bytes, asyncio.Task[None]] = {}
         # Addresses of each peer: the configured ones, and the latest that other peers reported.
-        self._given: dict[bytes, tuple[PeerAddress, ...]] = {}
-        self._heard: dict[bytes, list[PeerAddress]] = {}
+        self._configured: dict[bytes, tuple[PeerAddress, ...]] = {}
+        self._learned: dict[bytes, list[PeerAddress]] = {}
+        # Node id -> the peer's first configured address.
         self.wanted: dict[bytes, PeerAddress] = {}
 
     def want(self, address: PeerAddress, *others: PeerAddress) -> None:
-        """Dial this peer until unwanted, at each of its addresses in turn. More than `wanted_max` are not taken on."""
-        given = tuple(dict.fromkeys((address, *others)))
-        if self._given.get(address.node_id) == given:
+        """Keep dialling this peer's addresses until `unwant`. A new peer beyond the limit `wanted_max` is ignored."""
+        addresses = tuple(dict.fromkeys((address, *others)))
+        if self._configured.get(address.node_id) == addresses:
             return
         if address.node_id not in self.wanted and len(self.wanted) >= self._limits.wanted_max:
             return
         self.unwant(address.node_id)
         self.wanted[address.node_id] = address
-        self._given[address.node_id], self._heard[address.node_id] = given, []
-        self._begin(address.node_id)
+        self._configured[address.node_id], self._learned[address.node_id] = addresses, []
+        self._start_task(address.node_id)
 
     def suggest(self, address: PeerAddress) -> None:
         """Add a learned address of a peer, and dial the peer if it was not wanted yet."""
         peer = address.node_id
         if peer not in self.wanted:
             self.want(address)
-        elif address not in (*self._given[peer], *self._heard[peer]):
+        elif address not in (*self._configured[peer], *self._learned[peer]):
             self._tasks[peer].cancel()
-            self._heard[peer] = [address, *self._heard[peer]][:PLACES_MAX]
-            self._begin(peer, first=len(self._given[peer]))
+            self._learned[peer] = [address, *self._learned[peer]][:PLACES_MAX]
+            self._start_task(peer, first=len(self._configured[peer]))
 
-    def _begin(self, peer: bytes, first: int = 0) -> None:
-        places = (*self._given[peer], *self._heard[peer])
-        self._tasks[peer] = asyncio.get_running_loop().create_task(self._keep(peer, places, first))
+    def _start_task(self, peer: bytes, first: int = 0) -> None:
+        """Start the peer's dialling task at the address with index `first`; configured addresses come first."""
+        addresses = (*self._configured[peer], *self._learned[peer])
+        self._tasks[peer] = asyncio.get_running_loop().create_task(self._keep_linked(peer, addresses, first))
 
     def unwant(self, peer: bytes) -> None:
         """Stop dialling."""
         self.wanted.pop(peer, None)
-        self._given.pop(peer, None)
-        self._heard.pop(peer, None)
+        self._configured.pop(peer, None)
+        self._learned.pop(peer, None)
         task = self._tasks.pop(peer, None)
         if task is not None:
             task.cancel()
@@ -95,64 +98,66 @@ class Dialer:
         for peer in tuple(self.wanted):
             self.unwant(peer)
 
-    async def _keep(self, peer: bytes, places: tuple[PeerAddress, ...], turn: int) -> None:
+    async def _keep_linked(self, peer: bytes, addrs: tuple[PeerAddress, ...], step: int) -> None:
+        """Keep the peer linked until cancelled. `step` selects the address, cyclically, and grows at each failure."""
         loop = asyncio.get_running_loop()
-        first, last = self._limits.redial_first / SECOND, self._limits.redial_last / SECOND
-        wait = first
+        backoff_min_s, backoff_max_s = self._limits.redial_first / SECOND, self._limits.redial_last / SECOND
+        backoff_s = backoff_min_s
         if len(self.wanted) > DIALS_AT_ONCE and peer < self._node_id:
-            # Of two peers that dial each other one connection stays: in a large network let the other side begin.
-            await asyncio.sleep(wait)
+            # If both sides dial, only the smaller id's connection stays. In a large network, give that side a lead.
+            await asyncio.sleep(backoff_s)
         while True:
             link = self._link_to(peer)
             if link is not None:
-                since = loop.time()
+                linked_at = loop.time()
                 await asyncio.shield(link.closed)
-                if loop.time() - since > wait:
-                    wait = first
-            elif (ban := self._banned_for(peer)) > 0:
-                await asyncio.sleep(ban)
+                if loop.time() - linked_at > backoff_s:
+                    backoff_s = backoff_min_s
+            elif (ban_s := self._banned_for(peer)) > 0:
+                await asyncio.sleep(ban_s)
                 continue
-            elif await self._dial(places[turn % len(places)], turn // len(places)) and self._link_to(peer) is not None:
+            elif await self._dial(addrs[step % len(addrs)], step // len(addrs)) and self._link_to(peer) is not None:
                 continue
             else:
-                turn += 1
-                if turn % len(places):
+                step += 1
+                if step % len(addrs):  # back off only after the last address of a round
                     continue
-            await asyncio.sleep(wait * self._spread.uniform(0.5, 1.0))
-            wait = min(last, 2 * wait)
+            await asyncio.sleep(backoff_s * self._jitter.uniform(0.5, 1.0))
+            backoff_s = min(backoff_max_s, 2 * backoff_s)
 
     async def _dial(self, address: PeerAddress, failures: int) -> bool:
-        """Dial once after so many `failures`. Return whether a link is up, whichever side opened it."""
-        try:  # before the turn and the handshake's clock, so that a slow name costs neither
+        """Dial once; return whether a link is up, whichever side opened it. `failures` counts the failed rounds."""
+        try:  # resolve first, so that slow DNS uses up neither a dial slot nor the handshake's timeout
             hosts = await self._names.resolve(address.host, self._limits.handshake_timeout / SECOND)
         except Unresolved as error:
             if self._link_to(address.node_id) is not None:
                 return True
+            # Aborting an unconnected link reports the reason to the transport.
             self._make_link(address).abort(f"dial-gaierror: {error}")
             return False
         first = failures % len(hosts)  # another IP address each time: one may hang
-        async with self._turn():
+        async with self._dial_slot():
             is_linked = self._link_to(address.node_id) is not None
             return is_linked or await self._connect(address, hosts[first:] + hosts[:first])
 
     @asynccontextmanager
-    async def _turn(self) -> AsyncIterator[None]:
-        """Wait until few others are being dialled. An address that does not answer gives its turn up early."""
-        await self._turns.acquire()
+    async def _dial_slot(self) -> AsyncIterator[None]:
+        """Hold a dial slot until the block ends or `TURN_SECONDS` pass. A slower dial continues without its slot."""
+        await self._dial_slots.acquire()
         is_held = True
 
-        def give_up() -> None:
+        def release() -> None:
             nonlocal is_held
             if is_held:
                 is_held = False
-                self._turns.release()
+                self._dial_slots.release()
 
-        timer = asyncio.get_running_loop().call_later(TURN_SECONDS, give_up)
+        timer = asyncio.get_running_loop().call_later(TURN_SECONDS, release)
         try:
             yield
         finally:
             timer.cancel()
-            give_up()
+            release()
 
     async def _open(self, link: Link, address: PeerAddress, hosts: list[str]) -> None:
         """Connect to the first of a host's IP addresses that accepts. Raises OSError."""
@@ -174,6 +179,7 @@ class Dialer:
         )
 
     async def _connect(self, address: PeerAddress, hosts: list[str]) -> bool:
+        """Complete TCP, TLS and the exchange of hello messages within the timeout; return whether that succeeded."""
         seconds = self._limits.handshake_timeout / SECOND
         link = self._make_link(address)
         try:
@@ -191,7 +197,7 @@ class Dialer:
 
 
 def _reason_of(error: Exception, address: PeerAddress) -> str:
-    """Return the reason of a failed dial; with the system's words where the error's class says nothing."""
+    """Return the reason of a failed dial: the error's class, and for a plain OSError the system's message too."""
     reason = f"dial-{type(error).__name__}"
     if type(error) is not OSError or not error.errno:
         return reason

@@ -1,7 +1,8 @@
 """Frames on a byte stream: 4 bytes length (big-endian, of what follows), 1 byte tag, payload.
 
-The tag's high half names the service, the low half the lane it was sent in, so that the receiver can keep each lane's
-order without making one lane wait for another.
+The tag's high four bits name the *service*, the component that the frame is for (transport, node or tracker). Its low
+four bits name the *lane*, the priority queue that it was sent in, so that the receiver can keep each lane's order
+without making one lane wait for another. See "Frames" in spec/network.md.
 """
 
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from raclette.primitives.errors import PeerFault
 _LENGTH_BYTES = 4
 FRAME_OVERHEAD_BYTES = _LENGTH_BYTES + 1
 
+# The transport's own frames, such as hello and ping (`controls.py`).
 CONTROL_TAG = 0
 # A part of the genesis file, for a peer that has none.
 GENESIS_TAG = 1
@@ -36,12 +38,13 @@ def frame_head(tag: int, payload_bytes: int) -> bytes:
 
 
 class FrameReader:
-    """Cuts a stream into frames. Holds at most one unfinished frame and never reserves what was only announced."""
+    """An incremental parser of frames. It buffers only received bytes, so a false length allocates no memory."""
 
     __slots__ = ("_held", "_held_bytes", "_needed", "payload_max")
 
     def __init__(self, payload_max: int) -> None:
         self.payload_max = payload_max
+        # The chunks of the unfinished frame, their total size, and the size at which parsing can continue.
         self._held: list[bytes] = []
         self._held_bytes = 0
         self._needed = FRAME_OVERHEAD_BYTES
@@ -63,20 +66,20 @@ class FrameReader:
                 return
             data = b"".join(self._held)
             self._held = []
-        at, end = 0, len(data)
+        offset, end = 0, len(data)
         self._needed = FRAME_OVERHEAD_BYTES
-        while end - at >= FRAME_OVERHEAD_BYTES:
-            length = int.from_bytes(data[at : at + _LENGTH_BYTES], "big")
+        while end - offset >= FRAME_OVERHEAD_BYTES:
+            length = int.from_bytes(data[offset : offset + _LENGTH_BYTES], "big")
             if length == 0:
                 raise PeerFault("frame-empty")
             if length - 1 > self.payload_max:
                 raise PeerFault("frame-too-large", f"{length - 1} bytes announced, at most {self.payload_max}")
-            stop = at + _LENGTH_BYTES + length
-            if stop > end:
-                self._needed = stop - at
+            frame_end = offset + _LENGTH_BYTES + length
+            if frame_end > end:
+                self._needed = frame_end - offset
                 break
-            yield data[at + _LENGTH_BYTES], data[at + FRAME_OVERHEAD_BYTES : stop]
-            at = stop
-        if at < end:
-            self._held = [data[at:]]
-            self._held_bytes = end - at
+            yield data[offset + _LENGTH_BYTES], data[offset + FRAME_OVERHEAD_BYTES : frame_end]
+            offset = frame_end
+        if offset < end:
+            self._held = [data[offset:]]
+            self._held_bytes = end - offset

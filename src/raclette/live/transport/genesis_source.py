@@ -1,7 +1,11 @@
 """Client side of joining without a genesis file: ask a node for the file, and for the addresses of other nodes.
 
-Nothing that the node says is trusted. The caller computes the hash of block 0 from the file, and the links that follow
-are ordinary ones, which prove the other side's key.
+The genesis file defines a chain. `contact` fetches its first *part* (a byte range) from a node or a tracker (the peer
+discovery server), and `GenesisSource.save` fetches the rest. The server (`bootstrap.py`) closes each connection after a
+few seconds, so a long download reconnects many times. See "Peers without a genesis file" in spec/network.md.
+
+Nothing that the server says is trusted: the caller computes the hash of block 0 from the file, and later connections to
+the named peers verify their keys as usual.
 """
 
 import asyncio
@@ -37,13 +41,14 @@ PAUSE_SECONDS = 1.0
 PART_BYTES_MIN = 4 * KIBIBYTE
 # The longest time without a whole part.
 SILENCE_SECONDS = 60.0
-# Bytes of the link that a byte of the file counts for. A node ends each connection at its handshake's time limit, which
-# wastes the part under way and costs another handshake.
+# The progress timeout is credited with this many bytes for each byte of the file. That allows for overhead: each time
+# the server closes the connection, the part under way is lost and another handshake is needed.
 LINK_BYTES_PER_BYTE = 3
-# Parsing takes memory for each value, however short. A file needs this many bytes for each object or list and for each
-# comma, beyond an allowance; the shortest account has 46 bytes, and a storage slot 12.
+# A guard against JSON that would exhaust memory: parsing takes memory for each value, however short. A file must have
+# this many bytes for each opening bracket and for each comma, less an allowance in bytes. Real files pass, since the
+# shortest account has 46 bytes, and a storage slot 12.
 _BYTES_PER_BRACKET, _BYTES_PER_COMMA, _ALLOWANCE = 32, 8, 1 << 20
-# A part with the names of peers and a tracker around it: 73 texts of at most 330 bytes; and the resets.
+# The largest answer: a part, up to 73 addresses of at most 330 bytes, and the records of the validator set's resets.
 _FRAME_BYTES_MAX = GENESIS_PART_BYTES_MAX + 32 * KIBIBYTE + RESETS_BYTES_MAX
 _READ_BYTES = 64 * KIBIBYTE
 
@@ -62,7 +67,11 @@ class _Closed(Interrupted):
 
 @dataclass(frozen=True, slots=True)
 class GenesisSource:
-    """A node or tracker that serves its genesis file. `ip` and `own_ip` are the ends of the connection."""
+    """A node or tracker that serves its genesis file.
+
+    `first` is the part at offset 0, which also has the file's size and other peers' addresses. `seed` is our private
+    key. `ip` and `own_ip` are the remote and the local end of the first connection.
+    """
 
     node: PeerAddress
     ip: str
@@ -77,47 +86,47 @@ class GenesisSource:
 
     @property
     def tracker(self) -> PeerAddress | None:
-        """The chain's tracker, if it has one. Its own address is the one that it has answered at."""
+        """The chain's tracker, if it has one. If the source itself is the tracker, this is the dialled address."""
         return self.node if self.is_tracker else self.first.tracker
 
     async def save(self, file: IO[bytes], progress: Callable[[int], None] = lambda done: None) -> None:
         """Write the whole file. `progress` gets the bytes written so far. Raises PeerFault, OSError."""
-        done = needed = 0
+        done = size_min = 0  # bytes written, and the least file size that their brackets and commas justify
 
-        def take(data: bytes) -> None:
-            nonlocal done, needed
-            needed += _BYTES_PER_BRACKET * (data.count(b"{") + data.count(b"[")) + _BYTES_PER_COMMA * data.count(b",")
-            if needed > self.first.size + _ALLOWANCE:
+        def write_part(data: bytes) -> None:
+            nonlocal done, size_min
+            size_min += _BYTES_PER_BRACKET * (data.count(b"{") + data.count(b"[")) + _BYTES_PER_COMMA * data.count(b",")
+            if size_min > self.first.size + _ALLOWANCE:
                 raise PeerFault("too-dense", f"{self.first.size:,} bytes")
             file.write(data)
             done += len(data)
-            moved(LINK_BYTES_PER_BYTE * len(data))
+            extend_deadline(LINK_BYTES_PER_BYTE * len(data))
             progress(done)
 
         try:
-            async with progress_timeout(SILENCE_SECONDS) as moved:
-                take(self.first.data)
-                await self._fetch_rest(take)
+            async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
+                write_part(self.first.data)
+                await self._fetch_rest(write_part)
         except TimeoutError:
             raise PeerFault("too-slow", describe_lag(done, self.first.size)) from None
 
-    async def _fetch_rest(self, take: Callable[[bytes], None]) -> None:
-        """Pass each part after the first to `take`, reconnecting as needed."""
-        done, failures, count = len(self.first.data), 0, GENESIS_PART_BYTES_MAX
+    async def _fetch_rest(self, write_part: Callable[[bytes], None]) -> None:
+        """Pass each part after the first to `write_part`, reconnecting as needed."""
+        done, failures, part_bytes = len(self.first.data), 0, GENESIS_PART_BYTES_MAX
         while done < self.first.size:
-            before = done
+            done_before = done
             try:
                 async with connect(self.node.host, self.node.port, self.seed) as connection:
                     if connection.node_id != self.node.node_id:
                         raise PeerFault("wrong-peer", "another node answers there now")
                     while done < self.first.size:
-                        part = await connection.ask(done, count)
+                        part = await connection.ask(done, part_bytes)
                         self._check(part, done)
-                        take(part.data)
+                        write_part(part.data)
                         done += len(part.data)
             except Interrupted as cause:
-                if done == before:
-                    failures, count = failures + 1, max(PART_BYTES_MIN, count // 4)
+                if done == done_before:
+                    failures, part_bytes = failures + 1, max(PART_BYTES_MIN, part_bytes // 4)
                     if failures == ATTEMPTS_MAX:
                         raise PeerFault("lost", f"{done:,} of {self.first.size:,} bytes came, then: {cause}") from None
                     await asyncio.sleep(PAUSE_SECONDS)
@@ -149,6 +158,7 @@ async def contact(host: str, port: int, seed: bytes) -> GenesisSource:
             await asyncio.sleep(PAUSE_SECONDS)
         try:
             async with connect(host, port, seed) as connection:
+                # Each retry requests a quarter of the previous size, in case the link is slow.
                 first = await connection.ask(0, max(PART_BYTES_MIN, GENESIS_PART_BYTES_MAX >> 2 * attempt))
                 if first.offset or not len(first.data) <= first.size <= GENESIS_BYTES_MAX:
                     raise PeerFault("bad-genesis-part", f"a genesis file of {first.size:,} bytes")
@@ -193,6 +203,7 @@ class _Connection:
 
 
 def _read_answer(tag: int, payload: bytes, expected: int) -> bytes:
+    """Return the payload if it has the `expected` tag. Raises Interrupted if the server is busy, else PeerFault."""
     if tag == expected:
         return payload
     control = decode_control(payload) if tag == CONTROL_TAG else None
@@ -221,7 +232,7 @@ async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connectio
     except TimeoutError as error:
         raise PeerFault("unreachable", f"no answer within {ANSWER_SECONDS:.0f} s") from error
     except (OSError, UnicodeError) as error:
-        raise PeerFault("unreachable", _why(error)) from error
+        raise PeerFault("unreachable", _error_text(error)) from error
     try:
         connection = _Connection(reader, writer)
         yield connection
@@ -233,7 +244,7 @@ async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connectio
                 await writer.wait_closed()
 
 
-def _why(error: Exception) -> str:
+def _error_text(error: Exception) -> str:
     """Return the system's error text, without asyncio's wording."""
     if getattr(error, "winerror", None):  # Windows maps most of its network errors to EINVAL
         return getattr(error, "strerror", None) or str(error)

@@ -1,23 +1,27 @@
 """Eviction policy for inbound links when all slots are taken.
 
-Keys and addresses cost an attacker little, networks more, and useful work most. So validators always get a slot, a
-quarter is reserved for the most useful peers, and of the rest the network with most links loses one. This is Bitcoin
-Core's inbound eviction (`src/node/eviction.cpp`) with fewer criteria.
+A *slot* is one of the limited number of inbound connections, and a peer's *network* is its IPv4 /24 or IPv6 /64. Keys
+and addresses cost an attacker little, networks more, and useful work most. So validators always get a slot, a quarter
+is reserved for the most useful peers, and of the rest the network with most links loses one. This is Bitcoin Core's
+inbound eviction (`src/node/eviction.cpp`) with fewer criteria.
 """
 
 from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-# Share of the slots that is reserved for useful peers.
+# One in this many slots is reserved for useful peers.
 RESERVED = 4
-# Where no network has more links than the newcomer's would have, one link gives way per interval (s): a node that many
-# honest peers want to reach must not exchange them all the time.
+# An eviction for an ordinary newcomer that would not even out the networks must come this long after the previous
+# eviction. Otherwise a node that many honest peers want to reach would replace its peers all the time.
 EXCHANGE_SECONDS = 10.0
 
 
 class InboundSlot(NamedTuple):
-    """An inbound link, or a peer that wants to be one. `since` is in seconds, `useful` counts useful frames."""
+    """An inbound link, or a new connection that applies for a slot.
+
+    `since` is when it connected, in seconds. `useful` counts the peer's useful frames, over earlier links too.
+    """
 
     peer: bytes
     network: str
@@ -27,19 +31,23 @@ class InboundSlot(NamedTuple):
 
 
 def gives_way(places: Sequence[InboundSlot], newcomer: InboundSlot, last_exchange: float) -> InboundSlot | None:
-    """Return the link that is closed for `newcomer`, or None: the newcomer is refused, unless it is a validator."""
-    open_to_all = [place for place in places if not place.is_validator]
-    by_use = sorted(open_to_all, key=lambda place: (-place.useful, place.since))
-    reserved = {place.peer for place in by_use[: len(places) // RESERVED] if place.useful}
-    candidates = [place for place in open_to_all if place.peer not in reserved]
+    """Return the link to evict for `newcomer`. On None, the caller refuses the newcomer unless it is a validator.
+
+    `places` are the occupied slots, and `last_exchange` is the time of the last eviction, on the clock of `since`.
+    """
+    non_validators = [slot for slot in places if not slot.is_validator]
+    by_usefulness = sorted(non_validators, key=lambda slot: (-slot.useful, slot.since))
+    reserved = {slot.peer for slot in by_usefulness[: len(places) // RESERVED] if slot.useful}
+    candidates = [slot for slot in non_validators if slot.peer not in reserved]
     if not candidates:
         return None
-    sizes = Counter(place.network for place in candidates)
-    most = max(sizes.values())
-    own = sizes[newcomer.network]
-    if most > own + 1 or newcomer.is_validator or newcomer.useful:
-        # The youngest: an attacker cannot use its newer links to close the older ones of others.
-        return max((place for place in candidates if sizes[place.network] == most), key=lambda place: place.since)
-    if most > own and newcomer.since - last_exchange >= EXCHANGE_SECONDS:
-        return min((place for place in candidates if sizes[place.network] == most), key=lambda place: place.since)
+    sizes = Counter(slot.network for slot in candidates)
+    largest = max(sizes.values())
+    own_size = sizes[newcomer.network]
+    if largest > own_size + 1 or newcomer.is_validator or newcomer.useful:
+        # Evict the youngest, so that an attacker cannot use its newer links to close the older ones of others.
+        return max((slot for slot in candidates if sizes[slot.network] == largest), key=lambda slot: slot.since)
+    # The newcomer's network would only tie with the largest one: rotate slowly, oldest link first.
+    if largest > own_size and newcomer.since - last_exchange >= EXCHANGE_SECONDS:
+        return min((slot for slot in candidates if sizes[slot.network] == largest), key=lambda slot: slot.since)
     return None

@@ -1,6 +1,8 @@
-"""The sending side of one peer: three queues, the lowest lane first, each bounded in bytes and frames.
+"""The send queues of one peer, from which its connection (`link.py`) takes what it writes next.
 
-Control frames (pings, goodbye) go before all lanes; the transport makes few of them, so they need no bound.
+A *lane* is a FIFO queue of frames (messages), bounded in bytes and in frames. There are three, in strict order of
+priority: consensus, blocks, transactions. Control frames (pings and pongs) go before all lanes. Their queue has no
+bound here; the connection limits its pongs by `control_count`.
 """
 
 from collections import deque
@@ -17,6 +19,7 @@ class Lanes:
 
     def __init__(self, limits: TransportLimits) -> None:
         self._control: deque[bytes] = deque()
+        # This and the following fields are indexed by `Lane`. A queue's items are (header, payload).
         self._queues: tuple[deque[tuple[bytes, bytes]], ...] = tuple(deque() for _ in Lane)
         self._bytes_max = limits.lane_bytes_max
         self._frames_max = limits.lane_frames_max
@@ -28,7 +31,7 @@ class Lanes:
         self._control.append(frame_head(CONTROL_TAG, len(payload)) + payload)
 
     def push(self, lane: Lane, head: bytes, frame: bytes) -> bool:
-        """Queue a frame; False (and counted) if the lane is full."""
+        """Queue the payload `frame` with its `frame_head`. If the lane is full, drop it and return False."""
         size = len(frame) + FRAME_OVERHEAD_BYTES
         queue = self._queues[lane]
         if self.queued_bytes[lane] + size > self._bytes_max[lane] or len(queue) >= self._frames_max[lane]:

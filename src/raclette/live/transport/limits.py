@@ -1,4 +1,9 @@
-"""Resource limits of the transport, with units and reasons."""
+"""Resource limits of the transport, with units and reasons.
+
+A *link* is a TLS connection with a peer, and a *frame* one message on it. The first frame is the *hello*, in which the
+peer describes itself. A *lane* is one of a link's three send queues. A new machine first downloads the chain's genesis
+file, from a node or from the *tracker* (the peer discovery server). See spec/network.md.
+"""
 
 from dataclasses import dataclass
 
@@ -11,14 +16,14 @@ TRANSPORT_VERSION = 1
 # Largest frame before the hello, which has about 200 bytes: an unknown peer gets no larger buffer.
 HELLO_BYTES_MAX = 4 * KIBIBYTE
 
-# The genesis file goes to peers that have none in parts. The largest part leaves within `handshake_timeout` over a link
-# of 0.5 Mbit/s; slower peers ask for smaller ones.
+# The genesis file and snapshots are sent in parts of at most this size. Such a part leaves within `handshake_timeout`
+# over a link of 0.5 Mbit/s; slower peers ask for smaller ones.
 GENESIS_PART_BYTES_MAX = 256 * KIBIBYTE
 
-# Sent on average to all peers without a genesis file together: a file of a million accounts takes half a minute.
+# The rate limit of all those downloads together. A genesis file of a million accounts takes half a minute.
 GENESIS_BYTES_PER_SECOND = 4 * MEBIBYTE
 
-# What a part counts at least, since a small one costs a lookup and a system call, too: 256 answers a second.
+# Each part is charged as at least this many bytes, since it costs a file access. That allows 256 answers a second.
 GENESIS_PART_COST_MIN = 16 * KIBIBYTE
 
 # Peers named to a peer without a genesis file: enough to find the others if some are offline.
@@ -27,7 +32,7 @@ GENESIS_PEERS_MAX = 64
 # Nodes that a joining peer asks for a snapshot, and that a tracker names to it.
 SNAPSHOT_PEERS_MAX = 8
 
-# Names in hellos and records: enough for a person or a machine, small enough for a table.
+# The longest name of a peer: enough for a person or a machine, and short enough to print in a table.
 NAME_BYTES_MAX = 64
 
 # DNS allows 253.
@@ -41,7 +46,9 @@ WRITES_PER_TURN = 32
 # Unsent bytes in TLS, and again in the kernel, where priorities no longer apply. The event loop buffers 64 KiB more.
 SOCKET_BYTES_HIGH = 16 * KIBIBYTE
 
-# A link is busy once a frame or a full buffer has taken this long, and until at most `BUSY_SILENCE` after a byte.
+# A link counts as busy with a transfer once a frame has been arriving, or the send buffer has been full, for
+# `BUSY_AFTER`. A received byte keeps it busy for at most `BUSY_SILENCE`. The node's request timeouts wait for busy
+# links.
 BUSY_AFTER, BUSY_SILENCE = 50 * MILLISECOND, 4 * SECOND
 
 
@@ -58,16 +65,16 @@ class TransportLimits:
     handshakes_max: int = 64
     # TLS and hello together. Honest ones take tens of milliseconds.
     handshake_timeout: int = 5 * SECOND
-    # Idle time before a ping, and before the link counts as dead.
+    # Time between pings, and time without received data after which the link counts as dead.
     ping_interval: int = 5 * SECOND
     silence_timeout: int = 20 * SECOND
     # Bytes and frames waiting in each lane of each peer: consensus, blocks, transactions. One whole view change
     # (some MB of proofs), a few blocks, and about a second of transactions.
     lane_bytes_max: tuple[int, int, int] = (16 * MEBIBYTE, 32 * MEBIBYTE, 8 * MEBIBYTE)
     lane_frames_max: tuple[int, int, int] = (16_384, 4_096, 16_384)
-    # Bytes waiting for all peers together; beyond it the peer for which most waits is cut.
+    # Bytes queued for all peers together. Beyond it, the most backlogged link of the most backlogged network is cut.
     queued_bytes_max: int = 256 * MEBIBYTE
-    # What one peer may send us per second on average, and at once; beyond it we read slower, nothing is lost.
+    # Rate limits for one peer, with a burst of one second's worth. Beyond them reading pauses, so nothing is lost.
     inbound_bytes_per_second: int = 64 * MEBIBYTE
     inbound_frames_per_second: int = 20_000
     # The same for all peers of one network together, except validators: decrypting a MiB takes milliseconds, whatever
@@ -81,6 +88,6 @@ class TransportLimits:
     redial_last: int = 15 * SECOND
     # How long a stopping process lets queued frames leave.
     farewell_timeout: int = 2 * SECOND
-    # Peers that are dialled until they answer, and bans that are remembered.
+    # The most peers that the transport keeps dialling, and the most bans that it remembers.
     wanted_max: int = 1_024
     bans_max: int = 4_096

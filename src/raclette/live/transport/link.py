@@ -1,5 +1,9 @@
 """One TLS connection to a peer: handshake, hello, framing, send lanes and liveness.
 
+`TlsTransport` owns the links, and the *host* is the program that uses that transport. A *frame* is one message: the
+*hello* is a link's first and describes the sender, and the *goodbye* is its last. *Lanes* are send queues of different
+priorities. If two processes have two connections, the transport keeps one by a *tie-break*. See spec/network.md.
+
     OPENING --hello accepted--> UP --lost a tie-break--> RETIRED --both said goodbye--> CLOSED
        `---------------------------refused, silent, faulty, dropped------------------------^
 
@@ -7,7 +11,7 @@ The dialler sends its hello first, and the acceptor answers only if it accepts. 
 dialler believe in the link, since the client finishes before the server has checked its certificate. A retired link
 still reads, so that nothing already sent is lost. A dialled link that loses the tie-break at its hello retires at once.
 
-A dialler that joins requests the genesis file or a snapshot instead of a hello. Its connection stays OPENING and ends
+A new machine requests the genesis file or a snapshot instead of a hello. Its connection stays OPENING and ends
 at the handshake's time limit.
 """
 
@@ -54,22 +58,22 @@ from raclette.primitives.slow_links import Progress
 from raclette.primitives.units import KIBIBYTE, SECOND
 from raclette.system.network import limit_unsent
 
-# Pongs queued for a peer that pings and does not read. If this node was stalled, 20 minutes of pings may arrive at
-# once.
+# The most pongs queued for a peer that pings and does not read. It is high because 20 minutes of honest pings may
+# arrive at once after this node was stalled.
 PONGS_MAX = 256
-# Pings answered within a second: more than can have waited while we did not read.
+# More pings within a second close the link. The limit exceeds the honest backlog just described.
 PINGS_PER_SECOND_MAX = 300
 
-# A frame of an unknown kind is charged as this many: it is useless and still takes time to read.
+# The rate limit charges this many extra frames for one of an unknown kind, which is useless but takes time to read.
 UNKNOWN_COST = 19
 
 # Bytes are charged to a peer's network in portions of at least so many.
 COUNTED_BYTES = 64 * KIBIBYTE
 
-# What has left at least when a full buffer takes more again.
+# At least this many bytes have left the send buffer between `pause_writing` and `resume_writing`.
 _BUFFERED_BYTES = 48 * KIBIBYTE
 
-# Why a link's reading is paused; they add up.
+# Bit flags in `Link._paused`: the causes for which reading is paused.
 _PAUSED_BY_HOST = 1
 _PAUSED_BY_RATE = 2
 
@@ -94,7 +98,7 @@ class LinkOwner(Protocol):
         """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
 
     def network_wait(self, link: "Link", size: int) -> float:
-        """Count bytes that came over this link; return the seconds for which its network has sent too much."""
+        """Charge `size` received bytes to the link's network; return the seconds to pause reading, if positive."""
 
     def file_part(self, peer: bytes, request: GetGenesis | GetSnapshot) -> tuple[float, bytes]:
         """Return the seconds to wait and an encoded part of the genesis file or a snapshot. Raises PeerFault."""
@@ -113,7 +117,11 @@ class LinkOwner(Protocol):
 
 
 class Link(asyncio.Protocol):
-    """A connection to a peer, created by the transport and driven by the event loop."""
+    """A connection to a peer, created by the transport and driven by the event loop.
+
+    `dialled` is the address that this side dialled, or None for an inbound connection. Float times are seconds of the
+    event loop's clock; the owner's limits are in nanoseconds.
+    """
 
     def __init__(self, owner: LinkOwner, dialled: PeerAddress | None) -> None:
         self._loop = asyncio.get_running_loop()
@@ -123,40 +131,43 @@ class Link(asyncio.Protocol):
         self._pump_scheduled = False
         self._write_blocked = False
         self._paused = 0
-        self._rate_checked = 0.0
+        self._refilled_at = 0.0
         # Bytes that came and are not charged to the peer's network yet.
         self._uncounted = 0
-        self._bytes_allowed = float(owner.limits.inbound_bytes_per_second)
-        self._frames_allowed = float(owner.limits.inbound_frames_per_second)
-        self._pings: dict[int, int] = {}  # nonce -> when, by a clock finer than the loop's
+        self._byte_tokens = float(owner.limits.inbound_bytes_per_second)
+        self._frame_tokens = float(owner.limits.inbound_frames_per_second)
+        # The latest unanswered ping: nonce -> `perf_counter_ns` when it was queued.
+        self._pings: dict[int, int] = {}
         self._ping_number = 0
-        # Pings of the peer since then.
-        self._pings_since, self._pings_heard = 0.0, 0
-        self._farewell: asyncio.TimerHandle | None = None
-        self._part_waits = False
-        # Has the peer had a part of the genesis file or a snapshot from us?
+        # The start of the current one-second window, and the pings received in it.
+        self._pings_since, self._pings_received = 0.0, 0
+        self._abort_timer: asyncio.TimerHandle | None = None
+        self._is_part_scheduled = False
+        # Whether a request of the peer for a part of the genesis file or a snapshot was accepted.
         self.had_genesis = False
         self.dialled = dialled
         self.state = State.OPENING
         self.node_id = b""
         self.hello: PeerHello | None = None
         self.address = ""
-        # Limits are shared with other peers there.
+        # The peer's IPv4 /24 or IPv6 /64. Peers of one network share limits.
         self.network = ""
         self.lanes = Lanes(owner.limits)
         self.reason = ""
+        # `heard` is when data last arrived, and `since` when the link was created.
         self.heard = self._loop.time()
         self.since = self.heard
-        # When writing was last blocked, and when the frame that is arriving began.
+        # `taken` is when the send buffer last became full, and `_frame_began` when the arriving frame began.
         self.taken = self._frame_began = self.heard
-        # The rest of what has left the lanes; nothing may come between.
+        # Bytes taken from the lanes but not yet written. They may begin inside a frame, so they must be written next.
         self._unsent = memoryview(b"")
-        # It counts only the bytes of slow transfers, and has run out while there is none.
+        # The link counts as busy until this sliding deadline, which starts expired. Only slow transfers extend it.
         self._progress = Progress(-BUSY_SILENCE, BUSY_SILENCE)
         self.pinged = self.heard
         self.round_trip_ns = 0
-        # How far (ns) our clock is ahead of the peer's, as far as it has said.
+        # How far (ns) our clock is ahead of the peer's, according to its last pong; None if unknown.
         self.clock_offset: int | None = None
+        # `greeted` resolves to whether the peer's hello was accepted, and `closed` to the reason for closing.
         self.greeted: asyncio.Future[bool] = self._loop.create_future()
         self.closed: asyncio.Future[str] = self._loop.create_future()
 
@@ -181,13 +192,13 @@ class Link(asyncio.Protocol):
             self.close(fault.reason, fault.detail)
 
     def data_received(self, data: bytes) -> None:
-        """Cut into frames and act on each; a fault ends the link."""
+        """Split the data into frames and handle each. A protocol violation closes the link."""
         if self.is_closed:
             return
         self.heard = self._loop.time()
         if self._reader.is_inside_frame:
             self._count_progress(self._frame_began, len(data))
-        frames, began_before = 0, self._reader.is_inside_frame
+        frames, was_inside_frame = 0, self._reader.is_inside_frame
         try:
             for tag, payload in self._reader.feed(data):
                 frames += 1
@@ -205,7 +216,8 @@ class Link(asyncio.Protocol):
                 self._owner.on_link_fault(self, fault)
             self.close(fault.reason, fault.detail)
             return
-        if frames or not began_before:
+        # Unless the data only continued an earlier frame, any unfinished frame began with it.
+        if frames or not was_inside_frame:
             self._frame_began = self.heard
         self._charge(len(data), frames)
 
@@ -221,9 +233,9 @@ class Link(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Finish the link after the connection has closed."""
-        if self._farewell is not None:
-            self._farewell.cancel()
-        self._finish(self.reason or ("lost" if exc is None else f"lost-{type(exc).__name__}"))
+        if self._abort_timer is not None:
+            self._abort_timer.cancel()
+        self._mark_closed(self.reason or ("lost" if exc is None else f"lost-{type(exc).__name__}"))
 
     # -- for the transport
 
@@ -279,18 +291,19 @@ class Link(asyncio.Protocol):
             self._abort_later()
 
     def close(self, reason: str, detail: str = "") -> None:
-        """Say goodbye and why, let the socket's buffer leave, close. Idempotent."""
+        """Send a goodbye with the reason, and close once the socket's buffer has drained. Idempotent."""
         if self.state is State.CLOSED:
             return
         if self._transport is not None and not self._transport.is_closing():
+            # `turned` rewords the detail from the peer's point of view.
             self._write_control(encode_goodbye(reason, turned(reason, detail)))
             self._transport.close()
             self._abort_later()
-        self._finish(reason, detail)
+        self._mark_closed(reason, detail)
 
     def abort(self, reason: str) -> None:
-        """Close at once, whatever waits."""
-        self._finish(reason)
+        """Close at once, without a goodbye, and discard unsent data."""
+        self._mark_closed(reason)
         if self._transport is not None:
             self._transport.abort()
 
@@ -337,6 +350,7 @@ class Link(asyncio.Protocol):
     # -- inside
 
     def _count_progress(self, began: float, size: int) -> None:
+        """Extend the busy deadline for `size` bytes, if their transfer has lasted longer than `BUSY_AFTER`."""
         now = self._loop.time()
         if (now - began) * SECOND > BUSY_AFTER:
             self._progress.moved(int(now * SECOND), size)
@@ -345,6 +359,7 @@ class Link(asyncio.Protocol):
         self._write_control(encode_hello(self._owner.hello, self._owner.chain))
 
     def _write_control(self, payload: bytes) -> None:
+        """Write a control frame at once, bypassing the lanes, after completing any partly written frame."""
         if self._transport is not None:
             rest, self._unsent = bytes(self._unsent), memoryview(b"")
             self._transport.write(rest + frame_head(CONTROL_TAG, len(payload)) + payload)
@@ -357,10 +372,10 @@ class Link(asyncio.Protocol):
             if error.reason != UNKNOWN_KIND or self.state is State.OPENING:
                 raise
             return False
-        self._obey(control)
+        self._dispatch_control(control)
         return True
 
-    def _obey(self, control: Control) -> None:
+    def _dispatch_control(self, control: Control) -> None:
         match control:
             case Greeting() as greeting:
                 self._on_greeting(greeting)
@@ -372,19 +387,19 @@ class Link(asyncio.Protocol):
                 raise PeerFault("no-hello", "a ping before the hello")
             case Ping(nonce):
                 self._answer_ping(nonce)
-            case Pong(nonce, theirs):
-                asked = self._pings.pop(nonce, None)
-                if asked is not None:
-                    self.round_trip_ns = time.perf_counter_ns() - asked
-                    if theirs:
+            case Pong(nonce, peer_time_ns):
+                sent_at_ns = self._pings.pop(nonce, None)
+                if sent_at_ns is not None:
+                    self.round_trip_ns = time.perf_counter_ns() - sent_at_ns
+                    if peer_time_ns:
                         now = time.time_ns()
-                        self.clock_offset = measure_offset(now - self.round_trip_ns, now, theirs)
+                        self.clock_offset = measure_offset(now - self.round_trip_ns, now, peer_time_ns)
 
     def _answer_ping(self, nonce: int) -> None:
         if self.heard - self._pings_since >= 1:
-            self._pings_since, self._pings_heard = self.heard, 0
-        self._pings_heard += 1
-        if self._pings_heard > PINGS_PER_SECOND_MAX:
+            self._pings_since, self._pings_received = self.heard, 0
+        self._pings_received += 1
+        if self._pings_received > PINGS_PER_SECOND_MAX:
             raise PeerFault("ping-flood", f"more than {PINGS_PER_SECOND_MAX} pings in a second")
         if self.lanes.control_count >= PONGS_MAX:
             raise PeerFault("ping-flood", f"{PONGS_MAX} pongs wait")
@@ -400,7 +415,7 @@ class Link(asyncio.Protocol):
         is_new = self._owner.admit(self)
         if self.dialled is None:
             self._write_hello()
-        if self.state is State.OPENING:
+        if self.state is State.OPENING:  # `admit` may have retired this link
             self.state = State.UP
         self._schedule_pump()
         if is_new:
@@ -412,20 +427,21 @@ class Link(asyncio.Protocol):
         """Send a file's part within the rate limit; at most one waits and one is buffered. Raises PeerFault."""
         if self.state is not State.OPENING or self.dialled is not None:
             raise PeerFault("late-genesis-request", "accepted: instead of a hello")
-        if self._part_waits or self._write_blocked:
+        if self._is_part_scheduled or self._write_blocked:
             raise PeerFault("genesis-flood", "accepted: one request at a time")
         wait, part = self._owner.file_part(self.node_id, request)
-        self._part_waits = self.had_genesis = True
+        self._is_part_scheduled = self.had_genesis = True
         self._loop.call_later(
             wait, self._write_part, GENESIS_TAG if isinstance(request, GetGenesis) else SNAPSHOT_TAG, part
         )
 
     def _write_part(self, tag: int, part: bytes) -> None:
-        self._part_waits = False
+        self._is_part_scheduled = False
         if self.state is State.OPENING and self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame_head(tag, len(part)) + part)
 
     def _on_goodbye(self, reason: str, detail: str) -> None:
+        # The peer has retired this link, and reads on until our goodbye.
         if self.state is State.UP and reason == "duplicate":
             self._write_control(encode_goodbye("duplicate"))
         if self._transport is not None:
@@ -434,10 +450,11 @@ class Link(asyncio.Protocol):
         if self.state is State.UP and reason == "restarted":
             # The peer has seen another process with our key and takes it for our restart, or it lies.
             reason, detail = "twin", "the peer says that another process uses this node's key"
+        # `read` words the detail from our point of view.
         detail = read(reason, detail, self._owner.chain)
-        self._finish(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
+        self._mark_closed(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
 
-    def _finish(self, reason: str, detail: str = "") -> None:
+    def _mark_closed(self, reason: str, detail: str = "") -> None:
         if self.state is State.CLOSED:
             return
         self.reason = f"{reason}: {detail}" if detail else reason
@@ -450,8 +467,8 @@ class Link(asyncio.Protocol):
 
     def _abort_later(self) -> None:
         transport = self._transport
-        if self._farewell is None and transport is not None:
-            self._farewell = self._loop.call_later(self._owner.limits.farewell_timeout / SECOND, transport.abort)
+        if self._abort_timer is None and transport is not None:
+            self._abort_timer = self._loop.call_later(self._owner.limits.farewell_timeout / SECOND, transport.abort)
 
     def _schedule_pump(self) -> None:
         if not self._pump_scheduled:
@@ -477,9 +494,9 @@ class Link(asyncio.Protocol):
         self._paused |= cause
 
     def _resume_for(self, cause: int) -> None:
-        was = self._paused
+        was_paused = self._paused
         self._paused &= ~cause
-        if was and not self._paused:
+        if was_paused and not self._paused:
             self.heard = self._loop.time()  # its latest frames are still unread
             if self._transport is not None and not self._transport.is_closing():
                 self._transport.resume_reading()
@@ -487,15 +504,15 @@ class Link(asyncio.Protocol):
     def _charge(self, size: int, frames: int) -> None:
         """Charge the token buckets (one second's worth each); pause reading while one is overdrawn."""
         limits = self._owner.limits
-        passed, self._rate_checked = self.heard - self._rate_checked, self.heard
+        elapsed_s, self._refilled_at = self.heard - self._refilled_at, self.heard
         bytes_rate, frames_rate = limits.inbound_bytes_per_second, limits.inbound_frames_per_second
-        self._bytes_allowed = min(bytes_rate, self._bytes_allowed + passed * bytes_rate) - size
-        self._frames_allowed = min(frames_rate, self._frames_allowed + passed * frames_rate) - frames
-        own = max(-self._bytes_allowed / bytes_rate, -self._frames_allowed / frames_rate)
-        wait = own
+        self._byte_tokens = min(bytes_rate, self._byte_tokens + elapsed_s * bytes_rate) - size
+        self._frame_tokens = min(frames_rate, self._frame_tokens + elapsed_s * frames_rate) - frames
+        peer_wait = max(-self._byte_tokens / bytes_rate, -self._frame_tokens / frames_rate)
+        wait = peer_wait
         self._uncounted += size
         if self._uncounted >= COUNTED_BYTES:
-            wait, self._uncounted = max(own, self._owner.network_wait(self, self._uncounted)), 0
+            wait, self._uncounted = max(peer_wait, self._owner.network_wait(self, self._uncounted)), 0
         if wait > 0:
             self._pause_for(_PAUSED_BY_RATE)
             self._loop.call_later(wait, self._resume_for, _PAUSED_BY_RATE)

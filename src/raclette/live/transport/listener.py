@@ -1,7 +1,9 @@
 """Inbound connections: accepts them within limits and takes each through TLS and hello.
 
-A connection counts from its TCP accept against the limits on handshakes and on its network. With too many handshakes,
-the oldest of the network with most is evicted; a network over its limit is refused before a byte is read.
+A *handshake* lasts from the TCP accept, through TLS, until the peer's first message (its *hello*) is accepted; the
+connection is then a *link*. A peer's *network* is its IPv4 /24 or IPv6 /64. A network with too many connections, or
+with too many new ones, is refused before a byte is read. If too many handshakes are pending in total, the oldest one of
+the network with the most is evicted.
 """
 
 import asyncio
@@ -18,14 +20,14 @@ from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.link import Link
 from raclette.primitives.units import SECOND
 
-# An honest handshake takes less over any distance; a younger one is evicted only for a network with fewer.
+# An honest handshake takes less than this over any distance. A younger one is evicted only to even out the networks.
 HANDSHAKE_SECONDS = 1.0
-# Handshakes of one network at once, and per second on average: each takes milliseconds. A hundred nodes may start on
-# one machine.
+# The rate limit on one network's handshakes, each of which takes milliseconds of CPU time. The burst lets a hundred
+# nodes start on one machine.
 HANDSHAKES_BURST, HANDSHAKES_PER_SECOND = 100, 10
 # Networks whose handshakes are counted.
 NETWORKS_MAX = 4_096
-# Connections beyond a network's limit that may still identify themselves: validators keep a slot (`inbound_slots`).
+# Connections accepted beyond a network's limit. Validators are exempt from it, but are recognised only after TLS.
 RESERVED_HANDSHAKES = 8
 # Wait after the system refuses to give us a socket (no file descriptors left), before asking again.
 _ACCEPT_PAUSE_SECONDS = 0.1
@@ -48,13 +50,17 @@ class Listener:
         self._socket: socket.socket | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         # Connections without a hello, oldest first: task -> (network, since).
-        self._greeting: dict[asyncio.Task[None], tuple[str, float]] = {}
+        self._handshakes: dict[asyncio.Task[None], tuple[str, float]] = {}
+        # The open connections of each network: handshakes and links.
         self._per_network: Counter[str] = Counter()
-        # Handshakes of each network that still count, and since when. In the order of the last one.
-        self._recent: dict[str, tuple[float, float]] = {}
+        # A leaky bucket of handshakes per network: (level, time of its last update in s). Least recently used first.
+        self._rate_buckets: dict[str, tuple[float, float]] = {}
 
     def open(self, host: str, port: int, *, awaits_address: bool = False) -> int:
-        """Listen and return the bound port. For `awaits_address` see `sockets.bind`. Raises ConfigError."""
+        """Listen and return the bound port. Raises ConfigError.
+
+        `awaits_address` allows an IP address that the machine does not have yet.
+        """
         self._socket = bind(host, port, awaits_address=awaits_address)
         self._accepting = self._spawn(self._accept_loop(self._socket))
         return int(self._socket.getsockname()[1])
@@ -78,7 +84,7 @@ class Listener:
     @property
     def handshakes(self) -> int:
         """Connections that have not said hello yet."""
-        return len(self._greeting)
+        return len(self._handshakes)
 
     def _spawn(self, coroutine: Coroutine[None, None, None]) -> asyncio.Task[None]:
         task = asyncio.get_running_loop().create_task(coroutine)
@@ -103,40 +109,43 @@ class Listener:
                 self._refuse(connection, reason)
                 continue
             task = self._spawn(self._serve(connection, network))
-            self._greeting[task] = network, loop.time()
-            task.add_done_callback(self._greeted)
+            self._handshakes[task] = network, loop.time()
+            task.add_done_callback(self._forget_handshake)
 
     def _why_refused(self, now: float, network: str) -> str:
         """Return why a connection from this network is refused, or an empty string. May end another handshake."""
         if self._per_network[network] >= self._limits.inbound_per_ip_max + RESERVED_HANDSHAKES:
             return "too-many-from-ip"
-        is_full = len(self._greeting) >= self._limits.handshakes_max
+        is_full = len(self._handshakes) >= self._limits.handshakes_max
         if not self._has_allowance(now, network) or (is_full and not self._make_room(now, network)):
             return "too-many-handshakes"
         return ""
 
     def _has_allowance(self, now: float, network: str) -> bool:
-        """Count a handshake of this network, which takes milliseconds. False if it had too many of late."""
-        used, since = self._recent.pop(network, (0.0, now))
-        used = max(0.0, used - (now - since) * HANDSHAKES_PER_SECOND)
-        is_allowed = used < HANDSHAKES_BURST
-        self._recent[network] = used + is_allowed, now
-        if len(self._recent) > NETWORKS_MAX:
-            del self._recent[next(iter(self._recent))]
+        """Charge one handshake to the network's rate limit; return False, without charging, if it is exhausted."""
+        level, updated_at = self._rate_buckets.pop(network, (0.0, now))
+        level = max(0.0, level - (now - updated_at) * HANDSHAKES_PER_SECOND)
+        is_allowed = level < HANDSHAKES_BURST
+        self._rate_buckets[network] = level + is_allowed, now
+        if len(self._rate_buckets) > NETWORKS_MAX:
+            del self._rate_buckets[next(iter(self._rate_buckets))]
         return is_allowed
 
-    def _greeted(self, task: asyncio.Task[None]) -> None:
-        self._greeting.pop(task, None)
+    def _forget_handshake(self, task: asyncio.Task[None]) -> None:
+        self._handshakes.pop(task, None)
 
     def _make_room(self, now: float, network: str) -> bool:
-        """End the oldest handshake of the network with most. False if that is this one, and still young."""
-        counts = Counter(other for other, _ in self._greeting.values())
-        most = max(counts.values())
-        for task, (other, since) in self._greeting.items():
-            if counts[other] == most:
-                if most <= counts[network] + 1 and now - since < HANDSHAKE_SECONDS:
+        """Evict the oldest handshake of the network with the most, for a new one from `network`; return success.
+
+        A young handshake stays unless its network has at least two more than `network`.
+        """
+        counts = Counter(other_network for other_network, _ in self._handshakes.values())
+        largest_count = max(counts.values())
+        for task, (other_network, since) in self._handshakes.items():
+            if counts[other_network] == largest_count:
+                if largest_count <= counts[network] + 1 and now - since < HANDSHAKE_SECONDS:
                     return False
-                del self._greeting[task]
+                del self._handshakes[task]
                 task.cancel()
                 self._on_refused("handshake-gave-way")
                 return True
@@ -150,7 +159,7 @@ class Listener:
         """Run one connection from accept to close."""
         self._per_network[network] += 1
         try:
-            link = await self._greet(connection)
+            link = await self._handshake(connection)
             if link is not None:
                 await asyncio.shield(link.closed)
         finally:
@@ -158,7 +167,7 @@ class Listener:
             if not self._per_network[network]:
                 del self._per_network[network]
 
-    async def _greet(self, connection: socket.socket) -> Link | None:
+    async def _handshake(self, connection: socket.socket) -> Link | None:
         """Complete TLS and hello within the time limit; return None on failure."""
         loop = asyncio.get_running_loop()
         seconds = self._limits.handshake_timeout / SECOND
@@ -179,6 +188,6 @@ class Listener:
             return None
         finally:
             if (task := asyncio.current_task()) is not None:
-                self._greeting.pop(task, None)
+                self._handshakes.pop(task, None)
             if link.hello is None and not link.closed.done():
                 link.abort("handshake-cancelled")

@@ -1,4 +1,4 @@
-"""Look-ups of peers' host names, each in a daemon thread of its own.
+"""DNS look-ups of peers' host names for outbound connections (dials), each in a daemon thread of its own.
 
 The event loop's `getaddrinfo` runs only two look-ups at once under uvloop, cannot cancel one, and waits for all of them
 when the loop closes. Names that hang would then delay every other name, and the node's stop.
@@ -11,11 +11,11 @@ from contextlib import suppress
 from ipaddress import ip_address
 from threading import Thread
 
-# Names that are being looked up, or whose answer waits for its dial. Peers may report any number of names.
+# The most look-ups that are running or have an uncollected result. Peers may report any number of names.
 LOOKUPS_MAX = 256
-# Seconds between a dial's looks for its answer: they double from the first to the last.
+# Seconds between polls for a look-up's result: they double from the first value to the last.
 POLL_FIRST, POLL_LAST = 0.002, 0.25
-# IP addresses as text, with the interface where one is needed; asks no name server.
+# Flags with which `getnameinfo` only formats an IP address, with its interface if needed, and asks no name server.
 NUMERIC = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
 
 
@@ -36,7 +36,7 @@ class NameLookups:
             return [host]
         lookup, now = self._lookups.get(host) or self._begin(host), asyncio.get_running_loop().time
         deadline, pause = now() + seconds, POLL_FIRST
-        while not lookup.done():  # a thread that outlives the loop must not call into it
+        while not lookup.done():  # poll, because a thread that outlives the loop must not call into it
             if now() >= deadline:
                 raise Unresolved(f"the name servers do not answer for {host}")
             await asyncio.sleep(pause)
@@ -61,9 +61,9 @@ class NameLookups:
 
 def _look_up(host: str, lookup: "Future[list[str]]") -> None:
     try:
-        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-        lookup.set_result(list(dict.fromkeys(socket.getnameinfo(place, NUMERIC)[0] for *_, place in found)))
+        results = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        lookup.set_result(list(dict.fromkeys(socket.getnameinfo(address, NUMERIC)[0] for *_, address in results)))
     except (OSError, ValueError) as error:
-        is_silent = isinstance(error, socket.gaierror) and error.errno == socket.EAI_AGAIN
-        why = "the name servers do not answer for" if is_silent else "no such host:"
-        lookup.set_exception(Unresolved(f"{why} {host}"))
+        is_temporary = isinstance(error, socket.gaierror) and error.errno == socket.EAI_AGAIN
+        prefix = "the name servers do not answer for" if is_temporary else "no such host:"
+        lookup.set_exception(Unresolved(f"{prefix} {host}"))

@@ -1,7 +1,8 @@
-"""Reasons for refused links, worded from the reader's side.
+"""Reasons for failed connections: their wording, and a record of the latest ones for logs and status.
 
-A mismatch is described as "theirs" and "ours", so the two are swapped before a goodbye is sent. Older versions do not
-swap them; the receiver restores the order by recognising its own value.
+A *reason* is a short code such as "wrong-chain", and its *detail* a text for the operator. The refusing side sends both
+in its last frame, the *goodbye*. A mismatch's detail names "their" value and "ours", so the sender swaps the two
+(`turned`). Older versions do not swap them; the receiver restores the order by recognising its own value (`read`).
 """
 
 import re
@@ -13,20 +14,21 @@ from raclette.live.transport.limits import TRANSPORT_VERSION
 from raclette.primitives.errors import PeerFault
 
 # reason -> text, their value first. Older versions parse these texts.
-_WORDS = {
+_TEMPLATES = {
     "wrong-version": "they speak {}, we {}",
     "wrong-chain": "they are on chain {}, we on {}",
     "wrong-genesis": "theirs is {}, ours {}",
 }
-_PATTERNS = {reason: re.compile(words.replace("{}", r"(\w+)")) for reason, words in _WORDS.items()}
-# Of a genesis hash: enough to find the file that it belongs to.
+_PATTERNS = {reason: re.compile(words.replace("{}", r"(\w+)")) for reason, words in _TEMPLATES.items()}
+# Hex digits shown of a genesis hash: enough to identify the genesis file.
 _HASH_DIGITS = 16
 
-# Peers whose last refusal is remembered, on either way; the oldest are forgotten first.
+# Peers whose last refusal is remembered, in each direction; the oldest are forgotten first.
 REMEMBERED_MAX = 4_096
 # Addresses of one peer whose last refusal is remembered.
 _ADDRESSES_MAX = 8
 
+# (their value, our value)
 Difference: TypeAlias = tuple[str, str]
 # The dialled address, or None for inbound connections -> its last reason.
 _Reasons: TypeAlias = dict[PeerAddress | None, str]
@@ -37,11 +39,14 @@ class RefusalMemory:
 
     def __init__(self) -> None:
         self._dialled: OrderedDict[bytes, _Reasons] = OrderedDict()
-        self._came: OrderedDict[bytes, _Reasons] = OrderedDict()
+        self._inbound: OrderedDict[bytes, _Reasons] = OrderedDict()
 
     def is_news(self, peer: bytes, reason: str, *, dialled: bool, address: PeerAddress | None = None) -> bool:
-        """Record a reason; return False if it is unchanged, since a peer that is down is dialled for hours."""
-        memory = self._dialled if dialled else self._came
+        """Record a reason, and return whether it differs from the last one, so that the caller logs no repetitions.
+
+        `dialled` is true for an outbound connection, and `address` is then the dialled address.
+        """
+        memory = self._dialled if dialled else self._inbound
         reasons = memory[peer] = memory.pop(peer, {})
         before, reasons[address] = reasons.get(address), reason
         if len(reasons) > _ADDRESSES_MAX:
@@ -53,14 +58,20 @@ class RefusalMemory:
     def forget(self, peer: bytes) -> None:
         """Forget a peer that is linked or no longer wanted."""
         self._dialled.pop(peer, None)
-        self._came.pop(peer, None)
+        self._inbound.pop(peer, None)
 
     def why(self, peer: bytes) -> str:
-        """Return the most informative reason: a chain mismatch, else the peer's refusal, else the first address's."""
-        came = self._came.get(peer, {}).get(None, "")
-        if came.partition(":")[0] in _WORDS:
-            return came
-        return min(self._dialled.get(peer, {}).values(), key=lambda why: not why.startswith("refused-"), default=came)
+        """Return the most informative reason why the peer is not connected, or "".
+
+        In order of preference: an inbound connection's mismatch, the peer's refusal of our dial ("refused-..."), the
+        failure at the first recorded address, and any other inbound reason.
+        """
+        inbound = self._inbound.get(peer, {}).get(None, "")
+        if inbound.partition(":")[0] in _TEMPLATES:
+            return inbound
+        return min(
+            self._dialled.get(peer, {}).values(), key=lambda why: not why.startswith("refused-"), default=inbound
+        )
 
 
 def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
@@ -72,13 +83,13 @@ def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
     }
     for reason, (their_value, our_value) in pairs.items():
         if their_value != our_value:
-            raise PeerFault(reason, _WORDS[reason].format(their_value[:_HASH_DIGITS], our_value[:_HASH_DIGITS]))
+            raise PeerFault(reason, _TEMPLATES[reason].format(their_value[:_HASH_DIGITS], our_value[:_HASH_DIGITS]))
 
 
 def turned(reason: str, detail: str) -> str:
     """Return `detail` with "theirs" and "ours" swapped for the other side."""
-    said = _difference(reason, detail)
-    return detail if said is None else _WORDS[reason].format(said[1], said[0])
+    values = _difference(reason, detail)
+    return detail if values is None else _TEMPLATES[reason].format(values[1], values[0])
 
 
 def read(reason: str, detail: str, ours: ChainIdentity) -> str:
@@ -88,11 +99,11 @@ def read(reason: str, detail: str, ours: ChainIdentity) -> str:
         "wrong-chain": str(ours.chain_id),
         "wrong-genesis": ours.genesis_hash.hex()[:_HASH_DIGITS],
     }
-    said = _difference(reason, detail)
-    return turned(reason, detail) if said is not None and said[0] == own[reason] else detail
+    values = _difference(reason, detail)
+    return turned(reason, detail) if values is not None and values[0] == own[reason] else detail
 
 
 def _difference(reason: str, detail: str) -> Difference | None:
     """Parse (theirs, ours) from `detail`, if it describes a mismatch."""
-    found = _PATTERNS[reason].fullmatch(detail) if reason in _PATTERNS else None
-    return None if found is None else (found[1], found[2])
+    match = _PATTERNS[reason].fullmatch(detail) if reason in _PATTERNS else None
+    return None if match is None else (match[1], match[2])

@@ -1,4 +1,9 @@
-"""Client side of a snapshot's download from one node. Nothing here is verified but sizes and pace."""
+"""Client side of a snapshot's download from one node; `bootstrap.py` is the server.
+
+A *snapshot* is a file with a recent state of the chain, from which a new node starts without the history. It arrives in
+*parts* (byte ranges). Only their ids, offsets, sizes and speed are checked here; the caller must verify the content.
+See "Snapshots" in spec/network.md.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -30,15 +35,17 @@ PREPARE_SECONDS, PAUSE_SECONDS = 60.0, 0.5
 
 
 class Download:
-    """One node's snapshot on its way into `folder`. `is_resumed`: its first bytes are of an earlier download.
+    """A download of `peer`'s snapshot into `folder`. It resumes a partial file there if the peer has that snapshot.
 
-    `seed` is the own key's. `progress` gets the bytes received and the size.
+    `seed` is our private key, for TLS. A snapshot larger than `bytes_max` is refused. `progress` is called with the
+    bytes received and the total size. `is_resumed` tells whether the file's first bytes come from an earlier download.
     """
 
     def __init__(
         self, peer: PeerAddress, seed: bytes, folder: Path, bytes_max: int, progress: Callable[[int, int], None]
     ) -> None:
         self._peer, self._seed, self._folder, self._bytes_max, self._progress = peer, seed, folder, bytes_max, progress
+        # The snapshot's id, the bytes on disk, and the total size, which is 0 until the peer has sent a part.
         self._id, self._done, self._size = b"", 0, 0
         self.is_resumed = False
         for file in folder.glob(DOWNLOADS):
@@ -53,18 +60,22 @@ class Download:
     async def run(self) -> Path:
         """Return the complete file. Raises PeerFault, OSError."""
         try:
+            # First poll until the peer has its snapshot ready. Then download under a timeout that progress extends.
             async with asyncio.timeout(PREPARE_SECONDS):
                 await self._fetch(lambda: bool(self._size), PART_BYTES_MIN, lambda size: None)
-            async with progress_timeout(SILENCE_SECONDS) as moved:
-                await self._fetch(lambda: self._done == self._size, GENESIS_PART_BYTES_MAX, moved)
+            async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
+                await self._fetch(lambda: self._done == self._size, GENESIS_PART_BYTES_MAX, extend_deadline)
         except TimeoutError:
             if not self._size:
                 raise PeerFault("too-slow", f"it had no snapshot ready within {PREPARE_SECONDS:.0f} s") from None
             raise PeerFault("too-slow", describe_lag(self._done, self._size)) from None
         return self._file
 
-    async def _fetch(self, is_done: Callable[[], bool], count: int, moved: Callable[[int], None]) -> None:
-        """Ask for parts of at most `count` bytes until `is_done`. The node ends each connection after a few seconds."""
+    async def _fetch(self, is_done: Callable[[], bool], count: int, extend_deadline: Callable[[int], None]) -> None:
+        """Request parts of at most `count` bytes until `is_done`, and report progress in bytes to `extend_deadline`.
+
+        The peer closes each connection after a few seconds. If no part came in that time, the next request is smaller.
+        """
         failures = 0
         while not is_done():
             is_answered = False
@@ -78,8 +89,8 @@ class Download:
                         failures, is_answered = 0, True
                         if part.size or self._size:
                             self._take(part)
-                            moved(LINK_BYTES_PER_BYTE * len(part.data))
-                        else:
+                            extend_deadline(LINK_BYTES_PER_BYTE * len(part.data))
+                        else:  # the peer is still writing its snapshot
                             await asyncio.sleep(PAUSE_SECONDS)
             except Interrupted as cause:
                 failures += 1
@@ -90,6 +101,7 @@ class Download:
                     await asyncio.sleep(PAUSE_SECONDS)
 
     def _take(self, part: SnapshotPart) -> None:
+        """Check a part and append it to the file. Raises PeerFault."""
         if not self._size:
             self._begin(part)
         if (part.id, part.size) != (self._id, self._size):
@@ -105,6 +117,7 @@ class Download:
         self._progress(self._done, self._size)
 
     def _begin(self, part: SnapshotPart) -> None:
+        """Adopt the id and size of the first part; discard earlier downloads unless the part continues one."""
         if part.size > self._bytes_max:
             raise PeerFault("too-large", f"it has {part.size:,} bytes, more than {self._bytes_max // MEBIBYTE:,} MiB")
         self.is_resumed = part.id == self._id and 0 < self._done == part.offset

@@ -1,10 +1,15 @@
 """The transport of live nodes: TLS 1.3 links, one per pair of peers.
 
+A *link* is an authenticated connection, and a *frame* one message on it. Its first frame, the *hello*, describes the
+sender. Frames wait in *lanes*, send queues of different priorities. A *wanted* peer is redialled whenever it has no
+link. Peers of one *network* (IPv4 /24, IPv6 /64) share limits. The *tracker* is the peer discovery server, and a
+*clone* or *twin* is a second process with the same node key. See spec/network.md.
+
 If two nodes dial each other at once, both keep the connection dialled by the smaller node id (of several from one
 dialler, the newest). The other is *retired*: its queue moves to the winner and it is read to its end, so frames may be
-reordered for a moment. A restarted peer has a new `instance` in its hello, and always replaces its old connection.
+reordered for a moment. A restarted peer has a new random `instance` id in its hello, and always replaces its old link.
 
-Certificates deliberately carry keys, not trust; see `tls.py`.
+A certificate only conveys the peer's public key, which is its node id; see `tls.py`.
 """
 
 import asyncio
@@ -49,7 +54,7 @@ from raclette.version import software
 
 _log = Logger("transport")
 
-# Interval of liveness checks, as a fraction of the ping interval, and its maximum.
+# Liveness checks per ping interval, and the longest time between two checks.
 _WATCHES_PER_PING = 4
 _WATCH_SECONDS_MAX = 1.0
 # How often a stopping transport looks whether its queues are empty.
@@ -96,19 +101,22 @@ class TlsTransport:
         # Applied to each new link, and to all links about once a second; None: all peers are admitted.
         self.admission: Admission | None = None
         self._handler: TransportHandler | None = None
+        # Node id -> the peer's current link. A closed duplicate stays here while its replacement is opening.
         self._links: dict[bytes, Link] = {}
+        # The other connections: those that are opening or retired.
         self._others: set[Link] = set()
+        # Node id -> the end of its ban. This and the times below are seconds of the event loop's clock.
         self._bans: dict[bytes, float] = {}
         self._refusals = RefusalMemory()
         self._stopping = False
-        # The handler, if it decides which peers keep their slot.
+        # The handler, if it can rank peers for eviction.
         self._values: ValuesPeers | None = None
-        # When a link last gave way to another.
-        self._exchanged_at = -math.inf
-        # Bytes that wait for all peers, at most: what has left since the last count is still in it.
+        # When an inbound link was last evicted for a new one.
+        self._evicted_at = -math.inf
+        # An estimate of the bytes queued for all peers. It only grows, until `_limit_queues` recounts.
         self._queued = 0
-        # Network -> bytes that came from there and still count, and since when. In the order of the last ones.
-        self._inbound: dict[str, tuple[float, float]] = {}
+        # A leaky bucket of received bytes per network: (level, time of its last update). Least recently used first.
+        self._network_buckets: dict[str, tuple[float, float]] = {}
         self._watcher: asyncio.Task[None] | None = None
         self._listener = Listener(
             self.limits, context_for(seed, server=True), lambda: self._new_link(None), self._count_refusal
@@ -218,12 +226,12 @@ class TlsTransport:
 
     def pause(self, peer: bytes) -> None:
         """Stop reading from this peer until `resume`."""
-        for link in self._read_from(peer):
+        for link in self._readable_links(peer):
             link.pause()
 
     def resume(self, peer: bytes) -> None:
         """Resume reading from this peer."""
-        for link in self._read_from(peer):
+        for link in self._readable_links(peer):
             link.resume()
 
     def links(self) -> tuple[LinkStatus, ...]:
@@ -259,7 +267,7 @@ class TlsTransport:
 
     @property
     def finds_address(self) -> bool:
-        """Whether its links tell its address, because it listens on all interfaces and has none to advertise."""
+        """Whether our address must be derived from the links: we listen on all interfaces and advertise none."""
         return self._advertise is None and self._listen is not None and self._listen[0] in WILDCARDS
 
     def reachable_at(self) -> tuple[str, int]:
@@ -270,7 +278,10 @@ class TlsTransport:
         return (host, self.port) if host else ("", 0)
 
     def renew_address(self, tracker: bytes) -> tuple[str, int]:
-        """Return the address to announce to a linked tracker. One that is found here also goes into later hellos."""
+        """Return our (host, port) to announce to the tracker with this node id.
+
+        With `finds_address`, the host is the local end of the tracker's link, and later hellos carry it too.
+        """
         link = self._links.get(tracker)
         if self.finds_address and link is not None and link.local_host:
             self.hello = replace(self.hello, host=link.local_host, port=self.port)
@@ -278,7 +289,7 @@ class TlsTransport:
 
     @property
     def clock_offset(self) -> int | None:
-        """How far (ns) this machine's clock is ahead of its peers'; None while too few have said what theirs shows."""
+        """How far (ns) this machine's clock is ahead of its peers'; None while too few have reported their time."""
         return agree_on_offset(link.clock_offset for link in self._links.values() if link.clock_offset is not None)
 
     @property
@@ -312,6 +323,7 @@ class TlsTransport:
         if self._stopping:
             raise PeerFault("shutdown")
         if peer == self.node_id:
+            # With our own instance id, this process has merely dialled itself.
             self.clones.met += link.hello_instance != self.hello.instance
             raise PeerFault("self", "this is your own key")
         if self._banned_for(peer) > 0:
@@ -322,10 +334,10 @@ class TlsTransport:
             _log.warning("peer-cloned", peer=peer.hex()[:16], address=link.address)
         older = self._links.get(peer)
         if older is None and link.dialled is None and peer not in self._dialer.wanted:
-            self._make_place(link)
+            self._free_inbound_slot(link)
         if older is not None and older.hello is not None and older.hello.instance != link.hello_instance:
             older.close("restarted")
-            if self._links.get(peer) is older:
+            if self._links.get(peer) is older:  # it was closed before, so `close` has not removed it
                 self._lose(peer, older)
             older = None
         if older is not None and older.state is State.UP and not self._outranks(link, older):
@@ -348,23 +360,23 @@ class TlsTransport:
         """Return why the admission rule refuses a link's peer, or ""."""
         return self.admission(link.node_id, link.hello.role) if self.admission and link.hello else ""
 
-    def _make_place(self, link: Link) -> None:
-        """Let an inbound link give way to a new one if there are too many. Raises PeerFault if it is refused."""
-        places = [self._place(other) for other in self._links.values() if other.dialled is None]
-        newcomer = self._place(link)
-        from_network = [place for place in places if place.network == newcomer.network]
+    def _free_inbound_slot(self, link: Link) -> None:
+        """Evict an inbound link for the new `link` if all slots are taken. Raises PeerFault if `link` is refused."""
+        slots = [self._slot_of(other) for other in self._links.values() if other.dialled is None]
+        newcomer = self._slot_of(link)
+        from_network = [slot for slot in slots if slot.network == newcomer.network]
         if len(from_network) >= self.limits.inbound_per_ip_max and not newcomer.is_validator:
             raise PeerFault("too-many-from-ip", f"{len(from_network)} inbound links from your network")
-        if len(places) < self.limits.inbound_max:
+        if len(slots) < self.limits.inbound_max:
             return
-        leaving = gives_way(places, newcomer, self._exchanged_at)
-        if leaving is not None:
-            self._exchanged_at = newcomer.since
-            self._links[leaving.peer].close("full", "another peer needs the place")
+        evicted = gives_way(slots, newcomer, self._evicted_at)
+        if evicted is not None:
+            self._evicted_at = newcomer.since
+            self._links[evicted.peer].close("full", "another peer needs the place")
         elif not newcomer.is_validator:
-            raise PeerFault("full", f"{len(places)} inbound links")
+            raise PeerFault("full", f"{len(slots)} inbound links")
 
-    def _place(self, link: Link) -> InboundSlot:
+    def _slot_of(self, link: Link) -> InboundSlot:
         useful = self._values.usefulness(link.node_id) if self._values is not None else 0
         return InboundSlot(link.node_id, link.network, link.since, self._is_validator(link.node_id), useful)
 
@@ -376,11 +388,11 @@ class TlsTransport:
         if self._is_validator(link.node_id):
             return 0.0
         rate, now = self.limits.network_bytes_per_second, link.heard
-        debt, since = self._inbound.pop(link.network, (0.0, now))
+        debt, since = self._network_buckets.pop(link.network, (0.0, now))
         debt = max(0.0, debt - (now - since) * rate) + size
-        self._inbound[link.network] = debt, now
-        if len(self._inbound) > NETWORKS_MAX:
-            del self._inbound[next(iter(self._inbound))]
+        self._network_buckets[link.network] = debt, now
+        if len(self._network_buckets) > NETWORKS_MAX:
+            del self._network_buckets[next(iter(self._network_buckets))]
         return debt / rate - 1
 
     def file_part(self, peer: bytes, request: GetGenesis | GetSnapshot) -> tuple[float, bytes]:
@@ -404,17 +416,17 @@ class TlsTransport:
             self._handler.on_up(link.hello)
 
     def on_link_frame(self, link: Link, tag: int, payload: bytes) -> None:
-        """Hand a frame up. One of a service that this version does not know is counted and ignored."""
-        meaning = TAGS.get(tag)
-        if meaning is None:
+        """Pass a frame to the handler. A frame with an unknown tag is counted and ignored."""
+        service_and_lane = TAGS.get(tag)
+        if service_and_lane is None:
             self.counters.faults["bad-tag"] += 1
             return
-        # A retired connection may outlive the one that took its place, and the peer with it.
+        # A retired connection may still deliver frames after the peer was reported as down.
         if self._handler is not None and link.node_id in self._links:
-            self._handler.on_frame(link.node_id, meaning[0], meaning[1], payload)
+            self._handler.on_frame(link.node_id, service_and_lane[0], service_and_lane[1], payload)
 
     def on_link_fault(self, link: Link, fault: PeerFault) -> None:
-        """Count and report."""
+        """Count a peer's protocol violation and report it to the handler."""
         self.counters.faults[fault.reason] += 1
         if self._handler is not None:
             self._handler.on_fault(link.node_id, fault.reason)
@@ -425,7 +437,7 @@ class TlsTransport:
         peer = link.node_id
         if self._links.get(peer) is not link:
             self._note_refusal(link)
-        elif link.reason == "duplicate" and self._opening(peer):
+        elif link.reason == "duplicate" and self._has_opening_link(peer):
             asyncio.get_running_loop().call_later(self.limits.handshake_timeout / SECOND, self._settle, peer, link)
         else:
             self._lose(peer, link)
@@ -439,17 +451,18 @@ class TlsTransport:
 
     def _outranks(self, link: Link, older: Link) -> bool:
         """Return whether `link` wins the tie-break against an `older` connection of the same two processes."""
+        # In the same direction the newer connection wins; otherwise the one that the smaller node id dialled.
         if (link.dialled is None) == (older.dialled is None):
             return True
         return (link.dialled is not None) == (self.node_id < link.node_id)
 
-    def _read_from(self, peer: bytes) -> list[Link]:
+    def _readable_links(self, peer: bytes) -> list[Link]:
         """Return the peer's link and its retired ones, which may still deliver frames."""
         link = self._links.get(peer)
         retired = [other for other in self._others if other.node_id == peer and other.state is State.RETIRED]
         return retired if link is None else [link, *retired]
 
-    def _opening(self, peer: bytes) -> bool:
+    def _has_opening_link(self, peer: bytes) -> bool:
         return any(other.node_id == peer and other.state is State.OPENING for other in self._others)
 
     def _settle(self, peer: bytes, link: Link) -> None:
@@ -458,6 +471,7 @@ class TlsTransport:
             self._lose(peer, link)
 
     def _lose(self, peer: bytes, link: Link) -> None:
+        """Remove the peer's current link, and report the peer as down."""
         del self._links[peer]
         slug = link.reason.partition(":")[0]
         count_reason(self.counters.links_lost, slug)
@@ -472,7 +486,7 @@ class TlsTransport:
         slug = link.reason.partition(":")[0]
         if slug in ("duplicate", "refused-duplicate", "shutdown"):
             return
-        if link.had_genesis:  # it was never to be a link
+        if link.had_genesis:  # the peer came only to download the genesis file or a snapshot
             self._count_refusal("genesis-sent")
             return
         self._count_refusal(slug)
@@ -497,13 +511,13 @@ class TlsTransport:
     async def _watch(self) -> None:
         """Ping links, and close those that are silent or no longer admitted."""
         loop = asyncio.get_running_loop()
-        pause = min(_WATCH_SECONDS_MAX, self.limits.ping_interval / SECOND / _WATCHES_PER_PING)
+        interval_s = min(_WATCH_SECONDS_MAX, self.limits.ping_interval / SECOND / _WATCHES_PER_PING)
         while True:
-            asked = loop.time()
-            await asyncio.sleep(pause)
+            slept_at = loop.time()
+            await asyncio.sleep(interval_s)
             now = loop.time()
             # After our own suspension the peers' data is still unread: skip this check.
-            if now - asked > pause + self.limits.ping_interval / SECOND:
+            if now - slept_at > interval_s + self.limits.ping_interval / SECOND:
                 for link in self._links.values():
                     link.excuse(now)
                 continue
