@@ -1,7 +1,12 @@
-"""The tracker's persistent registry of peers, present (*listed*) or away, in the PEERS table.
+"""The persistent registry of peers (the *book*), in the store's PEERS table.
+
+The tracker (the peer discovery server) keeps one, and each of its clients a local copy. A *page* is one peer's
+`PeerEntry`, with its signed *record* of name and address. A peer is either present (*listed*) or *away*; it holds its
+name in both states. A *namesake* is a peer that appended its id to a taken name (`namesakes.py`). Methods change the
+memory at once and add their writes to a `batch`, which the caller must apply.
 
 A peer that has answered few pings is a *newcomer*. A full book evicts only absent newcomers, those with the fewest
-answers and the last to leave first: throwaway keys replace each other, and members keep their names.
+answers and the last to leave first: throwaway keys replace each other, and established peers keep their names.
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -17,6 +22,7 @@ from raclette.primitives.errors import PeerFault, StoreDamaged
 from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 from raclette.store.contract import Batch, Reader, Table
 
+# Prefixes of store keys, each followed by a node id: for its page, and for the flag that it is a newcomer.
 PAGE_PREFIX = b"tracker/"
 NEWCOMER_PREFIX = b"newcomer/"
 # Answered pings after which a peer counts as established: an hour, at one every 30 seconds.
@@ -25,17 +31,17 @@ ANSWERS_MIN = 120
 
 @dataclass(slots=True)
 class PeerEntry:
-    """One peer's entry.
-
-    `seen` (ns) is the last contact; on disk it is updated only when the page is written. Not stored: `asked` (pings
-    since then), `answers` (of a newcomer), and `silent` (delisted for silence, relisted at the next contact).
-    """
+    """One peer's page. Only `record`, `listed` and `seen` are stored."""
 
     record: PeerRecord
     listed: bool
+    # The time of the last contact (ns). On disk it is updated only when the page is written.
     seen: int
+    # Pings since the last contact.
     asked: int = 0
+    # Answered pings, up to `ANSWERS_MIN`. A newcomer's count starts again at 0 after a restart.
     answers: int = ANSWERS_MIN
+    # Whether the peer was delisted for not answering; the tracker relists it once it answers again.
     silent: bool = False
 
     def encode(self) -> bytes:
@@ -59,12 +65,14 @@ class PeerBook:
     def __init__(self, reader: Reader, chain_id: int, records_max: int) -> None:
         """Load the stored pages. Raises StoreDamaged."""
         self._pages: dict[bytes, PeerEntry] = {}
+        # Normalised name (`name_key`) -> the node id of its holder.
         self._names: dict[str, bytes] = {}
-        # The renamed peers, by `wanted_by`.
+        # The normalised name that namesakes wanted -> their node ids.
         self._renamed: dict[str, set[bytes]] = {}
+        # The node ids of the present peers, sorted.
         self._listed: list[bytes] = []
         # Answered pings -> the absent newcomers with that many, in order of leaving.
-        self._away: dict[int, dict[bytes, None]] = {}
+        self._absent: dict[int, dict[bytes, None]] = {}
         newcomers = {
             key[len(NEWCOMER_PREFIX) :]
             for key, _ in reader.scan(Table.PEERS, NEWCOMER_PREFIX, NEWCOMER_PREFIX + b"\xff" * 33)
@@ -77,7 +85,7 @@ class PeerBook:
                 raise StoreDamaged(f"table peers, key {key.hex()}: {error}") from error
             if page.record.node_id in newcomers:
                 page.answers = 0
-            self._add(page)
+            self._index(page)
 
     def __len__(self) -> int:
         return len(self._pages)
@@ -117,7 +125,10 @@ class PeerBook:
         return self._listed[at : at + count]
 
     def ask_all(self, questions_max: int, batch: Batch) -> list[PeerEntry]:
-        """Count one more question to each present peer; return those that have left `questions_max` unanswered."""
+        """Count a round of pings to the present peers; return those that have left `questions_max` unanswered.
+
+        A newcomer that was heard from since the previous round is credited with one answer.
+        """
         silent = []
         for page in map(self._pages.__getitem__, self._listed):
             if page.asked >= questions_max:
@@ -130,37 +141,40 @@ class PeerBook:
         return silent
 
     def objection(self, record: PeerRecord, *, insists: bool = False) -> PeerFault | None:
-        """Return why the record is refused, if so: "stale" (unless it `insists`), "name-taken" or "tracker-full"."""
+        """Return why the record must be refused ("stale", "name-taken" or "tracker-full"), or None.
+
+        A record is stale if it differs from the known one without a higher sequence number. `insists` skips that check.
+        """
         page = self._pages.get(record.node_id)
         # Only the signed fields count: releases before 0.21 have stored the same record without `seen_at`.
-        older = page is not None and record.sequence <= page.record.sequence and record.digest != page.record.digest
-        if page is not None and older and not insists:
+        stale = page is not None and record.sequence <= page.record.sequence and record.digest != page.record.digest
+        if page is not None and stale and not insists:
             return PeerFault("stale", f"sequence {record.sequence}, known is {page.record.sequence}")
         owner = self._names.get(name_key(record.name))
         if owner is not None and owner != record.node_id:
             return PeerFault("name-taken", f"{record.name} belongs to {owner.hex()[:16]}")
-        if page is None and len(self._pages) >= self._records_max and self._replaceable() is None:
+        if page is None and len(self._pages) >= self._records_max and self._evictable() is None:
             return PeerFault("tracker-full", f"{len(self._pages)} peers")
         return None
 
     def enter(self, record: PeerRecord, now: int, batch: Batch) -> None:
-        """Write the record as present. A full book gives up the page of a newcomer that is away."""
+        """Store the record and list its peer; check `objection` first. A full book evicts an absent newcomer."""
         older = self._pages.get(record.node_id)
         if older is not None:
-            self._drop(older)
-        elif len(self._pages) >= self._records_max and (away := self._replaceable()) is not None:
+            self._unindex(older)
+        elif len(self._pages) >= self._records_max and (away := self._evictable()) is not None:
             self._remove(away, batch)
         page = PeerEntry(record, True, now, answers=0 if older is None else older.answers)
         if older is None:
             batch.put(Table.PEERS, NEWCOMER_PREFIX + record.node_id, b"\x01")
-        self._add(page)
+        self._index(page)
         batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, page.encode())
 
     def strike(self, page: PeerEntry, batch: Batch, *, silent: bool = False) -> None:
         """Mark a peer as away."""
-        self._drop(page)
+        self._unindex(page)
         page.listed, page.silent = False, silent
-        self._add(page)
+        self._index(page)
         batch.put(Table.PEERS, PAGE_PREFIX + page.record.node_id, page.encode())
 
     def release_name(self, record: PeerRecord, batch: Batch) -> bytes | None:
@@ -184,19 +198,20 @@ class PeerBook:
 
     def touch_all(self, now: int) -> None:
         """Adjust contact times after a restart, so that the tracker's downtime or a clock jump counts for no peer."""
-        off = now - max((page.seen for page in self._pages.values()), default=now)
+        downtime = now - max((page.seen for page in self._pages.values()), default=now)
         for page in self._pages.values():
-            page.seen = now if page.listed else min(page.seen + max(0, off), now)
+            page.seen = now if page.listed else min(page.seen + max(0, downtime), now)
 
-    def _replaceable(self) -> PeerEntry | None:
-        return self._pages[next(reversed(self._away[min(self._away)]))] if self._away else None
+    def _evictable(self) -> PeerEntry | None:
+        """Return the page to evict: of the absent newcomers with the fewest answers, the last to leave."""
+        return self._pages[next(reversed(self._absent[min(self._absent)]))] if self._absent else None
 
     def _remove(self, page: PeerEntry, batch: Batch) -> None:
-        self._drop(page)
+        self._unindex(page)
         batch.delete(Table.PEERS, PAGE_PREFIX + page.record.node_id)
         batch.delete(Table.PEERS, NEWCOMER_PREFIX + page.record.node_id)
 
-    def _add(self, page: PeerEntry) -> None:
+    def _index(self, page: PeerEntry) -> None:
         self._pages[page.record.node_id] = page
         self._names[name_key(page.record.name)] = page.record.node_id
         if (wanted := wanted_by(page.record)) is not None:
@@ -204,11 +219,11 @@ class PeerBook:
         if page.listed:
             insort(self._listed, page.record.node_id)
         elif page.answers < ANSWERS_MIN:
-            self._away.setdefault(page.answers, {})[page.record.node_id] = None
+            self._absent.setdefault(page.answers, {})[page.record.node_id] = None
 
-    def _drop(self, page: PeerEntry) -> None:
+    def _unindex(self, page: PeerEntry) -> None:
         del self._pages[page.record.node_id]
-        # Two names that were different once may be the same by today's rules (`name_key`): one of them has it.
+        # Names that an older release stored may have the same `name_key`, so the index may point to another peer.
         if self._names.get(name := name_key(page.record.name)) == page.record.node_id:
             del self._names[name]
         if (wanted := wanted_by(page.record)) is not None:
@@ -218,7 +233,7 @@ class PeerBook:
         if page.listed:
             del self._listed[bisect_left(self._listed, page.record.node_id)]
         elif page.answers < ANSWERS_MIN:
-            away = self._away[page.answers]
+            away = self._absent[page.answers]
             del away[page.record.node_id]
             if not away:
-                del self._away[page.answers]
+                del self._absent[page.answers]

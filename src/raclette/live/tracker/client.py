@@ -1,8 +1,14 @@
 """The tracker client: registers this peer, learns of others, and resolves names.
 
-Records are stored, so peers find each other without the tracker. Each is verified by its own signature: a tracker can
-hide peers but not invent them. Newcomers dial at once; the others dial listed peers that stay unlinked, since only
-one of two peers may be able to reach the other.
+The *tracker* is the peer discovery server. A peer *joins* it with a signed *record* of its name and address, and is
+then *listed* until it leaves or falls silent. The tracker answers with *neighbours* to dial, as many as its *policy*
+says, and announces later changes. A *link* is an authenticated connection. See spec/network.md.
+
+Received records are stored in the local *directory* (a `PeerBook`), so peers find each other without the tracker. Each
+is verified by its own signature: a tracker can hide peers but not forge their records. A peer that joins dials at once;
+the others dial listed peers that stay unlinked, since only one of two peers may be able to reach the other.
+
+`Neighbours` keeps the set of dialled peers: most are *chosen* at random, and *reserved* ones are dialled in any case.
 """
 
 import asyncio
@@ -39,33 +45,33 @@ from raclette.store.contract import Batch, Store, Table
 
 _log = Logger("tracker")
 
-# Peers whose records are kept here. More than a tracker lists by default makes no sense.
+# The most records in the directory; equal to a tracker's default limit.
 DIRECTORY_MAX = 10_000
-# Most of those in one RPC answer.
+# The most records in one RPC answer.
 INFO_PEERS_MAX = 256
-# Delay before a join is retried after a temporary refusal ("tracker-full").
+# Delay before a refused join is retried.
 REJOIN_SECONDS = 30.0
 # How long a restarted peer waits for the tracker and its former neighbours before it dials any known peer.
 ALONE_SECONDS = 10.0
-# Where the neighbours that the tracker gave are kept.
+# Store key of the node ids of the neighbours that the tracker last assigned.
 _NEIGHBOURS_KEY = b"neighbours"
-# Where the peers are kept that proved useful, and how many: they are dialled first after a restart.
+# Store key of the peers that sent the most useful frames, and their number. They are dialled first after a restart.
 _USEFUL_KEY = b"useful"
 USEFUL_MAX = 8
 # Validators that a non-validator dials: an attacker cannot forge one.
 VALIDATORS_MIN = 4
 # How often useful peers are noted, and how often missing links are dialled and unreachable neighbours replaced.
 REVIEW_SECONDS, LOOK_SECONDS = 30.0, 1.0
-# A look that is this late means that this process was suspended, not that its neighbours were away.
+# If the timer of `_review` is this late, this process was suspended, and its neighbours are not to blame.
 PAUSE_SECONDS = 10.0
-# Where the tracker's policy is kept.
+# Store key of the tracker's policy.
 _POLICY_KEY = b"policy"
-# Where the number of our last record is kept.
+# Store key of our last record's sequence number. The tracker refuses a record without a higher one as "stale".
 _SEQUENCE_KEY = b"sequence"
 # The largest sequence number.
 SEQUENCE_MAX = 2**64 - 1
 # How a tracker names, in the details of "stale", the number that ours must exceed.
-_KNOWN = re.compile(r"known is ([0-9]{1,20})$")
+_KNOWN_SEQUENCE = re.compile(r"known is ([0-9]{1,20})$")
 # The list is read more slowly after so many records: trackers answer 100 requests at once and 20 a second, and earlier
 # versions of them cut the link of a peer that asks more.
 UNPACED_RECORDS, PAGE_SECONDS = 40 * PAGE_RECORDS, 0.06
@@ -75,7 +81,11 @@ ANSWER_SECONDS = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """How this peer is known: `account_key` is 33 bytes or empty. Without `host`, the transport tells the address."""
+    """The tracker to join, and the contents of this peer's record.
+
+    `account_key` is the public key for payments to this peer: 33 bytes, or empty. If `host` is empty, the transport
+    supplies host and port.
+    """
 
     tracker: PeerAddress
     chain_id: int
@@ -86,7 +96,7 @@ class Membership:
 
 
 class TrackerClient:
-    """Implements `host.TrackerHandler`. `is_validator` tells which nodes consensus needs linked."""
+    """A node's client of one tracker. It implements `host.TrackerHandler` and runs on the event loop."""
 
     def __init__(
         self,
@@ -109,9 +119,9 @@ class TrackerClient:
         self.joined = False
         # Whether the tracker said at the last join that it expects no unlisted member of an earlier run.
         self.is_list_complete = False
-        # Why the tracker refuses this peer, or the name that it was to have.
+        # The reason of the last refusal. It stays "name-taken" after a join under a substitute `name`.
         self.refusal = ""
-        self._told = ""  # the refusal with its details
+        self._trouble = ""  # the refusal with its details
         self.name = membership.name
         self._sequence = int.from_bytes(store.get(Table.PEERS, _SEQUENCE_KEY) or b"", "big")
         self._signer = signer
@@ -120,6 +130,7 @@ class TrackerClient:
         self._is_validator = is_validator
         self._configured = configured
         self._usefulness = usefulness
+        # The configured peers and the tracker each take one of the places.
         self._neighbours = Neighbours(transport, places - len(configured) - 1, clock=_loop_time, locate=self._locate)
         self._policy = _read_policy((store.get(Table.PEERS, _POLICY_KEY) or b"").decode(errors="replace"))
         # Peers that were listed here before the last join, and that the tracker has not named since.
@@ -128,13 +139,14 @@ class TrackerClient:
         self._has_joined = False
         self._noted_at = 0.0
         self._book = PeerBook(store, membership.chain_id, DIRECTORY_MAX)
+        # Requests that await the tracker's answer, by their id (the wire field `question`).
         self._questions: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
-        self._numbers = itertools.count(1)
-        self._up = False
-        self._rejoin: asyncio.TimerHandle | None = None
-        self._alone: asyncio.TimerHandle | None = None
-        self._reviewing: asyncio.TimerHandle | None = None
-        self._reading: asyncio.Task[None] | None = None
+        self._request_ids = itertools.count(1)
+        self._is_linked = False
+        self._rejoin_timer: asyncio.TimerHandle | None = None
+        self._fallback_timer: asyncio.TimerHandle | None = None
+        self._review_timer: asyncio.TimerHandle | None = None
+        self._list_task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         """Dial the tracker, validators, useful peers and former neighbours.
@@ -143,26 +155,26 @@ class TrackerClient:
         dialled.
         """
         self._transport.want(self.membership.tracker)
-        useful, neighbours = self._kept(_USEFUL_KEY), self._kept(_NEIGHBOURS_KEY)
+        useful, neighbours = self._stored_ids(_USEFUL_KEY), self._stored_ids(_NEIGHBOURS_KEY)
         for node_id in self._book.listed():
             if node_id in useful or self._is_needed(node_id):
                 self._reserve(self._book.record(node_id))
-        before = [address for address in self._addresses() if not neighbours or address.node_id in neighbours]
-        # The tracker fills the other half, if there are too many.
+        former = [address for address in self._addresses() if not neighbours or address.node_id in neighbours]
+        # If they do not all fit, fill only half of the places, and leave the rest to the tracker's choice.
         places = self._neighbours.places_max
-        count = places if len(before) <= places else places // 2
-        self._neighbours.choose(before, count=min(count, self._dials_max))
+        count = places if len(former) <= places else places // 2
+        self._neighbours.choose(former, count=min(count, self._dials_max))
         loop = asyncio.get_running_loop()
-        self._alone = loop.call_later(ALONE_SECONDS, self._reach_out)
-        self._reviewing, self._noted_at = loop.call_later(LOOK_SECONDS, self._review), loop.time()
+        self._fallback_timer = loop.call_later(ALONE_SECONDS, self._dial_without_tracker)
+        self._review_timer, self._noted_at = loop.call_later(LOOK_SECONDS, self._review), loop.time()
 
     def stop(self) -> None:
         """Tell the tracker that we leave."""
-        for timer in (self._rejoin, self._alone, self._reviewing, self._reading):
+        for timer in (self._rejoin_timer, self._fallback_timer, self._review_timer, self._list_task):
             if timer is not None:
                 timer.cancel()
         self._note_useful()
-        if self._up:
+        if self._is_linked:
             sequence = self._next_sequence()
             digest = leave_digest(self.membership.chain_id, self._signer.public_key, sequence)
             self._say(leave=wire.Leave(sequence=sequence, signature=self._signer.sign(digest)))
@@ -183,13 +195,16 @@ class TrackerClient:
             "name": self.name,
             "account": "0x" + address_of(key).hex() if key else None,
             "refusal": self.refusal,
-            "peers": [_shown(record) for record in self.directory()[:INFO_PEERS_MAX]],
+            "peers": [_to_json(record) for record in self.directory()[:INFO_PEERS_MAX]],
         }
 
     async def whois(self, name: str) -> dict[str, Any] | None:
-        """Return the first peer that claims a name, with the further ones in `namesakes`; JSON-able."""
+        """Return the holder of a name as JSON-able data, with the peers that were renamed from it in `namesakes`.
+
+        If the name has no holder, the first namesake stands in. Return None if there is neither.
+        """
         holder, namesakes = await self._claimants(name)
-        shown = [_shown(record) for record in (holder, *namesakes) if record is not None]
+        shown = [_to_json(record) for record in (holder, *namesakes) if record is not None]
         return shown[0] | {"namesakes": shown[1:]} if shown else None
 
     async def resolve(self, name: str) -> PeerRecord | None:
@@ -199,27 +214,27 @@ class TrackerClient:
 
     async def _claimants(self, name: str) -> tuple[PeerRecord | None, list[PeerRecord]]:
         """Return the holder of a name and the peers that were renamed from it, whether they are present or away."""
-        answer = await self._ask(resolve=wire.Resolve(question=next(self._numbers), name=name))
+        answer = await self._ask(resolve=wire.Resolve(question=next(self._request_ids), name=name))
         if answer is not None:
-            said, chain_id = answer.resolved, self.membership.chain_id
+            reply, chain_id = answer.resolved, self.membership.chain_id
             with suppress(PeerFault):
-                holder = PeerRecord.from_wire(said.record, chain_id) if said.HasField("record") else None
-                others = [PeerRecord.from_wire(one, chain_id) for one in said.namesakes[:NAMESAKES_MAX]]
+                holder = PeerRecord.from_wire(reply.record, chain_id) if reply.HasField("record") else None
+                others = [PeerRecord.from_wire(other, chain_id) for other in reply.namesakes[:NAMESAKES_MAX]]
                 if holder is None or name_key(holder.name) == name_key(name):
-                    return holder, [one for one in others if wanted_by(one) == name_key(stem_of(name))]
+                    return holder, [other for other in others if wanted_by(other) == name_key(stem_of(name))]
         return self._book.by_name(name), self._book.namesakes(name)
 
     async def refresh(self) -> int:
-        """Read the tracker's whole list into the directory, from a random place on; how many records came."""
+        """Read the tracker's whole list into the directory, from a random node id on; return the number of records."""
         begin, self._has_whole_list = os.urandom(NODE_ID_BYTES), True
         count = await self._read_list(begin, b"\xff" * NODE_ID_BYTES, DIRECTORY_MAX)
         return count + await self._read_list(b"", begin, DIRECTORY_MAX - count)
 
     async def _read_list(self, after: bytes, last: bytes, count_max: int) -> int:
-        """Read the records of the node ids beyond `after`, up to `last`; how many came."""
+        """Read the records with `after` < node id <= `last`, page by page; return their number."""
         count = 0
         while count < count_max:
-            answer = await self._ask(list=wire.List(question=next(self._numbers), after=after))
+            answer = await self._ask(list=wire.List(question=next(self._request_ids), after=after))
             if answer is None:
                 self._has_whole_list = False
                 break
@@ -243,24 +258,24 @@ class TrackerClient:
 
     @property
     def trouble(self) -> str:
-        """Why we are no member; empty if we are, or if only the link is missing."""
-        return "" if self.joined else self._told
+        """The tracker's refusal of our join, with details; empty if we have joined or only the link is missing."""
+        return "" if self.joined else self._trouble
 
     def online(self, count_max: int) -> tuple[int, tuple[str, ...]]:
-        """Return how many other peers the tracker lists, and name and address of some; none while we are no member."""
+        """Return the number of other listed peers, and labels for up to `count_max`; (0, ()) unless we have joined."""
         peers = [node_id for node_id in self._book.listed() if self.joined and node_id not in self._unconfirmed]
         labels = []
         for record in map(self._book.record, peers[:count_max]):
-            found = record.addresses(self.membership.tracker.host)
-            where = f"at {host_and_port(found[0].host, found[0].port)}" if found else "without an address"
+            addresses = record.addresses(self.membership.tracker.host)
+            where = f"at {host_and_port(addresses[0].host, addresses[0].port)}" if addresses else "without an address"
             labels.append(f"{record.name} {where}")
         return len(peers), tuple(labels)
 
     def on_tracker_up(self, hello: PeerHello) -> bool:
-        """Join, if it is our tracker."""
+        """Join if the newly linked peer is our tracker; return whether it is."""
         if hello.node_id != self.membership.tracker.node_id:
             return False
-        self._up = True
+        self._is_linked = True
         self._join()
         return True
 
@@ -268,7 +283,7 @@ class TrackerClient:
         """Note a lost link; return whether it was the tracker's. The transport redials."""
         if peer != self.membership.tracker.node_id:
             return False
-        self._up = False
+        self._is_linked = False
         self.joined = False
         return True
 
@@ -277,18 +292,18 @@ class TrackerClient:
         if peer != self.membership.tracker.node_id:
             return
         try:
-            said = parse(frame)
-            match said.WhichOneof("body"):
+            message = parse(frame)
+            match message.WhichOneof("body"):
                 case "joined":
-                    self._on_joined(said.joined)
+                    self._on_joined(message.joined)
                 case "announce":
-                    self._on_announce(said.announce)
+                    self._on_announce(message.announce)
                 case "alive":
-                    self._say(alive=wire.Alive(nonce=said.alive.nonce, answer=True))
+                    self._say(alive=wire.Alive(nonce=message.alive.nonce, answer=True))
                 case "resolved":
-                    self._answer(said.resolved.question, said)
+                    self._answer(message.resolved.question, message)
                 case "listed":
-                    self._answer(said.listed.question, said)
+                    self._answer(message.listed.question, message)
         except PeerFault as fault:
             _log.warning("tracker-fault", reason=fault.reason, detail=fault.detail)
 
@@ -299,6 +314,7 @@ class TrackerClient:
         return min(max(time.time_ns(), self._sequence + 1), SEQUENCE_MAX)
 
     def _join(self) -> None:
+        """Send a newly signed record to the tracker, after storing its sequence number."""
         membership = self.membership
         self._sequence = self._next_sequence()
         batch = Batch()
@@ -316,45 +332,48 @@ class TrackerClient:
             port=port,
             sequence=self._sequence,
         )
-        is_found = not membership.host and self._transport.finds_address
-        self._say(join=wire.Join(record=record.signed(self._signer).to_wire(), locate=is_found))
+        # If the user has set no address, `locate` asks the tracker to add the one that it sees (`seen_at`).
+        is_derived = not membership.host and self._transport.finds_address
+        self._say(join=wire.Join(record=record.signed(self._signer).to_wire(), locate=is_derived))
 
-    def _on_joined(self, said: wire.Joined) -> None:
-        if said.refused == "stale" != self.refusal and (known := _KNOWN.search(said.detail)) is not None:
+    def _on_joined(self, msg: wire.Joined) -> None:
+        """Handle the answer to a join: retry after a refusal, or else dial the neighbours and read the list."""
+        if msg.refused == "stale" != self.refusal and (known := _KNOWN_SEQUENCE.search(msg.detail)) is not None:
             # An earlier record of ours came from a clock that was ahead. Retry once immediately, then as after any
             # refusal.
-            self.refusal, self._sequence = said.refused, max(self._sequence, min(int(known[1]), SEQUENCE_MAX))
+            self.refusal, self._sequence = msg.refused, max(self._sequence, min(int(known[1]), SEQUENCE_MAX))
             self._join()
             return
-        if said.refused == "name-taken" and self.name == self.membership.name:
-            self.refusal, self.name = said.refused, with_id(self.name, self._signer.public_key)
+        if msg.refused == "name-taken" and self.name == self.membership.name:
+            self.refusal, self.name = msg.refused, with_id(self.name, self._signer.public_key)
             why = "another key has joined with the name: start from the same folder each time, or choose another name"
             _log.warning("tracker-name-taken", name=self.membership.name, instead=self.name, why=why)
             self._join()
             return
-        if said.refused == "name-taken":  # on purpose, since the id is public: take a name that no peer can foresee
+        if msg.refused == "name-taken":
+            # Even the name with our public id is taken, so it was squatted: use an unpredictable suffix.
             self.name = with_id(self.membership.name, os.urandom(NAME_ID_DIGITS))
-        if said.refused:
-            self.refusal, self._told = said.refused, f"{said.refused}: {said.detail}" if said.detail else said.refused
-            _log.warning("tracker-refused", reason=said.refused, detail=said.detail)
-            self._rejoin = asyncio.get_running_loop().call_later(REJOIN_SECONDS, self._try_again)
+        if msg.refused:
+            self.refusal, self._trouble = msg.refused, f"{msg.refused}: {msg.detail}" if msg.detail else msg.refused
+            _log.warning("tracker-refused", reason=msg.refused, detail=msg.detail)
+            self._rejoin_timer = asyncio.get_running_loop().call_later(REJOIN_SECONDS, self._retry_join)
             return
-        self.joined, self._told = True, ""
-        self.is_list_complete = said.complete
+        self.joined, self._trouble = True, ""
+        self.is_list_complete = msg.complete
         self.refusal = "" if self.name == self.membership.name else "name-taken"
-        _log.info("tracker-joined", name=self.name, neighbours=len(said.neighbours))
-        self._policy, self._unconfirmed = _read_policy(said.policy), set(self._book.listed())
-        self._link_with(said)
+        _log.info("tracker-joined", name=self.name, neighbours=len(msg.neighbours))
+        self._policy, self._unconfirmed = _read_policy(msg.policy), set(self._book.listed())
+        self._link_with(msg)
         self._has_joined = True
-        # Names of all, also of those that joined before us and are no neighbours.
-        if self._reading is not None:
-            self._reading.cancel()
-        self._reading = asyncio.get_running_loop().create_task(self._read_directory())
+        # Announcements cover only later changes, so read the list to learn of the peers that joined before us.
+        if self._list_task is not None:
+            self._list_task.cancel()
+        self._list_task = asyncio.get_running_loop().create_task(self._read_directory())
 
-    def _link_with(self, said: wire.Joined) -> None:
+    def _link_with(self, reply: wire.Joined) -> None:
         """Dial the neighbours that the tracker has chosen, and keep them for the next start."""
-        before, told, neighbours = self._addresses(), [], []
-        for message in said.neighbours[:NEIGHBOURS_MAX]:
+        known, assigned, neighbours = self._addresses(), [], []
+        for message in reply.neighbours[:NEIGHBOURS_MAX]:
             record = self._learn(message)
             if record is None:
                 continue
@@ -362,10 +381,10 @@ class TrackerClient:
             if self._is_needed(record.node_id):
                 self._reserve(record)
             elif record.address is not None and record.node_id not in self._configured:
-                told.append(_candidate(record))
+                assigned.append(_candidate(record))
         # If the tracker names more peers than can be dialled, it does not get to choose them all.
-        sources = [told, before] if len(told) > self._neighbours.places_max else [told]
-        # Each restart of the tracker would otherwise add links.
+        sources = [assigned, known] if len(assigned) > self._neighbours.places_max else [assigned]
+        # After the first join, cap the total by the policy: each restart of the tracker would otherwise add links.
         self._neighbours.choose(*sources, count=self._dials_max if self._has_joined else None)
         batch = Batch()
         batch.put(Table.PEERS, _NEIGHBOURS_KEY, rlp.encode(neighbours))
@@ -377,7 +396,8 @@ class TrackerClient:
         while self.joined:
             await self.refresh()
             self._link_with_validators()
-            await asyncio.sleep(ANSWER_SECONDS)  # a restarted tracker may not know a peer that is being dialled
+            # Let dials finish: a restarted tracker may not list a live peer yet, and linked peers are not delisted.
+            await asyncio.sleep(ANSWER_SECONDS)
             if self._has_whole_list:
                 self._delist(self._unconfirmed - self._neighbours.linked())
                 return
@@ -397,10 +417,11 @@ class TrackerClient:
 
     def _locate(self, address: PeerAddress) -> tuple[PeerAddress, ...]:
         """Return all addresses of a listed peer, as they are valid from here."""
-        page = self._book.page(address.node_id)
-        return (page is not None and page.record.addresses(self.membership.tracker.host)) or (address,)
+        entry = self._book.page(address.node_id)
+        return (entry is not None and entry.record.addresses(self.membership.tracker.host)) or (address,)
 
     def _is_beside_tracker(self, node_id: bytes) -> bool:
+        """Return whether the peer runs on the tracker's machine, and so is probably reachable."""
         return is_loopback(self._book.record(node_id).seen_at)
 
     @property
@@ -410,13 +431,14 @@ class TrackerClient:
         return listed if self._policy is None else self._policy.count(listed)
 
     def _review(self) -> None:
+        """Redial abandoned neighbours, replace unreachable ones and add missing ones, every `LOOK_SECONDS`."""
         loop, neighbours = asyncio.get_running_loop(), self._neighbours
-        if self._reviewing is not None and loop.time() - self._reviewing.when() > PAUSE_SECONDS:
+        if self._review_timer is not None and loop.time() - self._review_timer.when() > PAUSE_SECONDS:
             neighbours.excuse()
-        self._reviewing = loop.call_later(LOOK_SECONDS, self._review)
-        for page in map(self._book.page, neighbours.abandoned()):
-            if page is not None and page.record.address is not None:
-                neighbours.move(page.record.address)
+        self._review_timer = loop.call_later(LOOK_SECONDS, self._review)
+        for entry in map(self._book.page, neighbours.abandoned()):
+            if entry is not None and entry.record.address is not None:
+                neighbours.move(entry.record.address)
         neighbours.review(self._addresses, self._is_beside_tracker)
         if self._policy is not None:
             neighbours.fill(self._addresses, self._dials_max, is_all=self._policy.kind == "all")
@@ -430,31 +452,31 @@ class TrackerClient:
         """Keep the ids of the most useful linked peers for the next start."""
         peers = [link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE]
         useful = sorted((peer for peer in peers if self._usefulness(peer)), key=self._usefulness, reverse=True)
-        if useful and set(useful[:USEFUL_MAX]) != self._kept(_USEFUL_KEY):
+        if useful and set(useful[:USEFUL_MAX]) != self._stored_ids(_USEFUL_KEY):
             batch = Batch()
             batch.put(Table.PEERS, _USEFUL_KEY, rlp.encode(useful[:USEFUL_MAX]))
             self._store.write(batch)
 
-    def _kept(self, key: bytes) -> frozenset[bytes]:
-        kept = self._store.get(Table.PEERS, key)
-        return frozenset() if kept is None else frozenset(rlp.as_bytes(one) for one in rlp.decode_list(kept))
+    def _stored_ids(self, key: bytes) -> frozenset[bytes]:
+        stored = self._store.get(Table.PEERS, key)
+        return frozenset() if stored is None else frozenset(rlp.as_bytes(item) for item in rlp.decode_list(stored))
 
-    def _reach_out(self) -> None:
+    def _dial_without_tracker(self) -> None:
         """Choose neighbours from the whole directory if the tracker does not answer."""
         if not self.joined:
             self._neighbours.choose(self._addresses())
 
-    def _try_again(self) -> None:
-        if self._up and not self.joined:
+    def _retry_join(self) -> None:
+        if self._is_linked and not self.joined:
             self._join()
 
-    def _on_announce(self, said: wire.Announce) -> None:
-        record = PeerRecord.from_wire(said.record, self.membership.chain_id)
-        if said.gone:
+    def _on_announce(self, announcement: wire.Announce) -> None:
+        record = PeerRecord.from_wire(announcement.record, self.membership.chain_id)
+        if announcement.gone:
             self._forget(record)
-        elif self._learn(said.record) is not None and self._is_needed(record.node_id):
+        elif self._learn(announcement.record) is not None and self._is_needed(record.node_id):
             self._reserve(record)
-        self._say(ack=wire.Ack(ids=[said.id]))
+        self._say(ack=wire.Ack(ids=[announcement.id]))
 
     def _learn(self, message: wire.PeerRecord) -> PeerRecord | None:
         """Store and return a valid record that is not outdated; return None otherwise."""
@@ -466,14 +488,15 @@ class TrackerClient:
         if record.node_id == self._signer.public_key:
             return None
         self._unconfirmed.discard(record.node_id)
-        page = self._book.page(record.node_id)
-        if page is not None and page.listed and page.record == record:
+        entry = self._book.page(record.node_id)
+        if entry is not None and entry.listed and entry.record == record:
             return record
         objection = self._book.objection(record)
         if objection is not None and objection.reason != "name-taken":
             return None
         batch = Batch()
-        # The tracker assigns names: it has forgotten the former owner, as one without a folder does at each start.
+        # The tracker decides who holds a name. It has forgotten the former owner, as a tracker without a data folder
+        # does at each start.
         if (former := self._book.release_name(record, batch)) is not None:
             self._stop_dialling(former)
         self._book.enter(record, time.time_ns(), batch)
@@ -484,16 +507,16 @@ class TrackerClient:
 
     def _forget(self, record: PeerRecord) -> None:
         """Delist a peer that has left, unless it has returned since."""
-        page = self._book.page(record.node_id)
-        if page is not None and page.listed and page.record.sequence <= record.sequence:
+        entry = self._book.page(record.node_id)
+        if entry is not None and entry.listed and entry.record.sequence <= record.sequence:
             self._delist([record.node_id])
 
     def _delist(self, peers: Iterable[bytes]) -> None:
         batch = Batch()
-        for page in map(self._book.page, peers):
-            if page is not None and page.listed:
-                self._book.strike(page, batch)
-                self._stop_dialling(page.record.node_id)
+        for entry in map(self._book.page, peers):
+            if entry is not None and entry.listed:
+                self._book.strike(entry, batch)
+                self._stop_dialling(entry.record.node_id)
         if len(batch):
             self._book.forget_before(time.time_ns() - 60 * MINUTE, batch)
             self._store.write(batch)
@@ -504,6 +527,7 @@ class TrackerClient:
             self._neighbours.forget(node_id)
 
     def _is_needed(self, node_id: bytes) -> bool:
+        """Return whether consensus needs a link with this peer: both it and this node are validators."""
         return self._is_validator(node_id) and self._is_validator(self._signer.public_key)
 
     def _reserve(self, record: PeerRecord) -> None:
@@ -516,11 +540,11 @@ class TrackerClient:
 
     async def _ask(self, **question: wire.Resolve | wire.List) -> wire.TrackerFrame | None:
         """Return the tracker's answer, or None if it is not linked or times out."""
-        if not self._up:
+        if not self._is_linked:
             return None
-        (asked,) = question.values()
+        (request,) = question.values()
         future: asyncio.Future[wire.TrackerFrame] = asyncio.get_running_loop().create_future()
-        self._questions[asked.question] = future
+        self._questions[request.question] = future
         self._say(**question)
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
@@ -528,16 +552,19 @@ class TrackerClient:
         except TimeoutError:
             return None
         finally:
-            del self._questions[asked.question]
+            del self._questions[request.question]
 
-    def _answer(self, number: int, said: wire.TrackerFrame) -> None:
+    def _answer(self, number: int, reply: wire.TrackerFrame) -> None:
         question = self._questions.get(number)
         if question is not None and not question.done():
-            question.set_result(said)
+            question.set_result(reply)
 
 
 def _candidate(record: PeerRecord) -> PeerAddress:
-    """Return the address by whose network a peer is drawn. With `seen_at` it is reached whatever host it announces."""
+    """Return the address by whose network a peer is grouped in random draws.
+
+    It prefers the host that the tracker saw, since the peer is reached there whatever host it announces.
+    """
     return PeerAddress(record.node_id, record.seen_at or record.host, record.port)
 
 
@@ -553,7 +580,7 @@ def _read_policy(text: str) -> NeighbourPolicy | None:
         return None
 
 
-def _shown(record: PeerRecord) -> dict[str, Any]:
+def _to_json(record: PeerRecord) -> dict[str, Any]:
     return {
         "name": record.name,
         "node_id": record.node_id.hex(),

@@ -1,11 +1,16 @@
 """The tracker as a pure state machine: registers peers, assigns neighbours and announces changes.
 
+The *tracker* is the peer discovery server (spec/network.md); `service.py` feeds it events and performs its effects. Its
+*book* has an entry (`page`) for each known peer, with the peer's signed *record* of name and address. A peer that is
+present is *listed*, or a *member*; `strike` delists it. A *link* is an authenticated connection, and a peer's *network*
+is its IPv4 /24 or IPv6 /64. A *sweep* is the periodic round of pings. Times are in nanoseconds.
+
 A peer joins with a signed record and is announced to all members, and again when it leaves or falls silent.
 Announcements go through the durable outbox; a newer one about the same peer replaces a waiting one. Each costs a frame
 per member, so those caused by a network over its `BUDGET` are delayed and merged.
 
 Liveness counts unanswered pings, not time, so a suspended tracker delists no peer. A name belongs to the first key that
-took it while the record is kept. Names can therefore be squatted; for payments the ledger's directory is the authority.
+took it while the record is kept. Names can therefore be squatted; for payments, on-chain names are authoritative.
 """
 
 from dataclasses import dataclass, field, replace
@@ -27,14 +32,16 @@ from raclette.primitives.signing import Claim, Ed25519Verifier
 from raclette.primitives.units import HOUR, SECOND
 from raclette.store.contract import Batch, Reader
 
+# The name of the sweep's timer, and the prefix of the outbox's timers.
 _SWEEP = "sweep"
 _OUTBOX = "outbox/"
 # The fault of a linked peer that is no member: its link is cut, but it may come back at once.
 NOT_JOINED = "not-joined"
 _VERIFIER = Ed25519Verifier()
-# Processor time (s) that an announcement takes for each member, about.
+# Estimated CPU seconds that one announcement costs per member.
 ANNOUNCING = 30e-6
-# Of one network, and of all: ten newcomers at once to 4,000 members, then one every two seconds.
+# CPU time for announcements, per network and in total: bursts in seconds, shares of one core. With 4,000 members, a
+# network may cause ten announcements at once, and then one every two seconds.
 BUDGET = BudgetLimits(network_burst=1.2, network_share=0.06, total_burst=6.0, total_share=0.3)
 # Timer for deferred announcements, and its interval.
 _NEWS, NEWS_INTERVAL = "news", 1 * SECOND
@@ -73,7 +80,7 @@ class Started(NamedTuple):
 
 
 class LinkUp(NamedTuple):
-    """A peer is linked from the host `source`. It shares a budget with its `network`; empty: with no other peer."""
+    """A peer has connected from the host `source`. If `network` is empty, the peer gets a budget of its own."""
 
     now: int
     peer: bytes
@@ -97,7 +104,7 @@ class Received(NamedTuple):
 
 
 class Fired(NamedTuple):
-    """A timer of ours."""
+    """The timer that a `SetTimer` with this name started has expired."""
 
     now: int
     name: str
@@ -121,7 +128,7 @@ class Fault(NamedTuple):
 
 
 class Dial(NamedTuple):
-    """Dial exactly these, because something waits for them (and stop dialling others)."""
+    """Dial these peers, for which announcements wait, and stop dialling all others."""
 
     addresses: tuple[PeerAddress, ...]
 
@@ -138,13 +145,16 @@ TrackerEffect: TypeAlias = Write | Send | Fault | Dial | SetTimer | LogEvent
 
 @dataclass(slots=True)
 class _Link:
-    """A linked peer: its request allowance, whether its last record was `stale`, and `sweeps` as a non-member."""
+    """The state of a linked peer, which need not be a member."""
 
+    # A token bucket for requests: the tokens left, and the time of the last refill.
     allowed: int
     allowed_at: int
     network: str
     source: str
+    # Whether its last join was refused because the record's sequence number was too low.
     stale: bool = False
+    # Consecutive sweeps at which it was no member.
     sweeps: int = 0
 
 
@@ -175,7 +185,7 @@ class TrackerMachine:
         # (recipient, subject) -> the announcement that waits there, by its hash in the outbox.
         self._waiting: dict[tuple[bytes, bytes], bytes] = {}
         self._budget = PeerBudget(BUDGET, lambda: self._now / SECOND)
-        # Peers with deferred announcements -> their network, and their state at the time.
+        # Deferred announcements: the subject's node id -> (the network to charge, its latest record).
         self._untold: dict[bytes, tuple[str, PeerRecord]] = {}
         for entry in self.outbox.entries():
             if isinstance(entry.destination, bytes):
@@ -190,22 +200,22 @@ class TrackerMachine:
             case Started():
                 self._complete_at = event.now + (0 if len(self.book) else self.limits.rejoin_time)
                 self.book.touch_all(event.now)
-                self._carry(self.outbox.start(event.now))
+                self._emit(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
             case LinkUp(now, peer, network, source):
                 self._links[peer] = _Link(self._requests_burst, now, network or peer.hex(), source)
-                self._carry(self.outbox.up(now, peer))
+                self._emit(self.outbox.up(now, peer))
             case LinkDown(_, peer):
                 self._links.pop(peer, None)
                 self.outbox.down(peer)
             case Received(_, peer, frame):
-                self._heard(peer, frame)
+                self._on_frame(peer, frame)
             case Fired(_, name) if name == _SWEEP:
                 self._sweep()
             case Fired(_, name) if name == _NEWS:
-                self._tell_news()
+                self._announce_deferred()
             case Fired(now, name):
-                self._carry(self.outbox.fired(now, name.removeprefix(_OUTBOX)))
+                self._emit(self.outbox.fired(now, name.removeprefix(_OUTBOX)))
         return tuple(self._effects)
 
     def status(self) -> dict[str, Any]:
@@ -219,33 +229,33 @@ class TrackerMachine:
 
     # -- requests of peers
 
-    def _heard(self, peer: bytes, frame: bytes) -> None:
+    def _on_frame(self, peer: bytes, frame: bytes) -> None:
         link = self._links.get(peer)
         if link is None:
             return
         self.book.touch(peer, self._now)
         try:
-            said = parse(frame)
-            kind = said.WhichOneof("body")
+            message = parse(frame)
+            kind = message.WhichOneof("body")
             if kind in ("join", "leave", "resolve", "list"):
                 self._charge(link)
             else:
-                self._return(peer)
+                self._relist_if_silent(peer)
             match kind:
                 case "join":
-                    self._join(peer, link, said.join)
+                    self._join(peer, link, message.join)
                 case "leave":
-                    self._leave(peer, said.leave)
+                    self._leave(peer, message.leave)
                 case "ack":
-                    if len(said.ack.ids) > ACKS_MAX:
-                        raise PeerFault("too-many-acks", str(len(said.ack.ids)))
-                    self._carry(self.outbox.acknowledged(self._now, list(said.ack.ids), peer))
+                    if len(message.ack.ids) > ACKS_MAX:
+                        raise PeerFault("too-many-acks", str(len(message.ack.ids)))
+                    self._emit(self.outbox.acknowledged(self._now, list(message.ack.ids), peer))
                 case "alive":
-                    pass  # noted above
+                    pass  # `touch` has recorded the contact
                 case "resolve":
-                    self._resolve(peer, said.resolve)
+                    self._resolve(peer, message.resolve)
                 case "list":
-                    self._list(peer, said.list)
+                    self._list(peer, message.list)
                 case _:
                     raise PeerFault("tracker-frame-kind", f"{kind} may be sent only by a tracker")
         except PeerFault as fault:
@@ -253,6 +263,7 @@ class TrackerMachine:
 
     @property
     def _requests_burst(self) -> int:
+        """The capacity of a link's request bucket, with room for reading the whole list twice."""
         return self.limits.requests_burst + 2 * self.book.listed_count // PAGE_RECORDS
 
     def _charge(self, link: _Link) -> None:
@@ -265,12 +276,12 @@ class TrackerMachine:
             raise PeerFault("too-many-requests")
         link.allowed -= 1
 
-    def _join(self, peer: bytes, link: _Link, said: wire.Join) -> None:
-        record = PeerRecord.from_wire(said.record, self.chain_id)
+    def _join(self, peer: bytes, link: _Link, join: wire.Join) -> None:
+        record = PeerRecord.from_wire(join.record, self.chain_id)
         if record.node_id != peer:
             raise PeerFault("wrong-key", "the record belongs to another node")
-        record = replace(record, seen_at=link.source if said.locate and record.host else "")
-        page = self.book.page(peer)
+        record = replace(record, seen_at=link.source if join.locate and record.host else "")
+        entry = self.book.page(peer)
         # A clock that was ahead would lock its node out, so "stale" names the sequence number to exceed. Older versions
         # just send another stale record; it is accepted, since the link proves that it comes from the key's owner.
         refusal = self.book.objection(record, insists=link.stale)
@@ -278,18 +289,19 @@ class TrackerMachine:
         if refusal is not None:
             self._say(peer, joined=wire.Joined(refused=refusal.reason, detail=refusal.detail))
             return
-        if page is None or not page.listed or page.record != record:
-            self._enter(record, is_news=page is None or not page.listed or not _is_same(page.record, record))
+        if entry is None or not entry.listed or entry.record != record:
+            self._enter(record, is_news=entry is None or not entry.listed or not _is_same(entry.record, record))
         self._welcome(peer)
 
-    def _return(self, peer: bytes) -> None:
-        """List a linked peer again that was struck off as silent, and tell it what it may have missed."""
-        page = self.book.page(peer)
-        if page is not None and page.silent:
-            self._enter(page.record, is_news=True)
+    def _relist_if_silent(self, peer: bytes) -> None:
+        """Relist a peer that was delisted as silent, and send it neighbours as after a join."""
+        entry = self.book.page(peer)
+        if entry is not None and entry.silent:
+            self._enter(entry.record, is_news=True)
             self._welcome(peer)
 
     def _welcome(self, peer: bytes) -> None:
+        """Send the peer a successful `Joined`, with the neighbours that the policy chooses."""
         others = [other for other in self.book.listed() if other != peer]
         neighbours = [self.book.record(other).to_wire() for other in self._policy.choose(others, self._random)]
         is_complete = self._now >= self._complete_at
@@ -300,31 +312,31 @@ class TrackerMachine:
         self.book.enter(record, self._now, batch)
         self._effects.append(Write(batch))
         if is_news:
-            self._happened("joined", record)
-            self._put_news(record)
+            self._log_change("joined", record)
+            self._announce_or_defer(record)
 
-    def _leave(self, peer: bytes, said: wire.Leave) -> None:
-        page = self.book.page(peer)
-        digest = leave_digest(self.chain_id, peer, said.sequence)
-        if not _VERIFIER.holds(Claim(peer, digest, said.signature)):
+    def _leave(self, peer: bytes, leave: wire.Leave) -> None:
+        entry = self.book.page(peer)
+        digest = leave_digest(self.chain_id, peer, leave.sequence)
+        if not _VERIFIER.holds(Claim(peer, digest, leave.signature)):
             raise PeerFault("bad-signature", "leave")
-        if page is None or said.sequence <= page.record.sequence:
+        if entry is None or leave.sequence <= entry.record.sequence:
             return
-        if page.listed:
-            self._strike([page], "left")
-        page.silent = False
+        if entry.listed:
+            self._delist([entry], "left")
+        entry.silent = False  # so that a later frame does not relist it
 
-    def _resolve(self, peer: bytes, said: wire.Resolve) -> None:
-        record = self.book.by_name(said.name)
-        found = record.to_wire() if record is not None else None
-        namesakes = [one.to_wire() for one in self.book.namesakes(said.name)]
-        self._say(peer, resolved=wire.Resolved(question=said.question, record=found, namesakes=namesakes))
+    def _resolve(self, peer: bytes, request: wire.Resolve) -> None:
+        record = self.book.by_name(request.name)
+        holder = record.to_wire() if record is not None else None
+        namesakes = [namesake.to_wire() for namesake in self.book.namesakes(request.name)]
+        self._say(peer, resolved=wire.Resolved(question=request.question, record=holder, namesakes=namesakes))
 
-    def _list(self, peer: bytes, said: wire.List) -> None:
-        listed = self.book.listed_after(said.after, PAGE_RECORDS + 1)
+    def _list(self, peer: bytes, request: wire.List) -> None:
+        listed = self.book.listed_after(request.after, PAGE_RECORDS + 1)
         records = [self.book.record(node_id).to_wire() for node_id in listed[:PAGE_RECORDS]]
         more = len(listed) > PAGE_RECORDS
-        self._say(peer, listed=wire.Listed(question=said.question, records=records, more=more))
+        self._say(peer, listed=wire.Listed(question=request.question, records=records, more=more))
 
     # -- liveness
 
@@ -333,14 +345,14 @@ class TrackerMachine:
         self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
         self._sweeps += 1
         batch = Batch()
-        self._strike(self.book.ask_all(self.limits.silent_pings_max, batch), "silent")
+        self._delist(self.book.ask_all(self.limits.silent_pings_max, batch), "silent")
         self.book.forget_before(self._now - self.limits.record_age_max, batch)
         if len(batch):
             self._effects.append(Write(batch))
-        self._waiting = {key: name for key, name in self._waiting.items() if name in self.outbox}
+        self._waiting = {key: digest for key, digest in self._waiting.items() if digest in self.outbox}
         for peer, link in self._links.items():
-            known = self.book.page(peer)
-            is_member = known is not None and known.listed
+            entry = self.book.page(peer)
+            is_member = entry is not None and entry.listed
             if not is_member and link.sweeps >= self.limits.silent_pings_max:
                 self._effects.append(Fault(peer, NOT_JOINED))
             else:
@@ -354,51 +366,54 @@ class TrackerMachine:
         addresses = [page.record.address for page in pages if page is not None and page.record.address is not None]
         return tuple(self._random.sample(addresses, self.limits.reach_max))
 
-    def _strike(self, pages: list[PeerEntry], why: str) -> None:
-        """Delist all pages before announcing, so that these peers get no announcements of each other."""
-        for page in pages:
+    def _delist(self, entries: list[PeerEntry], reason: str) -> None:
+        """Delist all entries before announcing, so that these peers get no announcements of each other."""
+        for entry in entries:
             batch = Batch()
-            self.book.strike(page, batch, silent=why == "silent")
+            self.book.strike(entry, batch, silent=reason == "silent")
             self._effects.append(Write(batch))
-            self._carry(self.outbox.drop(self._now, page.record.node_id))
-        for page in pages:
-            self._happened(why, page.record)
-            self._put_news(page.record)
+            self._emit(self.outbox.drop(self._now, entry.record.node_id))
+        for entry in entries:
+            self._log_change(reason, entry.record)
+            self._announce_or_defer(entry.record)
 
     # -- announcements
 
-    def _put_news(self, record: PeerRecord) -> None:
-        """Tell all members of a peer that came, changed or went, at once or when its network may cause more."""
+    def _announce_or_defer(self, record: PeerRecord) -> None:
+        """Announce that a peer has joined, changed or left; defer that while its network is over budget."""
         link = self._links.get(record.node_id)
         network = link.network if link is not None else ""
         if record.node_id not in self._untold and not (network and self._budget.is_spent(network)):
-            self._tell(network, record)
+            self._charge_and_announce(network, record)
             return
         if not self._untold:
             self._effects.append(SetTimer(_NEWS, NEWS_INTERVAL))
         elif len(self._untold) >= self.limits.records_max and record.node_id not in self._untold:
+            # The backlog is full: drop the oldest announcement of the same network, or else the oldest of all.
             oldest = next(iter(self._untold))
             del self._untold[next((peer for peer, (other, _) in self._untold.items() if other == network), oldest)]
         self._untold[record.node_id] = self._untold.get(record.node_id, (network,))[0], record
 
-    def _tell_news(self) -> None:
+    def _announce_deferred(self) -> None:
         for node_id, (network, record) in list(self._untold.items()):
             if not self._budget.is_spent(network):
                 del self._untold[node_id]
-                self._tell(network, record)
+                self._charge_and_announce(network, record)
         if self._untold:
             self._effects.append(SetTimer(_NEWS, NEWS_INTERVAL))
 
-    def _tell(self, network: str, record: PeerRecord) -> None:
-        page = self.book.page(record.node_id)
+    def _charge_and_announce(self, network: str, record: PeerRecord) -> None:
+        """Charge `network` and announce the peer's current state. `record` is used only if the book has none."""
+        entry = self.book.page(record.node_id)
         if network:
             self._budget.charge(network, ANNOUNCING * self.book.listed_count)
-        self._announce(record if page is None else page.record, gone=page is None or not page.listed)
+        self._announce(record if entry is None else entry.record, gone=entry is None or not entry.listed)
 
     def _announce(self, record: PeerRecord, *, gone: bool) -> None:
         """Announce a record to every other listed peer, replacing an older waiting announcement.
 
-        Absent peers may fill half the outbox; if it is full, linked peers are notified once, without retries.
+        Nothing is stored for unlinked peers once the outbox is half full. If it is full, linked peers are notified
+        once, without retries.
         """
         payload = encode(announce=wire.Announce(record=record.to_wire(), gone=gone))
         stamp, lost = self._now.to_bytes(8, "big"), 0
@@ -407,23 +422,23 @@ class TrackerMachine:
                 continue
             older = self._waiting.pop((peer, record.node_id), None)
             if older is not None:
-                self._carry(self.outbox.acknowledged(self._now, [older]))
-            name, is_linked = sha256(peer + stamp + payload), peer in self._links
+                self._emit(self.outbox.acknowledged(self._now, [older]))
+            announcement_id, is_linked = sha256(peer + stamp + payload), peer in self._links
             if not is_linked and len(self.outbox) > self.limits.outbox.count_max // 2:
                 lost += 1
                 continue
             try:
-                self._carry(self.outbox.put(self._now, [payload], peer, hashes=[name]))
+                self._emit(self.outbox.put(self._now, [payload], peer, hashes=[announcement_id]))
             except Refused:
                 lost += 1
                 if is_linked:
-                    self._carry((Dispatch((peer,), name, payload),))
+                    self._emit((Dispatch((peer,), announcement_id, payload),))
                 continue
-            self._waiting[peer, record.node_id] = name
+            self._waiting[peer, record.node_id] = announcement_id
         if lost:
             self._effects.append(LogEvent("announcements-not-stored", {"count": lost, "waiting": len(self.outbox)}))
 
-    def _carry(self, effects: tuple[OutboxEffect, ...]) -> None:
+    def _emit(self, effects: tuple[OutboxEffect, ...]) -> None:
         """Translate the outbox's effects into the tracker's."""
         for effect in effects:
             match effect:
@@ -439,9 +454,10 @@ class TrackerMachine:
                     self._effects.append(effect)
 
     def _say(self, peer: bytes, **body: object) -> None:
+        """Send the peer a frame whose body is the one keyword argument."""
         self._effects.append(Send(peer, encode(**body)))
 
-    def _happened(self, what: str, record: PeerRecord) -> None:
+    def _log_change(self, what: str, record: PeerRecord) -> None:
         where = f"{record.host}:{record.port}" if record.host else "nowhere"
         self._effects.append(
             LogEvent(f"peer-{what}", {"name": record.name, "node_id": record.node_id.hex()[:16], "at": where})

@@ -1,4 +1,8 @@
-"""Frames between peers and tracker (`TrackerFrame` in wire.proto), decoded with bounds."""
+"""Frames between peers and tracker (`TrackerFrame` in wire.proto), decoded with bounds.
+
+The *tracker* is the peer discovery server. It answers Join with the signed *records* (name and address) of *neighbours*
+to dial, and List with one page of all present peers' records. See "Between peer and tracker" in spec/network.md.
+"""
 
 from google.protobuf.message import DecodeError as ProtobufError
 

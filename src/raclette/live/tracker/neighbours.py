@@ -1,5 +1,8 @@
 """Choice of the discovered peers that a node dials.
 
+A *neighbour* is a peer that the node keeps dialling, and it occupies one of a limited number of *places* (outbound
+slots). It is either *chosen* at random or *reserved* by the caller. It is *linked* while a connection is up.
+
 Keys cost an attacker nothing, so neither a peer's id nor the order in which peers were heard of decides. Places are
 filled at random, from several sources in turn, and every other draw is by network (IPv4 /24, IPv6 /64, domain), since
 networks cost more than keys. A quarter of the places is reserved for validators and for peers that proved useful. A
@@ -17,7 +20,7 @@ from raclette.live.transport.tls_transport import TlsTransport
 
 # Peers dialled at most, unless the configuration says otherwise (`network.max_peers`).
 PLACES = 64
-# Share of the slots that is reserved for validators and useful peers.
+# One in this many places is reserved for validators and useful peers.
 RESERVED = 4
 # A chosen peer without a link for so long is replaced, if another one is known; sooner if the node has no link at all.
 UNREACHABLE_SECONDS, ISOLATED_SECONDS = 60.0, 20.0
@@ -38,6 +41,7 @@ def in_random_order(addresses: Collection[PeerAddress], random: Random) -> Itera
 
 
 def _in_turn(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
+    """Yield one address of each group, round-robin, until the groups are empty."""
     while groups:
         for group in groups:
             yield group.pop()
@@ -45,7 +49,7 @@ def _in_turn(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
 
 
 def _network(host: str) -> str:
-    """Return an IP address's network, or a host name's domain, within which names are free."""
+    """Return an IP address's network, or a host name's domain, within which further names cost nothing."""
     network = network_of(host)
     return network if network != host or ":" in host else ".".join(host.lower().rsplit(".", 2)[-2:])
 
@@ -71,8 +75,9 @@ class Neighbours:
         self._reserved: set[bytes] = set()
         # Node id -> when it was last linked, or chosen.
         self._chosen: dict[bytes, float] = {}
+        # Peers that were replaced as unreachable. `review` skips them until no other candidate is left.
         self._unreachable: set[bytes] = set()
-        # Slots that were filled when there were enough candidates.
+        # The largest number of chosen peers so far; `review` refills up to it.
         self._target = 0
         # The peers that `fill` found unlinked at its last call.
         self._awaited: set[bytes] = set()
@@ -82,7 +87,7 @@ class Neighbours:
 
     @property
     def places_max(self) -> int:
-        """Places that any peer can get."""
+        """The number of places for randomly chosen peers."""
         return max(1, self._places - self._places // RESERVED)
 
     def reserve(self, address: PeerAddress) -> None:
@@ -91,40 +96,41 @@ class Neighbours:
         self._reserved.add(address.node_id)
         if self._chosen and len(self._reserved) + len(self._chosen) > self._places:
             linked = self.linked()
+            # Evict a random peer, an unlinked one if possible.
             self.forget(min(self._random.sample(list(self._chosen), len(self._chosen)), key=linked.__contains__))
         self._dial(address)
 
     def choose(self, *sources: Sequence[PeerAddress], count: int | None = None) -> None:
         """Fill free places, at most `count` in all, with peers drawn from each source in turn."""
         places = self.places_max if count is None else min(count, self.places_max)
-        orders = [in_random_order(source, self._random) for source in sources]
-        while orders and len(self._chosen) < places:
-            order = orders.pop(0)
-            address = next((one for one in order if one.node_id not in self), None)
+        draws = [in_random_order(source, self._random) for source in sources]
+        while draws and len(self._chosen) < places:
+            draw = draws.pop(0)
+            address = next((candidate for candidate in draw if candidate.node_id not in self), None)
             if address is not None:
                 self._chosen[address.node_id] = self._clock()
                 self._dial(address)
-                orders.append(order)
+                draws.append(draw)
         self._target = max(self._target, len(self._chosen))
 
     def fill(self, known: Callable[[], Sequence[PeerAddress]], links: int, *, is_all: bool = False) -> None:
-        """Dial further peers, until the node has so many `links` or attempts; with `is_all`, while places are free.
+        """Choose from `known` until `links` peers are linked or chosen; with `is_all`, while places are free.
 
-        A peer is dialled only if it was unlinked at the last call too, since a newcomer usually dials first.
+        A peer is chosen only if it was unlinked at the last call too, since one that has just joined usually dials us.
         """
         linked, count = self.linked(), self.places_max
         if not is_all:
             count = min(count, links - len(linked - self._chosen.keys()))
-        unlinked = [one for one in known() if one.node_id not in linked] if len(self._chosen) < count else []
-        self.choose([one for one in unlinked if one.node_id in self._awaited], count=count)
-        self._awaited = {one.node_id for one in unlinked}
+        unlinked = [peer for peer in known() if peer.node_id not in linked] if len(self._chosen) < count else []
+        self.choose([peer for peer in unlinked if peer.node_id in self._awaited], count=count)
+        self._awaited = {peer.node_id for peer in unlinked}
 
     def abandoned(self) -> set[bytes]:
         """Return the neighbours that the transport does not dial, because another component has given them up."""
         return (self._reserved | self._chosen.keys()) - {address.node_id for address in self._transport.wanted}
 
     def move(self, address: PeerAddress) -> None:
-        """Dial a peer that is dialled already at another address."""
+        """Dial a neighbour at this address from now on. Do nothing if the peer is no neighbour."""
         if address.node_id in self:
             self._dial(address)
 
@@ -143,25 +149,25 @@ class Neighbours:
     ) -> None:
         """Replace peers that cannot be reached, and those that have left, by others from `known`. Call now and then.
 
-        A node without a link gives every other place to a peer that `is_open`: one that it can probably reach.
+        A node without a link gives every second place to a peer that `is_open`: one that it can probably reach.
         """
         now, linked = self._clock(), self.linked()
         self._chosen.update(dict.fromkeys(self._chosen.keys() & linked, now))
-        patience = UNREACHABLE_SECONDS if linked else ISOLATED_SECONDS
-        silent = [peer for peer, since in self._chosen.items() if now - since > patience]
-        free = self._target - len(self._chosen) + len(silent)
-        if free <= 0:
+        timeout_s = UNREACHABLE_SECONDS if linked else ISOLATED_SECONDS
+        timed_out = [peer for peer, since in self._chosen.items() if now - since > timeout_s]
+        vacancies = self._target - len(self._chosen) + len(timed_out)
+        if vacancies <= 0:
             return
         others = [address for address in known() if address.node_id not in self]
-        fresh = [address for address in others if address.node_id not in self._unreachable]
-        if not fresh:  # all had their turn: begin again
+        untried = [address for address in others if address.node_id not in self._unreachable]
+        if not untried:  # every candidate has failed once: try them all again
             self._unreachable.clear()
-            fresh = others
-        for peer in self._random.sample(silent, min(len(silent), len(fresh))):
+            untried = others
+        for peer in self._random.sample(timed_out, min(len(timed_out), len(untried))):
             self.forget(peer)
             self._unreachable.add(peer)
-        likely = [] if linked else [address for address in fresh if is_open(address.node_id)]
-        self.choose(likely, fresh, count=self._target)
+        likely = [] if linked else [address for address in untried if is_open(address.node_id)]
+        self.choose(likely, untried, count=self._target)
 
     def linked(self) -> set[bytes]:
         """Return the linked peers, without the tracker."""

@@ -1,8 +1,11 @@
 """Durable outbox with at-least-once delivery, used for the tracker's announcements.
 
-An entry is written to the OUTBOX table before its first attempt, and retried with exponential back-off and jitter until
-it is acknowledged or too old. The receiver deduplicates by content hash. Methods take `now` (ns) and return
-effects in order; `Write` precedes the `Dispatch` that relies on it.
+The tracker is the peer discovery server, and announces who joins and leaves. An entry is written to the OUTBOX table
+before its first attempt, and retried with exponential back-off and jitter until it is acknowledged or too old. Its
+*content hash* identifies it, and a receiver may get it more than once.
+
+The outbox sends and writes nothing itself. Its methods take `now` (ns) and return *effects*, which the caller performs
+in order; a `Write` precedes the `Dispatch` that relies on it. `up` and `down` report which peers are connected.
 """
 
 from collections.abc import Sequence
@@ -27,18 +30,18 @@ RETRY = "retry"
 class OutboxLimits:
     """Limits of an outbox. Times in nanoseconds."""
 
-    # Waiting entries and their bytes. Four seconds of the fastest network we measured.
+    # The most waiting entries, and the most bytes of their payloads.
     count_max: int = 10_000
     bytes_max: int = 32 * MEBIBYTE
     # Largest payload.
     payload_bytes_max: int = 1 * MEBIBYTE
-    # First repetition, doubling up to the most, each shortened by up to a quarter at random so that many entries of one
-    # moment do not come back together.
+    # The delay before a retry doubles from `retry_first` up to `retry_max`. Each is shortened by up to a quarter at
+    # random, so that entries that were created together are not retried together.
     retry_first: int = 2 * SECOND
     retry_max: int = 5 * MINUTE
     # After this an entry is dropped: what could not be delivered in a day is stale.
     age_max: int = 24 * HOUR
-    # Entries sent in one turn, and the pause before the next ones: a reconnection must not flood a link.
+    # Entries sent in one call, and the pause before the next ones: a reconnection must not flood a link.
     burst_max: int = 256
     burst_pause: int = 10 * MILLISECOND
 
@@ -78,7 +81,10 @@ OutboxEffect: TypeAlias = Write | Dispatch | Dropped | SetTimer
 
 @dataclass(slots=True)
 class Entry:
-    """`needed` acknowledgements are outstanding. `attempts` were made; `due` is when the next one is."""
+    """A payload that awaits acknowledgement.
+
+    `created` and `due` (the next attempt) are times in ns. `acknowledged` holds the peers that have confirmed it.
+    """
 
     destination: Destination
     content_hash: bytes
@@ -96,6 +102,7 @@ class Entry:
 
     def encode(self) -> bytes:
         """Encode for storage, without `attempts`: back-off resets after a restart."""
+        # The destination is stored in three fields: `one` flags a single named `peer`; else any `count` peers will do.
         one = isinstance(self.destination, bytes)
         peer = self.destination if isinstance(self.destination, bytes) else b""
         count = 0 if isinstance(self.destination, bytes) else self.destination.peers
@@ -125,19 +132,22 @@ class Outbox:
         self.limits = limits or OutboxLimits()
         self._random = random
         self._entries: dict[bytes, Entry] = {}
-        # Destination (None: any peers) -> the entries that wait for it.
+        # Destination (None: any peers) -> the hashes of its entries. Dictionaries with None values are ordered sets.
         self._waiting: dict[bytes | None, dict[bytes, None]] = {}
+        # A heap of (due time, tie-breaker, content hash). An item is obsolete, and skipped, if its entry is gone or has
+        # another due time.
         self._due: list[tuple[int, int, bytes]] = []
         self._bytes = 0
         self._sequence = 0
-        self._peers: dict[bytes, None] = {}
-        self._timer: int | None = None
+        self._linked: dict[bytes, None] = {}
+        # When the retry timer fires; None if none is set.
+        self._timer_at: int | None = None
         for key, value in reader.scan(Table.OUTBOX, ENTRY_PREFIX, ENTRY_PREFIX + b"\xff" * (HASH_BYTES + 1)):
             try:
                 entry = Entry.decode(key[len(ENTRY_PREFIX) :], value)
             except (DecodeError, ValueError) as error:
                 raise StoreDamaged(f"outbox: {key.hex()}: {error}") from None
-            self._keep(entry)
+            self._add(entry)
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -165,28 +175,28 @@ class Outbox:
         """Start sending stored entries. Creation times in the future are reset to `now`."""
         for entry in self._entries.values():
             entry.created = min(entry.created, now)
-        return self._turn(now, Batch(), [])
+        return self._send_due(now, Batch(), [])
 
     def up(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
         """Add a link: entries that this peer can acknowledge are due at once, and their back-off resets."""
-        self._peers[peer] = None
+        self._linked[peer] = None
         for content_hash in (*self._waiting.get(peer, ()), *self._waiting.get(None, ())):
             entry = self._entries[content_hash]
             if peer not in entry.acknowledged:
                 entry.attempts = 0
                 self._schedule(entry, now)
-        return self._turn(now, Batch(), [])
+        return self._send_due(now, Batch(), [])
 
     def down(self, peer: bytes) -> None:
         """Remove a link."""
-        self._peers.pop(peer, None)
+        self._linked.pop(peer, None)
 
     def drop(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
         """Discard the entries addressed to this peer."""
         batch = Batch()
         for content_hash in tuple(self._waiting.get(peer, ())):
             self._remove(self._entries[content_hash], batch)
-        return self._turn(now, batch, [])
+        return self._send_due(now, batch, [])
 
     def put(
         self, now: int, payloads: Sequence[bytes], destination: Destination, *, hashes: Sequence[bytes] = ()
@@ -195,21 +205,21 @@ class Outbox:
 
         Raises Refused (outbox-full, oversized). `hashes` identify the payloads; the default is SHA-256.
         """
-        names = list(hashes) or [sha256(payload) for payload in payloads]
-        if len(names) != len(payloads) or any(len(name) != HASH_BYTES for name in names):
+        keys = list(hashes) or [sha256(payload) for payload in payloads]
+        if len(keys) != len(payloads) or any(len(key) != HASH_BYTES for key in keys):
             raise Misuse("one 32-byte hash per payload")
-        new = {name: payload for name, payload in zip(names, payloads, strict=True) if name not in self._entries}
+        new = {key: payload for key, payload in zip(keys, payloads, strict=True) if key not in self._entries}
         if any(len(payload) > self.limits.payload_bytes_max for payload in new.values()):
             raise Refused("oversized", f"a payload is larger than {self.limits.payload_bytes_max} bytes")
         size = sum(map(len, new.values()))
         if len(self._entries) + len(new) > self.limits.count_max or self._bytes + size > self.limits.bytes_max:
             raise Refused("outbox-full", "the outbox is full")
         batch = Batch()
-        for name, payload in new.items():
-            entry = Entry(destination, name, payload, now, due=now)
-            batch.put(Table.OUTBOX, ENTRY_PREFIX + name, entry.encode())
-            self._keep(entry)
-        return self._turn(now, batch, [])
+        for key, payload in new.items():
+            entry = Entry(destination, key, payload, now, due=now)
+            batch.put(Table.OUTBOX, ENTRY_PREFIX + key, entry.encode())
+            self._add(entry)
+        return self._send_due(now, batch, [])
 
     def acknowledged(self, now: int, hashes: Sequence[bytes], peer: bytes | None = None) -> tuple[OutboxEffect, ...]:
         """Record acknowledgements by `peer`; without a peer, treat the entries as delivered.
@@ -230,16 +240,17 @@ class Outbox:
                     batch.put(Table.OUTBOX, ENTRY_PREFIX + content_hash, entry.encode())
                     continue
             self._remove(entry, batch)
-        return self._turn(now, batch, [])
+        return self._send_due(now, batch, [])
 
     def fired(self, now: int, name: str) -> tuple[OutboxEffect, ...]:
         """Handle the retry timer."""
         if name != RETRY:
             return ()
-        self._timer = None
-        return self._turn(now, Batch(), [])
+        self._timer_at = None
+        return self._send_due(now, Batch(), [])
 
-    def _turn(self, now: int, batch: Batch, effects: list[OutboxEffect]) -> tuple[OutboxEffect, ...]:
+    def _send_due(self, now: int, batch: Batch, effects: list[OutboxEffect]) -> tuple[OutboxEffect, ...]:
+        """Send or expire the due entries. Return the write of `batch`, then those effects, then the next timer."""
         sends: list[OutboxEffect] = []
         while self._due and self._due[0][0] <= now and len(sends) < self.limits.burst_max:
             due, _, content_hash = heappop(self._due)
@@ -255,35 +266,36 @@ class Outbox:
                 entry.attempts += 1
                 sends.append(Dispatch(peers, content_hash, entry.payload))
                 self._schedule(entry, now + self._delay(entry))
-            else:  # `up` makes it due; until then it only grows old
+            else:  # no receiver is connected: wait until `up` reschedules the entry, or until it expires
                 self._schedule(entry, max(now, entry.created + self.limits.age_max) + 1)
         if len(batch):
             effects.append(Write(batch))
-        return tuple(effects + sends + self._arm(now))
+        return tuple(effects + sends + self._arm_timer(now))
 
     def _targets(self, entry: Entry) -> tuple[bytes, ...]:
         if isinstance(entry.destination, bytes):
-            return (entry.destination,) if entry.destination in self._peers else ()
-        others = [peer for peer in self._peers if peer not in entry.acknowledged]
+            return (entry.destination,) if entry.destination in self._linked else ()
+        others = [peer for peer in self._linked if peer not in entry.acknowledged]
         return tuple(self._random.sample(others, entry.needed))
 
     def _delay(self, entry: Entry) -> int:
         delay = min(self.limits.retry_first << min(max(0, entry.attempts - 1), 30), self.limits.retry_max)
         return delay - self._random.below(delay // 4 + 1)
 
-    def _arm(self, now: int) -> list[OutboxEffect]:
+    def _arm_timer(self, now: int) -> list[OutboxEffect]:
+        """Return a timer for the next due entry, unless the running timer fires early enough."""
         while self._due:
             due, _, content_hash = self._due[0]
             entry = self._entries.get(content_hash)
             if entry is not None and entry.due == due:
                 break
             heappop(self._due)
-        if not self._due or (self._timer is not None and now < self._timer <= self._due[0][0]):
+        if not self._due or (self._timer_at is not None and now < self._timer_at <= self._due[0][0]):
             return []
-        self._timer = max(self._due[0][0], now + self.limits.burst_pause)
-        return [SetTimer(RETRY, self._timer - now)]
+        self._timer_at = max(self._due[0][0], now + self.limits.burst_pause)
+        return [SetTimer(RETRY, self._timer_at - now)]
 
-    def _keep(self, entry: Entry) -> None:
+    def _add(self, entry: Entry) -> None:
         self._entries[entry.content_hash] = entry
         self._bytes += len(entry.payload)
         self._waiting.setdefault(_receiver(entry), {})[entry.content_hash] = None
@@ -293,7 +305,7 @@ class Outbox:
         entry.due = due
         self._sequence += 1
         heappush(self._due, (due, self._sequence, entry.content_hash))
-        if len(self._due) > 2 * len(self._entries) + 64:
+        if len(self._due) > 2 * len(self._entries) + 64:  # most items are obsolete
             self._due = [
                 item for item in self._due if (known := self._entries.get(item[2])) is not None and known.due == item[0]
             ]

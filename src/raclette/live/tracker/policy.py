@@ -1,4 +1,8 @@
-"""The tracker's policy for choosing a joining peer's neighbours."""
+"""The tracker's policy for choosing a joining peer's neighbours.
+
+The *tracker* is the peer discovery server, and *neighbours* are the peers that it tells a new peer to dial. The setting
+`tracker.neighbours` selects the policy. Clients use `count` too, to decide how many connections to keep.
+"""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -7,7 +11,8 @@ from raclette.live.tracker.messages import NEIGHBOURS_MAX
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 
-# A third of a small network may be too few to hear of everything when some are down.
+# The minimum under the policy "third": a third of a small network may be too few to receive all gossip if some are
+# down.
 THIRD_MIN = 3
 
 
@@ -33,14 +38,14 @@ class NeighbourPolicy(NamedTuple):
         return f"{self.kind}:{self.fanout}" if self.fanout else self.kind
 
     def count(self, others: int) -> int:
-        """Return with how many of so many other peers a peer should link."""
+        """Return how many neighbours a peer should have if there are `others` other peers."""
         wanted = {"all": others, "fanout": self.fanout, "third": max(THIRD_MIN, (others + 2) // 3)}[self.kind]
         return min(wanted, others)
 
     def choose(self, others: Sequence[bytes], random: Random) -> list[bytes]:
         """Return a random selection of `others` (given in a defined order), at most NEIGHBOURS_MAX."""
         pool, count = list(others), min(self.count(len(others)), NEIGHBOURS_MAX)
-        for at in range(count):  # not all are shuffled: thousands may join at once
-            drawn = at + random.below(len(pool) - at)
-            pool[at], pool[drawn] = pool[drawn], pool[at]
+        for index in range(count):  # a partial Fisher-Yates shuffle, for speed: thousands may join at once
+            drawn = index + random.below(len(pool) - index)
+            pool[index], pool[drawn] = pool[drawn], pool[index]
         return pool[:count]

@@ -1,7 +1,8 @@
 """Signed peer records: a node's id, name, address and account key.
 
-The tracker can pass a record on but not change it. The account key is not verified: the peer that holds a name decides
-where payments to that name go.
+A node signs its record with its node key, whose public half is the node id. The tracker (the peer discovery server) can
+therefore pass a record on but not change it. The *account key* is the public key that receives payments to the peer's
+name. Its ownership is not verified: the peer that holds a name decides where those payments go.
 """
 
 from dataclasses import dataclass, replace
@@ -15,6 +16,7 @@ from raclette.primitives.keys import COMPRESSED_KEY_BYTES, address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Claim, Ed25519Verifier, Signer, Verifier, digest_of
 from raclette.primitives.spelling import name_key as name_key
 
+# Domain separators, so that a signature of one kind of message is invalid for any other.
 RECORD_DOMAIN = "raclette/peer-record"
 LEAVE_DOMAIN = "raclette/peer-leave"
 
@@ -41,7 +43,7 @@ class PeerRecord:
 
     @property
     def digest(self) -> bytes:
-        """What is signed."""
+        """The hash that the node signs: of all fields except `signature` and `seen_at`."""
         return digest_of(
             RECORD_DOMAIN,
             self.chain_id,
@@ -64,7 +66,10 @@ class PeerRecord:
         return PeerAddress(self.node_id, self.host, self.port) if self.host else None
 
     def addresses(self, tracker_host: str) -> tuple[PeerAddress, ...]:
-        """Return where a reader dials the peer, the likeliest first, if it reaches the tracker at `tracker_host`."""
+        """Return the addresses at which to dial the peer, the likeliest first.
+
+        `tracker_host` is where the caller reaches the tracker. Loopback in a record means the tracker's machine.
+        """
         hosts = hosts_to_dial(self.host, self.seen_at, tracker_host) if self.host else ()
         return tuple(PeerAddress(self.node_id, host, self.port) for host in hosts)
 
@@ -98,7 +103,7 @@ class PeerRecord:
         if message.account_key:
             if len(message.account_key) != COMPRESSED_KEY_BYTES:
                 raise DecodeError("bad-record", "account key of the wrong size")
-            address_of(message.account_key)
+            address_of(message.account_key)  # raises if the key is invalid
         check_host(message.host, message.port)
         if message.seen_at:
             check_host(message.seen_at, message.port)

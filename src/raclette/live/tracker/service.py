@@ -1,6 +1,8 @@
-"""Host of the tracker's state machine, over the transport.
+"""The runtime (*host*) of the tracker, the peer discovery server.
 
-As in `live.host`, effects run in order, nothing leaves before its writes are durable, and a failure stops the process.
+`TrackerMachine` does no input or output. This module turns the transport's callbacks and timers into its events, and
+performs the *effects* that it returns. Writes and timers are applied at once. The other effects run in order, and only
+after all earlier writes are durable. An unexpected exception stops the tracker.
 """
 
 import asyncio
@@ -38,11 +40,12 @@ _log = Logger("tracker")
 
 # A peer that breaks the tracker's rules is refused for this long (ns).
 FAULT_BAN = 1 * MINUTE
+# How long `stop` waits for queued effects.
 DRAIN_SECONDS_MAX = 5.0
 
 
 class TrackerHost:
-    """Runs one tracker. `start`, `wait`, `stop`, as `LiveHost`. The store stays the caller's to close."""
+    """The runner of one tracker: call `start`, `wait` and `stop` in that order. The caller closes the store."""
 
     def __init__(
         self, machine: TrackerMachine, transport: Transport, store: Store, *, clock: Callable[[], int] | None = None
@@ -57,15 +60,15 @@ class TrackerHost:
         self._now = 0
         self._alive = False
         self._ended = asyncio.Event()
-        self._reached: set[bytes] = set()
+        self._dialled: set[bytes] = set()
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self.effects: EffectQueue[TrackerEffect] = EffectQueue(self._carry, store.sync, self._fail)
+        self.effects: EffectQueue[TrackerEffect] = EffectQueue(self._perform, store.sync, self._fail)
 
     async def start(self) -> None:
-        """Listen. Raises ConfigError if the port cannot be had."""
+        """Start the transport and the machine. Raises ConfigError if the port cannot be bound."""
         self._alive = True
         await self.transport.start(self)
-        self._happen(Started(self._time()))
+        self._handle_event(Started(self._time()))
 
     def end(self) -> None:
         """Ask `wait` to return."""
@@ -82,6 +85,7 @@ class TrackerHost:
             timer.cancel()
         self._timers.clear()
         if self.failure is None and len(self.effects):
+            # The future of `mark` completes when the queued effects are done.
             await asyncio.wait([self.effects.mark()], timeout=DRAIN_SECONDS_MAX)
         await self.transport.stop()
         self.effects.close()
@@ -97,16 +101,16 @@ class TrackerHost:
         """Report a new link to the machine."""
         network = self.transport.network(hello.node_id) if isinstance(self.transport, LocatesPeers) else ""
         source = self.transport.source(hello.node_id) if isinstance(self.transport, TlsTransport) else ""
-        self._happen(LinkUp(self._time(), hello.node_id, network, source))
+        self._handle_event(LinkUp(self._time(), hello.node_id, network, source))
 
     def on_down(self, peer: bytes, reason: str) -> None:
         """Report a lost link to the machine."""
-        self._happen(LinkDown(self._time(), peer))
+        self._handle_event(LinkDown(self._time(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
         """Pass a tracker frame to the machine; ban a peer that sends node frames."""
         if service is Service.TRACKER:
-            self._happen(Received(self._time(), peer, frame))
+            self._handle_event(Received(self._time(), peer, frame))
         else:
             self.on_fault(peer, "not-a-node")
             self.transport.drop(peer, "not-a-node", FAULT_BAN)
@@ -121,14 +125,15 @@ class TrackerHost:
         self._now = max(self._now, self._clock())
         return self._now
 
-    def _happen(self, event: TrackerEvent) -> None:
+    def _handle_event(self, event: TrackerEvent) -> None:
+        """Pass an event to the machine, and apply or queue its effects."""
         if not self._alive:
             return
         try:
             for effect in self.machine.handle(event):
                 if isinstance(effect, Write):
                     self.store.write(effect.batch)
-                    self.effects.add((Flush(),))
+                    self.effects.add((Flush(),))  # holds later effects until the store has synced
                 elif isinstance(effect, SetTimer):
                     self._set_timer(effect)
                 else:
@@ -144,9 +149,9 @@ class TrackerHost:
 
     def _fire(self, name: str) -> None:
         self._timers.pop(name, None)
-        self._happen(Fired(self._time(), name))
+        self._handle_event(Fired(self._time(), name))
 
-    def _carry(self, effect: TrackerEffect) -> None:
+    def _perform(self, effect: TrackerEffect) -> None:
         match effect:
             case Send(peer, frame):
                 self.transport.send((peer,), Lane.BLOCKS, frame, "tracker", Service.TRACKER)
@@ -155,11 +160,11 @@ class TrackerHost:
                 self.transport.drop(peer, reason, 0 if reason == NOT_JOINED else FAULT_BAN)
             case Dial(addresses):
                 wanted = {address.node_id for address in addresses}
-                for peer in sorted(self._reached - wanted):
+                for peer in sorted(self._dialled - wanted):
                     self.transport.unwant(peer)
                 for address in addresses:
                     self.transport.want(address)
-                self._reached = wanted
+                self._dialled = wanted
             case LogEvent(what, detail):
                 _log.info(what, **detail)
 
