@@ -1,7 +1,9 @@
 """The miner: threads that search a nonce until it is found, replaced or no longer wanted.
 
-Each thread works in chunks of a few milliseconds, outside the interpreter lock, and looks between chunks whether its
-task is still the current one. No lock is held while hashing, so a new head stops the search within one chunk.
+A proof-of-work nonce *seals* a block header if the hash of the header's `prehash` and the nonce is at most the
+*target*. A *kernel* (`kernel.py`) searches one range of nonces, a *chunk*. Each thread takes chunks of a few
+milliseconds, and fetches the current task before each, so a new header replaces the search within one chunk. No lock is
+held while hashing, and the compiled kernels release the interpreter lock too.
 """
 
 import threading
@@ -15,7 +17,7 @@ from raclette.live.miner.kernel import NONCE_SPAN, Kernel, make_kernel
 
 # Time that a thread hashes between checks for a new task: short against block propagation, long against a call.
 CHUNK_SECONDS = 0.004
-# First chunk, before the kernel's speed is known: about a millisecond of the hashlib loop.
+# Nonces in the first chunk, before the kernel's speed is known: about a millisecond of the hashlib loop.
 FIRST_CHUNK = 1 << 10
 CHUNK_MAX = 1 << 22
 # Window over which the hash rate is reported.
@@ -47,9 +49,11 @@ class Miner:
         self._kernel = kernel
         self._task: Task | None = None
         self._closed = False
+        # Guards `_task`, `_closed` and `_samples`; notified at a new task and at `close`.
         self._changed = threading.Condition()
-        self._making = threading.Lock()
-        self._done: deque[tuple[float, int]] = deque()
+        self._kernel_lock = threading.Lock()
+        # (monotonic time in s, hashes computed) of each recent chunk, oldest first.
+        self._samples: deque[tuple[float, int]] = deque()
         self._threads = [
             threading.Thread(target=self._work, name=f"miner-{index}", daemon=True) for index in range(threads)
         ]
@@ -63,7 +67,7 @@ class Miner:
             self._changed.notify_all()
 
     def stop(self) -> None:
-        """Cancel the search. Returns at once; threads stop within a chunk and report nothing afterwards."""
+        """Cancel the search and return at once. Threads stop within a chunk; a report already under way may arrive."""
         with self._changed:
             self._task = None
 
@@ -87,33 +91,33 @@ class Miner:
         """The hash rate of all threads over the last few seconds."""
         now = time.monotonic()
         with self._changed:
-            done = [count for at, count in self._done if now - at <= RATE_SECONDS]
-            since = now - self._done[0][0] if self._done else 0.0
-        return round(sum(done) / min(max(since, CHUNK_SECONDS), RATE_SECONDS))
+            counts = [count for at, count in self._samples if now - at <= RATE_SECONDS]
+            window_s = now - self._samples[0][0] if self._samples else 0.0
+        return round(sum(counts) / min(max(window_s, CHUNK_SECONDS), RATE_SECONDS))
 
     def _work(self) -> None:
         kernel = self._make_kernel()
         chunk = FIRST_CHUNK
-        while (task := self._wait()) is not None:
+        while (task := self._wait_for_task()) is not None:
             start = task.take(chunk)
             began = time.perf_counter()
             nonce = kernel.search(task.header.prehash, task.target, start, chunk) if start < NONCE_SPAN else None
-            took = time.perf_counter() - began
-            self._count(chunk if nonce is None else nonce - start + 1)
+            elapsed_s = time.perf_counter() - began
+            self._record_hashes(chunk if nonce is None else nonce - start + 1)
             if nonce is not None:
                 self._report(task, nonce)
-            elif start >= NONCE_SPAN:
-                self._give_up(task)
+            elif start >= NONCE_SPAN:  # all nonces have been handed out
+                self._end_task(task)
             else:
-                chunk = _next_chunk(chunk, took)
+                chunk = _next_chunk(chunk, elapsed_s)
 
     def _make_kernel(self) -> Kernel:
         """Create the shared kernel on a miner thread, so that compiling does not block the node."""
-        with self._making:
+        with self._kernel_lock:
             self._kernel = self._kernel or make_kernel()
             return self._kernel
 
-    def _wait(self) -> Task | None:
+    def _wait_for_task(self) -> Task | None:
         """Wait for a task; return None once closed."""
         with self._changed:
             while self._task is None and not self._closed:
@@ -122,25 +126,26 @@ class Miner:
 
     def _report(self, task: Task, nonce: int) -> None:
         """Report the nonce unless the task was finished or replaced meanwhile."""
-        if self._give_up(task):
+        if self._end_task(task):
             self._on_found(task.header.sealed_with(nonce.to_bytes(NONCE_BYTES, "big")))
 
-    def _give_up(self, task: Task) -> bool:
+    def _end_task(self, task: Task) -> bool:
+        """End `task` if it is still the current one, and return whether it was. At most one thread gets True."""
         with self._changed:
             if self._task is not task:
                 return False
             self._task = None
             return True
 
-    def _count(self, hashes: int) -> None:
+    def _record_hashes(self, hashes: int) -> None:
         now = time.monotonic()
         with self._changed:
-            self._done.append((now, hashes))
-            while now - self._done[0][0] > RATE_SECONDS:
-                self._done.popleft()
+            self._samples.append((now, hashes))
+            while now - self._samples[0][0] > RATE_SECONDS:
+                self._samples.popleft()
 
 
-def _next_chunk(chunk: int, took: float) -> int:
-    """Aim at `CHUNK_SECONDS`, at most doubling or halving at a time."""
-    wanted = int(chunk * CHUNK_SECONDS / max(took, 1e-6))
+def _next_chunk(chunk: int, elapsed_s: float) -> int:
+    """Return the number of nonces that should take `CHUNK_SECONDS`, at most doubling or halving `chunk`."""
+    wanted = int(chunk * CHUNK_SECONDS / max(elapsed_s, 1e-6))
     return max(min(wanted, 2 * chunk, CHUNK_MAX), chunk // 2, FIRST_CHUNK // 16)

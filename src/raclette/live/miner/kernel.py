@@ -1,6 +1,10 @@
 """Kernels for the nonce search: SIMD vectors, the processor's SHA-256 instructions, or a hashlib loop.
 
-LLVM compiles them for the local processor in about a second, and the code (30 KB) is cached; an extension module would
+A *kernel* searches a range of nonces for a proof of work; the threads of `driver.py` call it. The *prehash* is the hash
+of a block header without its proof of work, and sha256d is SHA-256 applied twice. A kernel tries a *group* of
+consecutive nonces at once, one in each of its *lanes*.
+
+LLVM compiles the first two for this processor in about a second. The code (30 KB) is cached; an extension module would
 need a compiler or wheels for every platform. Measured on one core: 32 million double hashes a second with AVX-512, 1.4
 with hashlib. Vectors and SHA instructions in one loop run out of registers and are half as fast.
 """
@@ -18,12 +22,13 @@ from raclette.compiler.machine_code import MachineCode, load_llvm
 from raclette.primitives.errors import CodeUnavailable as KernelUnavailable
 
 PREHASH_BYTES = 32
+# A call of compiled code varies only the low half of the 64-bit nonce. A span is a number of possible values.
 LOW_BITS = 32
 LOW_SPAN = 1 << LOW_BITS
 NONCE_SPAN = 1 << 64
-# Nonces side by side where the processor has instructions for SHA-256: more of them wait for each other's registers.
+# Lanes of the kernel that uses SHA-256 instructions. More would compete for registers.
 ABREAST = 2
-# Nonces by which ways to search are compared, a few times: a millisecond or two.
+# Nonces in one benchmark run of `fastest`: a millisecond or two.
 TRIED = 1 << 14
 
 
@@ -62,18 +67,21 @@ class HashlibKernel:
 
 
 @lru_cache(maxsize=4)
-def _ir_text(write: Callable[[int], object], lanes: int) -> str:
+def _ir_text(build_ir: Callable[[int], object], lanes: int) -> str:
     """Return a kernel's IR. Writing it takes much longer than loading its code, and every miner needs it."""
-    return str(write(lanes))
+    return str(build_ir(lanes))
 
 
 class VectorKernel:
-    """The compiled search. The call releases the interpreter lock for as long as it lasts."""
+    """A compiled search, by vectors or by SHA instructions. The compiled code runs without the interpreter lock."""
 
     def __init__(
         self, lanes: int, cache: Path | None, write: Callable[[int], object] | None = None, name: str = ""
     ) -> None:
-        """Compile the kernel, or load it from `cache`; `write` makes its IR. Raises KernelUnavailable."""
+        """Compile the kernel, or load it from the folder `cache`. Raises KernelUnavailable.
+
+        `write(lanes)` builds the LLVM IR module; the default is `sha256_ir.search_module`.
+        """
         load_llvm()
         from raclette.live.miner.sha256_ir import FUNCTION, search_module
 
@@ -88,13 +96,15 @@ class VectorKernel:
     def search(self, prehash: bytes, target: int, start_nonce: int, count: int) -> int | None:
         """Return the lowest matching nonce of the range, or None."""
         nonce, stop = start_nonce, min(start_nonce + count, NONCE_SPAN)
-        prefix = struct.unpack(">8I", prehash)
-        top = min(target >> 224, LOW_SPAN - 1)
+        prehash_words = struct.unpack(">8I", prehash)
+        target_top_word = min(target >> 224, LOW_SPAN - 1)
         while nonce < stop:
             end = min(stop, (nonce | (LOW_SPAN - 1)) + 1)  # the high half is fixed within a call
-            words = (ctypes.c_uint32 * 9)(*prefix, nonce >> LOW_BITS)
+            words = (ctypes.c_uint32 * 9)(*prehash_words, nonce >> LOW_BITS)
             groups = -(-(end - nonce) // self.lanes)
-            group = self._function(words, nonce & (LOW_SPAN - 1), groups, top)
+            # The compiled code compares only the top 32 bits of each hash. It returns the first group with a candidate,
+            # or -1, so that group's nonces are checked in full below.
+            group = self._function(words, nonce & (LOW_SPAN - 1), groups, target_top_word)
             if group < 0:
                 nonce = end
                 continue

@@ -1,12 +1,15 @@
 """LLVM IR that searches a nonce: sha256d of 40 bytes, many nonces at a time.
 
+This is the proof-of-work search that `kernel.py` compiles. sha256d is SHA-256 applied twice, and the *prehash* is the
+hash of a block header without its proof of work.
+
 The message `prehash (32) || nonce (8)` and its padding fill one SHA-256 block; its 32-byte digest fills another. Each
 lane of a vector tries its own nonce. In the first block only message word 9 (the nonce's low half) differs between
 lanes, so most of the early rounds and schedule is the same for all: a `Value` here is known at one of three moments,
 and every operation happens as early as its operands allow:
 
-- CONSTANT: when the code is written (padding, round constants, initial state): a Python int, folded here;
-- SCALAR: when a chunk begins (prehash, high half of the nonce): one 32-bit operation before the loop;
+- CONSTANT: when the IR is built (padding, round constants, initial state): a Python int, folded here;
+- SCALAR: when a call begins (prehash, high half of the nonce): one 32-bit operation before the loop;
 - LANES: in the loop, one vector operation for all lanes.
 
 Source: FIPS 180-4, sections 4.1.2, 5.3.3 and 6.2.2.
@@ -24,13 +27,13 @@ _MASK = 0xFFFFFFFF
 
 
 def _primes(count: int) -> list[int]:
-    found: list[int] = []
+    primes: list[int] = []
     candidate = 2
-    while len(found) < count:
-        if all(candidate % prime for prime in found):
-            found.append(candidate)
+    while len(primes) < count:
+        if all(candidate % prime for prime in primes):
+            primes.append(candidate)
         candidate += 1
-    return found
+    return primes
 
 
 def _root(value: int, degree: int) -> int:
@@ -71,7 +74,10 @@ def constant(word: int) -> Value:
 
 
 class Emitter:
-    """Emits 32-bit operations, each at the earliest stage."""
+    """Emits 32-bit operations, each at the earliest stage.
+
+    `before` appends to the block before the search loop, and `inside` to the loop's body.
+    """
 
     def __init__(self, module: ir.Module, before: ir.IRBuilder, inside: ir.IRBuilder, lanes: int) -> None:
         self._module = module
@@ -80,6 +86,7 @@ class Emitter:
         self._word = ir.IntType(WORD_BITS)
         self._vector = ir.VectorType(self._word, lanes)
         self._lanes = lanes
+        # `id` of a scalar IR value -> its broadcast vector, so that each is emitted once.
         self._splats: dict[int, ir.Value] = {}
 
     def add(self, *terms: Value) -> Value:
@@ -102,7 +109,7 @@ class Emitter:
         if value.stage is Stage.CONSTANT:
             word = _int(value)
             return constant(word >> bits | word << (WORD_BITS - bits))
-        builder, kind = self._place(value.stage)
+        builder, kind = self._builder_and_type(value.stage)
         name = f"llvm.fshr.{'i32' if value.stage is Stage.SCALAR else f'v{self._lanes}i32'}"
         function = self._module.globals.get(name) or ir.Function(self._module, ir.FunctionType(kind, [kind] * 3), name)
         amount = self._literal(bits, kind)
@@ -122,25 +129,26 @@ class Emitter:
         if key not in self._splats:
             undefined = ir.Constant(self._vector, ir.Undefined)
             first = self._before.insert_element(undefined, value.content, ir.Constant(self._word, 0))
-            order = ir.Constant(ir.VectorType(self._word, self._lanes), [0] * self._lanes)
-            self._splats[key] = self._before.shuffle_vector(first, undefined, order)
+            shuffle_mask = ir.Constant(ir.VectorType(self._word, self._lanes), [0] * self._lanes)
+            self._splats[key] = self._before.shuffle_vector(first, undefined, shuffle_mask)
         return self._splats[key]
 
     def _combine(self, a: Value, b: Value, fold: Callable[[int, int], int], operation: str) -> Value:
+        """Emit the IRBuilder method `operation` at the later operand's stage; for two constants, compute `fold`."""
         stage = max(a.stage, b.stage)
         if stage is Stage.CONSTANT:
             return constant(fold(_int(a), _int(b)))
         if operation == "add" and a == constant(0):
             return b
-        builder, _ = self._place(stage)
-        return Value(stage, getattr(builder, operation)(self._as(a, stage), self._as(b, stage)))
+        builder, _ = self._builder_and_type(stage)
+        return Value(stage, getattr(builder, operation)(self._operand(a, stage), self._operand(b, stage)))
 
-    def _as(self, value: Value, stage: Stage) -> ir.Value:
+    def _operand(self, value: Value, stage: Stage) -> ir.Value:
         if stage is Stage.LANES:
             return self.lanes(value)
         return self._literal(_int(value), self._word) if value.stage is Stage.CONSTANT else value.content
 
-    def _place(self, stage: Stage) -> tuple[ir.IRBuilder, ir.Type]:
+    def _builder_and_type(self, stage: Stage) -> tuple[ir.IRBuilder, ir.Type]:
         return (self._inside, self._vector) if stage is Stage.LANES else (self._before, self._word)
 
     def _literal(self, word: int, kind: ir.Type) -> ir.Value:
@@ -153,7 +161,8 @@ def _int(value: Value) -> int:
     return value.content
 
 
-def _sum3(emit: Emitter, value: Value, rotations: tuple[int, int], last: Value) -> Value:
+def _sigma(emit: Emitter, value: Value, rotations: tuple[int, int], last: Value) -> Value:
+    """Emit one of the standard's four sigma functions: the XOR of two rotations of `value` and of `last`."""
     first, second = rotations
     return emit.xor(emit.xor(emit.rotate(value, first), emit.rotate(value, second)), last)
 
@@ -165,20 +174,21 @@ def compress(emit: Emitter, message: Sequence[Value], rounds: int = 64) -> list[
     for index in range(rounds):
         if index >= 16:
             words.append(_schedule(emit, words, index))
-        big1 = _sum3(emit, e, (6, 11), emit.rotate(e, 25))
+        big_sigma1 = _sigma(emit, e, (6, 11), emit.rotate(e, 25))
         choose = emit.xor(g, emit.both(e, emit.xor(f, g)))
-        t1 = emit.add(h, big1, choose, constant(ROUND_CONSTANTS[index]), words[index])
-        big0 = _sum3(emit, a, (2, 13), emit.rotate(a, 22))
+        t1 = emit.add(h, big_sigma1, choose, constant(ROUND_CONSTANTS[index]), words[index])
+        big_sigma0 = _sigma(emit, a, (2, 13), emit.rotate(a, 22))
         majority = emit.xor(emit.both(a, b), emit.both(c, emit.xor(a, b)))
-        a, b, c, d, e, f, g, h = emit.add(t1, big0, majority), a, b, c, emit.add(d, t1), e, f, g
+        a, b, c, d, e, f, g, h = emit.add(t1, big_sigma0, majority), a, b, c, emit.add(d, t1), e, f, g
     return [emit.add(old, new) for old, new in zip(initial, (a, b, c, d, e, f, g, h), strict=True)]
 
 
 def _schedule(emit: Emitter, words: Sequence[Value], index: int) -> Value:
-    early, late = words[index - 15], words[index - 2]
-    small0 = _sum3(emit, early, (7, 18), emit.shift(early, 3))
-    small1 = _sum3(emit, late, (17, 19), emit.shift(late, 10))
-    return emit.add(words[index - 16], small0, words[index - 7], small1)
+    """Emit word `index` of the message schedule."""
+    back_15, back_2 = words[index - 15], words[index - 2]
+    sigma0 = _sigma(emit, back_15, (7, 18), emit.shift(back_15, 3))
+    sigma1 = _sigma(emit, back_2, (17, 19), emit.shift(back_2, 10))
+    return emit.add(words[index - 16], sigma0, words[index - 7], sigma1)
 
 
 def search_module(lanes: int) -> ir.Module:
@@ -190,8 +200,8 @@ def search_module(lanes: int) -> ir.Module:
     """
     word, long = ir.IntType(WORD_BITS), ir.IntType(64)
     module = ir.Module(name=FUNCTION)
-    kind = ir.FunctionType(long, [word.as_pointer(), word, long, word])
-    function = ir.Function(module, kind, FUNCTION)
+    signature = ir.FunctionType(long, [word.as_pointer(), word, long, word])
+    function = ir.Function(module, signature, FUNCTION)
     pointer, low, groups, top = function.args
     entry, loop, again, found, missed = (
         function.append_basic_block(name) for name in ("entry", "loop", "again", "found", "missed")
@@ -200,11 +210,12 @@ def search_module(lanes: int) -> ir.Module:
     emit = Emitter(module, before, inside, lanes)
     header = [Value(Stage.SCALAR, before.load(before.gep(pointer, [ir.Constant(word, index)]))) for index in range(9)]
     vector = ir.VectorType(word, lanes)
-    ramp = ir.Constant(vector, list(range(lanes)))
-    first = before.add(emit.lanes(Value(Stage.SCALAR, low)), ramp)
+    lane_offsets = ir.Constant(vector, list(range(lanes)))
+    first_nonces = before.add(emit.lanes(Value(Stage.SCALAR, low)), lane_offsets)
     limit = emit.lanes(Value(Stage.SCALAR, top))
 
     group, nonces = inside.phi(long), inside.phi(vector)
+    # SHA-256's padding is a 1 bit, zeros, and the message's length in bits.
     padding = [constant(0x80000000), *[constant(0)] * 4, constant(40 * 8)]
     inner = compress(emit, [*header, Value(Stage.LANES, nonces), *padding])
     padding = [constant(0x80000000), *[constant(0)] * 6, constant(32 * 8)]
@@ -213,16 +224,16 @@ def search_module(lanes: int) -> ir.Module:
     mask = inside.bitcast(hits, ir.IntType(lanes))
     inside.cbranch(inside.icmp_unsigned("!=", mask, ir.Constant(mask.type, 0)), found, again)
 
-    more = ir.IRBuilder(again)
-    next_group = more.add(group, ir.Constant(long, 1))
-    next_nonces = more.add(nonces, ir.Constant(vector, [lanes] * lanes))
-    more.cbranch(more.icmp_unsigned("<", next_group, groups), loop, missed)
+    advance = ir.IRBuilder(again)
+    next_group = advance.add(group, ir.Constant(long, 1))
+    next_nonces = advance.add(nonces, ir.Constant(vector, [lanes] * lanes))
+    advance.cbranch(advance.icmp_unsigned("<", next_group, groups), loop, missed)
     ir.IRBuilder(found).ret(group)
     ir.IRBuilder(missed).ret(ir.Constant(long, -1))
 
     group.add_incoming(ir.Constant(long, 0), entry)
     group.add_incoming(next_group, again)
-    nonces.add_incoming(first, entry)
+    nonces.add_incoming(first_nonces, entry)
     nonces.add_incoming(next_nonces, again)
     before.branch(loop)
     return module
