@@ -1,6 +1,8 @@
 """Base class for ledgers without fees or transfers: accounts with nonces, names and the validator registry.
 
-Transactions use Ethereum's format, so any wallet can sign them; their data holds the action.
+Transactions use Ethereum's format, so any wallet can sign them; their data holds the *action*, the request that the
+subclass executes. Balances serve only as stake. The validator registry, or *roll*, maps each validator's node to the
+account whose stake it votes with. `alloc` is the table of initial accounts in the genesis file.
 """
 
 from abc import ABC, abstractmethod
@@ -59,19 +61,19 @@ class Accounts(ABC):
 
     def open_accounts(self, alloc: Mapping[str, Any], state: DictState) -> list[bytes]:
         """Write the accounts of `alloc` to `state` and return their addresses. Raises ConfigError."""
-        accounts: dict[bytes, int] = {}
-        for text, entry in sorted(alloc.items()):
-            path = f"alloc.{text}"
-            owner = address(text, path)
-            if owner in accounts:
+        balances: dict[bytes, int] = {}
+        for address_text, entry in sorted(alloc.items()):
+            path = f"alloc.{address_text}"
+            owner = address(address_text, path)
+            if owner in balances:
                 raise ConfigError(f"{path}: duplicate address in alloc")
-            accounts[owner] = _read_balance(entry, path)
-            if accounts[owner]:
-                state.set(owner, encode_account(0, accounts[owner]))
+            balances[owner] = _read_balance(entry, path)
+            if balances[owner]:
+                state.set(owner, encode_account(0, balances[owner]))
             directory.publish_genesis(owner, entry, path, state.entries)
-        if sum(accounts.values()) > SUPPLY_MAX:
+        if sum(balances.values()) > SUPPLY_MAX:
             raise ConfigError(f"alloc holds more than {SUPPLY_MAX} together")
-        return list(accounts)
+        return list(balances)
 
     # --- transactions ---------------------------------------------------------------------------------------------
 
@@ -79,11 +81,11 @@ class Accounts(ABC):
         """Decode, recover the sender and run the stateless checks. `fee` is 0. Raises only Refused."""
         try:
             hash_, sender, detail = decode_authored(raw, self.chain_id)
-        except DecodeError as wrong:
-            raise Refused(wrong.reason, str(wrong)) from None
+        except DecodeError as error:
+            raise Refused(error.reason, str(error)) from None
         if detail.value:
-            said = f"the {self.name} ledger moves no money, and this transaction holds {detail.value} wei"
-            raise Refused("no-money", said)
+            message = f"the {self.name} ledger moves no money, and this transaction holds {detail.value} wei"
+            raise Refused("no-money", message)
         if detail.to == ROLL_ADDRESS:
             parse_entry(detail.data, self.chain_id, sender)
         elif not self.changes_permissions(detail):
@@ -124,7 +126,7 @@ class Accounts(ABC):
         return is_changed
 
     def obstacle_to_enter(self, sender: bytes, state: StateReader) -> tuple[str, str] | None:
-        """Return (reason code, message) if the sender has no stake, else None."""
+        """Return (reason code, message) if the sender lacks the stake to change the validator registry, else None."""
         if self.stake(sender, state):
             return None
         return "no-stake", f"{checksum_address(sender)} has no stake to enter a node with"
@@ -153,7 +155,7 @@ def _read_balance(entry: Any, path: str) -> int:
     return quantity(entry.get("balance", 0), f"{path}.balance", high=SUPPLY_MAX)
 
 
-# --- questions --------------------------------------------------------------------------------------------------------
+# --- queries ----------------------------------------------------------------------------------------------------------
 
 
 def asked_address(argument: Any) -> bytes:
@@ -161,8 +163,8 @@ def asked_address(argument: Any) -> bytes:
     if isinstance(argument, str):
         try:
             return parse_address(argument)
-        except DecodeError as wrong:
-            raise Misuse(str(wrong)) from None
+        except DecodeError as error:
+            raise Misuse(str(error)) from None
     if not isinstance(argument, bytes) or len(argument) != ADDRESS_BYTES:
         raise Misuse(f"an address is {ADDRESS_BYTES} bytes or hex text, not {quoted(argument)}")
     return argument

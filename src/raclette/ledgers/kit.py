@@ -63,14 +63,15 @@ from raclette.primitives.spelling import accepted_are
 ACTIONS = bytes(13) + b"actions"
 # Maximum opening brackets in an action; deep nesting would exhaust the stack of some replicas.
 BRACKETS_MAX = 64
-# Digits of an integer: 256 bits have 78.
+# Maximum digits of an integer in an action; a 256-bit integer has 78.
 DIGITS_MAX = 80
-# Digits of an integer in a record: as many as Python writes unless its environment says otherwise.
+# Maximum digits of a stored integer: Python's default limit for converting an integer to text.
 WRITTEN_DIGITS_MAX = 4_300
-_WRITABLE = 10**WRITTEN_DIGITS_MAX
+_WRITTEN_INTEGER_BOUND = 10**WRITTEN_DIGITS_MAX
 # Reason code for an unexpected exception in a method.
 RAISED = "raised"
-_RECORD = b"\x05"
+# First byte of the state key of every record, that is, of every entry of the `Book`.
+_RECORD_PREFIX = b"\x05"
 _DO, _ASK = "do_", "ask_"
 
 
@@ -81,23 +82,24 @@ class Book:
         self._state = state
 
     def __contains__(self, key: str) -> bool:
-        return self._state.get(_record(key)) is not None
+        return self._state.get(_state_key(key)) is not None
 
     def __getitem__(self, key: str) -> Any:
-        record = self._state.get(_record(key))
+        record = self._state.get(_state_key(key))
         if record is None:
             raise KeyError(key)
         return _decode(record)
 
     def get(self, key: str, default: Any = None) -> Any:
         """Return the value, or `default`."""
-        record = self._state.get(_record(key))
+        record = self._state.get(_state_key(key))
         return default if record is None else _decode(record)
 
     def keys(self, prefix: str = "") -> list[str]:
         """Return the keys with this prefix, sorted. Slow; use it rarely."""
-        records = self._state.keys(_RECORD + prefix.encode())
-        return _texts(record for record in records if len(record) != ADDRESS_BYTES)
+        state_keys = self._state.keys(_RECORD_PREFIX + prefix.encode())
+        # Accounts are stored under their addresses, which may also begin with the prefix.
+        return _book_keys(key for key in state_keys if len(key) != ADDRESS_BYTES)
 
 
 class OpenBook(Book):
@@ -110,12 +112,12 @@ class OpenBook(Book):
     def __setitem__(self, key: str, value: Any) -> None:
         charge_size(value)
         check_plain(value, key)
-        if largest_integer(value) >= _WRITABLE:
+        if largest_integer(value) >= _WRITTEN_INTEGER_BOUND:
             raise ValueError(f"an integer in {key!r} has more than {WRITTEN_DIGITS_MAX} digits")
-        self._writer.set(_record(key), json.dumps(value, sort_keys=True, separators=(",", ":")).encode())
+        self._writer.set(_state_key(key), json.dumps(value, sort_keys=True, separators=(",", ":")).encode())
 
     def __delitem__(self, key: str) -> None:
-        self._writer.set(_record(key), None)
+        self._writer.set(_state_key(key), None)
 
     def keys(self, prefix: str = "") -> list[str]:
         """Return keys like `Book.keys`, but use a `prefix` of several letters.
@@ -123,7 +125,7 @@ class OpenBook(Book):
         Without one it raises, and the action fails, once an account's address starts with the record prefix. Blocks of
         older nodes record that failure, so replicas must keep it.
         """
-        return _texts(self._state.keys(_RECORD + prefix.encode()))
+        return _book_keys(self._state.keys(_RECORD_PREFIX + prefix.encode()))
 
 
 def _decode(record: bytes) -> Any:
@@ -131,16 +133,17 @@ def _decode(record: bytes) -> Any:
     return json.loads(record)
 
 
-def _texts(records: Iterable[bytes]) -> list[str]:
-    return [record[1:].rstrip(b"\x00").decode() for record in records]
+def _book_keys(state_keys: Iterable[bytes]) -> list[str]:
+    """Convert state keys back to the book's keys: the inverse of `_state_key`."""
+    return [state_key[1:].rstrip(b"\x00").decode() for state_key in state_keys]
 
 
-def _record(key: str) -> bytes:
+def _state_key(key: str) -> bytes:
     """Return the state key, padded if it would have the length of an address."""
     if "\x00" in key:
         raise ValueError("a key must not contain the character NUL")
-    record = _RECORD + key.encode()
-    return record + b"\x00" if len(record) == ADDRESS_BYTES else record
+    state_key = _RECORD_PREFIX + key.encode()
+    return state_key + b"\x00" if len(state_key) == ADDRESS_BYTES else state_key
 
 
 class OwnLedger(Accounts):
@@ -188,11 +191,11 @@ class OwnLedger(Accounts):
     def usage(self) -> list[str]:
         """Return one command line for each action and query."""
         lines = []
-        for command, kind, given in (("send", _DO, ("self", "book", "who")), ("query", _ASK, ("self", "book"))):
-            for name in [name for name in dir(self) if name.startswith(kind)]:
-                arguments = list(_signature(getattr(type(self), name)).parameters)[len(given) :]
+        for command, prefix, implicit in (("send", _DO, ("self", "book", "who")), ("query", _ASK, ("self", "book"))):
+            for name in [name for name in dir(self) if name.startswith(prefix)]:
+                arguments = list(_signature(getattr(type(self), name)).parameters)[len(implicit) :]
                 lines.append(
-                    " ".join(["raclette ledger", command, name.removeprefix(kind), *map(str.upper, arguments)])
+                    " ".join(["raclette ledger", command, name.removeprefix(prefix), *map(str.upper, arguments)])
                 )
         return lines
 
@@ -204,18 +207,19 @@ class OwnLedger(Accounts):
             text = detail.data.decode()
             if text.count("[") + text.count("{") > BRACKETS_MAX:
                 raise ValueError(f"more than {BRACKETS_MAX} brackets")
-            said = json.loads(text, parse_int=_integer, parse_float=_no_float, parse_constant=_no_float)
-        except ValueError as wrong:
-            raise Refused("bad-action", f"invalid JSON action: {wrong}") from None
-        if not (isinstance(said, list) and said and isinstance(said[0], str)):
+            action = json.loads(text, parse_int=_integer, parse_float=_no_float, parse_constant=_no_float)
+        except ValueError as error:
+            raise Refused("bad-action", f"invalid JSON action: {error}") from None
+        if not (isinstance(action, list) and action and isinstance(action[0], str)):
             raise Refused("bad-action", 'accepted: a list such as ["add", 5]')
-        if (largest := largest_integer(said)) > self.integer_max:
+        if (largest := largest_integer(action)) > self.integer_max:
             raise Refused("bad-action", f"an integer is {largest}; accepted: at most {self.integer_max}")
         try:
-            self._method(_DO, said[0], (None, None, *said[1:]))
-        except Misuse as wrong:
-            raise Refused("bad-action", str(wrong)) from None
-        return said
+            # Check the name and the number of arguments. The two None stand for `book` and `who`.
+            self._method(_DO, action[0], (None, None, *action[1:]))
+        except Misuse as error:
+            raise Refused("bad-action", str(error)) from None
+        return action
 
     def on_node_turn(self, now: int) -> None:
         """Renew the budget of steps for admissions and proposals."""
@@ -227,16 +231,18 @@ class OwnLedger(Accounts):
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
         if transaction.nonce != nonce:
+            # Funds and cost are 0, since this ledger has no fees.
             return Standing(nonce, 0, 0)
         steps = Steps(self.steps_max, is_local=True)
         try:
             with self._step_budget.run(transaction.hash, steps):
-                futile = self._attempt(transaction, StateJournal(state), steps)
+                rejection = self._attempt(transaction, StateJournal(state), steps)
         except Undecided:
-            futile = None
-        except TooLarge as wrong:
-            raise Refused(RAISED, f"the action needs {wrong}") from None
-        return Standing(nonce, 0, 0, futile)
+            # The node has no step budget left for a full trial, so it admits the action without a verdict.
+            rejection = None
+        except TooLarge as excess:
+            raise Refused(RAISED, f"the action needs {excess}") from None
+        return Standing(nonce, 0, 0, rejection)
 
     @enforces_permissions
     def execute(
@@ -247,29 +253,32 @@ class OwnLedger(Accounts):
         A proposer adds no further action once the included ones have used `steps_max` together. Those that it leaves
         out do not count: they stay in the mempool for a while, and would close every block.
         """
+        # `strict` means validating a block. `is_local` means that this node proposes it and may leave actions out.
         used, is_local = 0, not strict and not context.is_ordered
 
         def run(transaction: Transaction) -> bool | str:
+            """Return whether the included action succeeded, or the reason code if the block cannot include it."""
             nonlocal used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
-            before = state.checkpoint()
+            before_nonce = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
-            mark = state.checkpoint()
+            before_action = state.checkpoint()
             steps = steps_for(self.steps_max, strict=strict, is_validated=self._validates_steps, is_local=is_local)
             try:
                 with self._step_budget.run(transaction.hash, steps):
-                    refused = self._attempt(transaction, state, steps)
-            except TooLarge as wrong:
+                    rejection = self._attempt(transaction, state, steps)
+            except TooLarge as excess:
+                # A block that is being built omits the action. A block that already contains it records a failure.
                 if not strict:
-                    state.revert(before)
+                    state.revert(before_nonce)
                     return RAISED
-                refused = RAISED, str(wrong)
+                rejection = RAISED, str(excess)
             used += steps.used
-            if refused is not None:
-                state.revert(mark)
-            return refused is None
+            if rejection is not None:
+                state.revert(before_action)
+            return rejection is None
 
         if is_local:
             transactions = takewhile(lambda _: used < self.steps_max, transactions)
@@ -281,8 +290,8 @@ class OwnLedger(Accounts):
         """Call an `ask_` method, or answer `balance`, `nonce`, `public_key` or `whois`. Raises Misuse."""
         if path == PERMISSIONS and self.permission_rules is not None:
             return self.permission_rules.query(arguments, state)
-        if path in _STANDARD and len(arguments) == 1:
-            return _STANDARD[path](arguments, state)
+        if path in _STANDARD_QUERIES and len(arguments) == 1:
+            return _STANDARD_QUERIES[path](arguments, state)
         method = self._method(_ASK, path, (None, *arguments))
         book = Book(GuardedState(state))
 
@@ -309,7 +318,9 @@ class OwnLedger(Accounts):
         Raises TooLarge if the method exceeds the limits of `steps`, or needs too much memory.
         """
         if self.changes_permissions(transaction.detail):
+            # The decorator `enforces_permissions` applies the change after the block's actions.
             return None
+        # A transaction to this address changes the validator registry (the "roll") and has no action.
         if transaction.detail.to == ROLL_ADDRESS:
             if obstacle := self.obstacle_to_enter(transaction.sender, state):
                 return obstacle
@@ -317,44 +328,45 @@ class OwnLedger(Accounts):
         action, *arguments = self.read(transaction.detail, transaction.sender)
         method, guarded = getattr(self, _DO + action), GuardedState(state)
         book, who = OpenBook(guarded), checksum_address(transaction.sender)
-        mark = state.checkpoint()
+        before_action = state.checkpoint()
 
-        def afresh(given: Sequence[Any]) -> Sequence[Any]:
-            state.revert(mark)
-            return book, who, *given
+        def reset_for_call(action_arguments: Sequence[Any]) -> Sequence[Any]:
+            """Undo the writes of a trial run by `probe_sizes`, and return the method's full arguments."""
+            state.revert(before_action)
+            return book, who, *action_arguments
 
         def act() -> None:
-            probe_sizes(method, arguments, afresh)
-            method(*afresh(arguments))
+            probe_sizes(method, arguments, reset_for_call)
+            method(*reset_for_call(arguments))
 
-        found: tuple[str, str] | None = None
+        rejection: tuple[str, str] | None = None
         try:
             call_user_code(act, steps=steps)
         except Refused as refused:
-            found = refused.reason, text_of(refused)
+            rejection = refused.reason, text_of(refused)
         except (TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide the outcome
         except Exception as error:
-            found = RAISED, f"{action}: {describe_error(error)}"
+            rejection = RAISED, f"{action}: {describe_error(error)}"
         guarded.check()
-        return found
+        return rejection
 
-    def _method(self, kind: str, name: str, arguments: Sequence[Any]) -> Callable[..., Any]:
+    def _method(self, prefix: str, name: str, arguments: Sequence[Any]) -> Callable[..., Any]:
         """Find a method and check its arguments. Raises Misuse that lists the known names."""
-        method: Callable[..., Any] | None = getattr(type(self), kind + name, None)
+        method: Callable[..., Any] | None = getattr(type(self), prefix + name, None)
         if method is None:
-            known = [each.removeprefix(kind) for each in dir(self) if each.startswith(kind)]
-            known += _STANDARD if kind == _ASK else ()
-            error = UnknownQuery if kind == _ASK else Misuse
+            known = [member.removeprefix(prefix) for member in dir(self) if member.startswith(prefix)]
+            known += _STANDARD_QUERIES if prefix == _ASK else ()
+            error = UnknownQuery if prefix == _ASK else Misuse
             raise error(f"{name!r:.60} is unknown; {accepted_are(name[:60], known)}")
         try:
             _signature(method).bind(self, *arguments)
-        except TypeError as wrong:
-            raise Misuse(f"{name}: {wrong}") from None
+        except TypeError as mismatch:
+            raise Misuse(f"{name}: {mismatch}") from None
         return method
 
 
-_STANDARD: Mapping[str, Callable[[Sequence[Any], StateReader], Any]] = {
+_STANDARD_QUERIES: Mapping[str, Callable[[Sequence[Any], StateReader], Any]] = {
     "balance": accounts.balance,
     "nonce": accounts.nonce,
     "public_key": accounts.public_key,

@@ -2,6 +2,8 @@
 
 A ledger's module provides `sample_transactions(genesis, demand)` and, optionally, `sample_parameters` and
 `sample_turns` (see `SampleKit`). A ledger that is registered at run time adds an entry to `SAMPLES` instead.
+
+The *sample accounts* have publicly known keys (`chain.genesis.sample_key`) and are identified by their index.
 """
 
 from collections.abc import Callable, MutableMapping, Sequence
@@ -15,6 +17,7 @@ from raclette.primitives.errors import ConfigError
 if TYPE_CHECKING:
     from raclette.ledgers.evm.planned_calls import Call
 
+# The (minimum, maximum) number of receivers of an ordinary payment.
 ONE_OUTPUT = (1, 1)
 
 
@@ -40,6 +43,7 @@ def _no_parameters(accounts: int, count: int) -> dict[str, Any]:
 
 
 def _in_turn(count: int, accounts: int) -> list[int]:
+    """Return the default signer of each transaction: the accounts take turns."""
     return [index % accounts for index in range(count)]
 
 
@@ -48,8 +52,8 @@ class SampleKit:
     """Workload of a ledger.
 
     `transactions` returns raw transactions, executable in order. `parameters(accounts, count)` returns what they need
-    in `config.ledger`. `turns(count, accounts)` returns each one's signer, whose transactions must stay in order. With
-    `splits`, a payment can have several receivers.
+    in `config.ledger`. `turns(count, accounts)` returns the index of each transaction's signer; one signer's
+    transactions must stay in order. With `splits`, a payment can have several receivers.
     """
 
     transactions: Callable[[Genesis, Demand], list[bytes]]
@@ -58,25 +62,26 @@ class SampleKit:
     splits: bool = False
 
 
-def _declared(ledger: str) -> SampleKit:
+def _declared_kit(ledger: str) -> SampleKit:
+    """Build the workload from the functions that the ledger's module defines."""
     module: Any = module_of(ledger)
     parameters, turns = getattr(module, "sample_parameters", _no_parameters), getattr(module, "sample_turns", _in_turn)
     return SampleKit(module.sample_transactions, parameters, turns, traits_of(ledger).model == "outputs")
 
 
-SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_declared)
+SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_declared_kit)
 
 
 def is_kit_registered(ledger: str) -> bool:
     """Return whether a program has added a ledger's workload to `SAMPLES`, or replaced it there."""
-    return ledger in SAMPLES and (ledger not in BUILT_IN or SAMPLES[ledger] != _declared(ledger))
+    return ledger in SAMPLES and (ledger not in BUILT_IN or SAMPLES[ledger] != _declared_kit(ledger))
 
 
 def kit_of(ledger: str) -> SampleKit | None:
     """Return a ledger's workload, or None if it has none."""
     if ledger in SAMPLES:
         return SAMPLES[ledger]
-    return _declared(ledger) if hasattr(module_of(ledger), "sample_transactions") else None
+    return _declared_kit(ledger) if hasattr(module_of(ledger), "sample_transactions") else None
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
@@ -102,8 +107,8 @@ def sample_turns_of(ledger: str, count: int, accounts: int) -> list[int]:
 def check_outputs(ledger: str, outputs: tuple[int, int]) -> None:
     """Raise ConfigError if payments of this ledger cannot have several receivers."""
     if outputs != ONE_OUTPUT and not ((kit := kit_of(ledger)) and kit.splits):
-        able = ledgers_with(lambda traits: traits.model == "outputs")
-        raise ConfigError(f"workload.outputs: does not apply to the ledger {ledger!r}; accepted with {able}")
+        supporting = ledgers_with(lambda traits: traits.model == "outputs")
+        raise ConfigError(f"workload.outputs: does not apply to the ledger {ledger!r}; accepted with {supporting}")
 
 
 def sample_parameters(ledger: str, accounts: int, count: int) -> dict[str, Any]:

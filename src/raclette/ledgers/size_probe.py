@@ -1,15 +1,17 @@
 """Trial run that finds a large integer argument used as a size, as in `2 ** n`, `[0] * n` or `sum(range(n))`.
 
-Such an operation is one step and cannot be interrupted, while refusing all large integers would refuse amounts and
-times. So the code first runs with integers that charge steps for the size of a result before it is computed. The
+A node limits user code, such as a custom ledger's methods, by counting *steps*: executed lines (`ledgers.steps`). Such
+an operation is one step and cannot be interrupted, while refusing all large integers would refuse amounts and times. So
+the code first runs with *watched* integers, which charge steps for the size of a result before it is computed. The
 result of the trial is discarded.
 
 The trial does not see an integer that an earlier transaction stored, or sizes passed to other compiled functions
 (`math.factorial(n)`). It replaces `range`, `int` and `type` only in functions of the called one's module that are
 reached by their name or through `self`.
 
-Arithmetic on those integers is slow. So where the result is local, a trial with much of it pauses for a run with plain
-integers, which ends an endless loop sooner. That run does not see sizes other than those of `range`.
+Arithmetic on watched integers is slow. So where nodes need not agree on the result (`Steps.is_local`), a trial with
+much arithmetic is aborted for a run with plain integers, in which an endless loop reaches the step limit sooner. That
+run sees only the sizes of `range`, so the watched trial is then repeated in full.
 """
 
 import builtins
@@ -23,7 +25,7 @@ from raclette.ledgers.steps import ITEMS_OF_STEP, RUNNING, OutOfSteps, limited_s
 
 # Arguments up to this value need no trial.
 SMALL_MAX = 1_000
-# Operations on arguments after which the plain run comes first: a few hundredths of a second.
+# Operations on watched integers after which a local trial is aborted for the plain run: a few hundredths of a second.
 OPERATIONS_MAX = 30_000
 # Steps for each item of a list or dictionary that is checked and encoded.
 STEPS_OF_ITEM = 4
@@ -38,26 +40,28 @@ class _CutShort(BaseException):
 def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[Any], Sequence[Any]]) -> None:
     """Try `function(*arguments(value))` if the JSON `value` has a large integer and steps are counted.
 
-    Raises OutOfSteps. Otherwise the trial uses up no steps. Each call of `arguments` must give it a state that is
-    discarded.
+    Raises OutOfSteps if the trial exceeds the limit; otherwise it uses up no steps. `arguments` is called before each
+    run with a copy of `value`. It returns the function's arguments, including a state whose changes are discarded.
     """
     steps = limited_steps()
     if steps is None or largest_integer(value) <= SMALL_MAX:
         return
-    before = steps.used
-    watching = {"range": _Range, "int": _Watched, "type": _type}
-    trials = [(watching, _watched(value))]
+    used_before = steps.used
+    watched_builtins = {"range": _Range, "int": _Watched, "type": _type}
+    # The runs still to do, as (replaced builtins, copy of `value`).
+    trials = [(watched_builtins, _watched(value))]
     steps.operations_left = OPERATIONS_MAX if steps.is_local else 0
     while trials:
-        replaced, given = trials.pop(0)
+        replaced, trial_value = trials.pop(0)
         try:
             with suppress(Exception):
-                _with_builtins(function, replaced)(*arguments(given))
+                _with_builtins(function, replaced)(*arguments(trial_value))
         except _CutShort:
-            trials = [({"range": _Range}, steps.uncounted(deepcopy, value)), (watching, _watched(value))]
+            trials = [({"range": _Range}, steps.uncounted(deepcopy, value)), (watched_builtins, _watched(value))]
+        # The function may have caught an interruption: restore tracing, and raise if it has exceeded the limit.
         steps.resume()
         steps.spend(0)
-        steps.used, steps.operations_left = before, 0
+        steps.used, steps.operations_left = used_before, 0
 
 
 def charge_size(value: Any) -> None:
@@ -82,6 +86,8 @@ def largest_integer(value: Any) -> int:
 
 
 class _AnyInteger(type):
+    """Metaclass that keeps `isinstance(x, int)` true for plain integers while `_Watched` replaces `int`."""
+
     def __instancecheck__(cls, value: object) -> bool:
         return isinstance(value, int)
 
@@ -91,10 +97,12 @@ class _Watched(int, metaclass=_AnyInteger):
 
 
 def _type(value: object) -> type:
+    """Replace `type` in the trial, so that `type(x) is int` holds for plain and watched integers."""
     return _Watched if type(value) is int else type(value)
 
 
 def _watched(value: Any) -> Any:
+    """Return a copy of a JSON value in which all integers are watched."""
     if isinstance(value, dict):
         return {key: _watched(part) for key, part in value.items()}
     if type(value) in (list, tuple):
@@ -112,13 +120,14 @@ def _cost(operation: str, left: Any, right: Any) -> int:
     return len(items) * int(times) // ITEMS_OF_STEP if operation == "mul" and isinstance(items, Sized) else 0
 
 
-def _operator(operation: str, *, is_reflected: bool) -> None:
+def _install_operator(operation: str, *, is_reflected: bool) -> None:
+    """Give `_Watched` a method such as `__mul__` or `__rmul__` that charges `_cost` and returns a watched result."""
     name = f"__r{operation}__" if is_reflected else f"__{operation}__"
 
     compute = getattr(int, name)
 
     def apply(self: int, *others: Any) -> Any:
-        # Each call of a function is traced, so the common case makes none.
+        # Every call of a Python function runs the trace function, which is slow, so the common case avoids calls.
         if (steps := RUNNING.get()) is not None and steps.operations_left:
             steps.operations_left -= 1
             if not steps.operations_left:
@@ -134,9 +143,9 @@ def _operator(operation: str, *, is_reflected: bool) -> None:
 
 
 for _operation in _ARITHMETIC + _UNARY:
-    _operator(_operation, is_reflected=False)
+    _install_operator(_operation, is_reflected=False)
 for _operation in _ARITHMETIC:
-    _operator(_operation, is_reflected=True)
+    _install_operator(_operation, is_reflected=True)
 
 
 class _Range(Sequence[Any]):
@@ -155,7 +164,8 @@ class _Range(Sequence[Any]):
         return isinstance(item, int) and int(item) in self._range
 
     def __iter__(self) -> Iterator[int]:
-        # `list` and `sorted` allocate for the whole length before they iterate, but do not touch that memory.
+        # Charging item by item suffices: `list` and `sorted` allocate for the whole length before they iterate, but do
+        # not touch that memory.
         steps = limited_steps()
         for item in self._range:
             if steps is not None:
@@ -171,24 +181,25 @@ class _Range(Sequence[Any]):
 
 def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) -> Any:
     """Return a copy of a function or method in which it and its module's helpers have the `replaced` builtins."""
-    module = getattr(function, "__globals__", {})
-    names = {"__builtins__": {**vars(builtins), **replaced}}
+    module_globals = getattr(function, "__globals__", {})
+    trial_globals = {"__builtins__": {**vars(builtins), **replaced}}
 
-    def copy(part: Any) -> Any:
-        if type(part) is MethodType and getattr(part, "__globals__", None) is module:
-            return MethodType(copy(part.__func__), _Proxy(part.__self__, copy))
-        if type(part) is not FunctionType or part.__globals__ is not module:
-            return part
-        copied = FunctionType(part.__code__, names, part.__name__, part.__defaults__, part.__closure__)
-        copied.__kwdefaults__, copied.__dict__ = part.__kwdefaults__, part.__dict__
+    def copy(member: Any) -> Any:
+        """Rebind a function or method of this module to `trial_globals`; return anything else unchanged."""
+        if type(member) is MethodType and getattr(member, "__globals__", None) is module_globals:
+            return MethodType(copy(member.__func__), _Proxy(member.__self__, copy))
+        if type(member) is not FunctionType or member.__globals__ is not module_globals:
+            return member
+        copied = FunctionType(member.__code__, trial_globals, member.__name__, member.__defaults__, member.__closure__)
+        copied.__kwdefaults__, copied.__dict__ = member.__kwdefaults__, member.__dict__
         return copied
 
-    names |= {name: copy(part) for name, part in dict(module).items() if name != "__builtins__"}
+    trial_globals |= {name: copy(member) for name, member in dict(module_globals).items() if name != "__builtins__"}
     return copy(function)
 
 
 class _Proxy:
-    """The `self` of a method in the trial: its attributes pass through `copy`."""
+    """The `self` of a method in the trial. Attributes pass through `copy`, so other methods get the same builtins."""
 
     def __init__(self, target: object, copy: Callable[[Any], Any]) -> None:
         object.__setattr__(self, "parts", (target, copy))

@@ -1,8 +1,12 @@
-"""Two rules that keep long actions from holding up a node. They apply to admission and to the node's own proposals.
+"""A node's budget for running user code, so that many long transactions cannot hold up the node.
 
-- A transaction that has exceeded a limit is refused for a while without another run.
-- Once the runs of one turn have used `steps_max`, further ones are short. A transaction that needs more is
-  not refused: it waits in the mempool for a later proposal.
+A *run* is one execution of a transaction's user code, such as a custom ledger's method. It may use `steps_max` *steps*:
+executed lines (`ledgers.steps`). A *turn* is the node's handling of one event or submission.
+
+Two rules apply to admission to the mempool and to the node's own proposals. First, a transaction that has exceeded a
+limit is refused for a while without another run. Second, once the runs of one turn have together used `steps_max`,
+further runs are *short*: they get at most `SHORT_RUN_STEPS`. A transaction that needs more is not refused: it waits in
+the mempool for a later proposal.
 
 Validation and blocks that consensus has ordered use neither rule, since all nodes must get the same result there.
 """
@@ -14,25 +18,27 @@ from raclette.ledgers.steps import Steps
 from raclette.ledgers.user_code import TooLarge
 from raclette.primitives.units import MINUTE
 
-# A few milliseconds.
+# The step limit of a short run, which takes a few milliseconds.
 SHORT_RUN_STEPS = 10_000
-# Refusals are forgotten at this interval, since another state may let a transaction end; also at this number.
+# All refusals are forgotten at this interval (ns), since a transaction may stay within its limits in a later state.
+# They are also forgotten once there are `REMEMBERED_MAX` of them.
 FORGET_INTERVAL = 10 * MINUTE
 REMEMBERED_MAX = 10_000
 
 
 class Undecided(TooLarge):
-    """A short run that needs more steps."""
+    """A short run that ran out of steps. The transaction may still fit into the full limit."""
 
 
 class StepBudget:
-    """The runs of a node's current turn."""
+    """The steps used in a node's current turn, and the transactions that recently exceeded a limit."""
 
     def __init__(self) -> None:
-        # What each transaction that has exceeded a limit needs, by its hash.
+        # The message of `TooLarge` for each refused transaction, by its hash.
         self._excessive: dict[bytes, str] = {}
         self._used = 0
-        # 0 for a ledger without a node, whose calls are independent of each other.
+        # When to clear `_excessive` (ns). It is 0 until the first turn, which disables both rules for a ledger that is
+        # used without a node.
         self._forget_at = 0
 
     def begin_turn(self, now: int) -> None:
@@ -56,6 +62,7 @@ class StepBudget:
         try:
             yield
         except TooLarge as excess:
+            # The limit was lowered for a short run, and the run exceeded that lower limit.
             if steps.limit < min(steps.used, steps_max):
                 raise Undecided from None
             self._excessive[transaction_hash] = str(excess)

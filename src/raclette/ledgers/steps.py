@@ -6,6 +6,10 @@ differently. One operation such as `2 ** n` is a single line however long it tak
 
 Depth is the number of nested Python functions from the call itself, so it does not depend on the caller's stack, the
 thread or the program's recursion limit. Recursion inside compiled code, such as `json.loads`, has only Python's limit.
+
+*User code* is a custom ledger's methods or a program's validation rule; `user_code.call_user_code` runs it under
+`Steps`, which counts through `sys.settrace`. The limits depend on the purpose: *admission* of a transaction to the
+mempool, *proposal* of a block, or *validation* of an existing block ("checked" in the constants' names).
 """
 
 import gc
@@ -18,7 +22,7 @@ from typing import Any, TypeVar
 
 from raclette.primitives.errors import ConfigError
 
-# Default of `steps_max`: a few tenths of a second.
+# Default of `steps_max`, the step limit that user code declares: a few tenths of a second.
 STEPS_MAX = 1_000_000
 # Nested calls in admission and proposals, in validation, and in validation without `stepLimit`. Validation allows more,
 # so that an honest proposal is valid although libraries nest differently under another Python. Stored blocks depend on
@@ -28,11 +32,13 @@ CALLS_CHECKED = 1_998
 CALLS_WITHOUT_STEP_LIMIT = 2_002
 # Code that nests no deeper fits into Python's default recursion limit, which then stays as it is.
 CALLS_SHALLOW = 200
-# What a call needs of the recursion limit at its start, and beyond `CALLS_SHALLOW`. Python 3.11 also counts
-# comprehensions and compiled functions, so these allow two for each call of a validation and five for a proposal's.
+# How much of Python's recursion limit must be free when user code starts, and once it nests beyond `CALLS_SHALLOW`.
+# Python 3.11 also counts comprehensions and compiled functions against that limit, so `_ROOM_DEEP` allows about two
+# levels for each of `CALLS_CHECKED`, and five for each of `CALLS_PROPOSED`.
 _ROOM_SHALLOW = 850
 _ROOM_DEEP = 3_900
-# The limit that deep code gets. With 5,000, recursion through `sorted` overflows a C stack of 8 MiB on Python 3.11.
+# Python's recursion limit for deeply nested code. With 5,000, recursion through `sorted` overflows a C stack of 8 MiB
+# on Python 3.11.
 RECURSION_LIMIT_RAISED = 4_200
 # Only Python 3.11 runs these as calls, so they add no depth.
 _COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
@@ -59,7 +65,10 @@ Result = TypeVar("Result")
 
 
 class _Resumption:
-    """Attribute of an exception of the trace function: counting resumes when code that has caught it releases it."""
+    """Finaliser that restarts counting when user code catches and drops the exception that holds this object.
+
+    Python removes a trace function that raises, so the code would otherwise continue without limits.
+    """
 
     def __init__(self, steps: "Steps") -> None:
         self._steps = steps
@@ -85,7 +94,8 @@ def _too_deep(steps: "Steps") -> RecursionError:
 class Steps:
     """Counter of one call, which may nest `calls` functions. `used` exceeds `limit` once it is out of steps.
 
-    With the limit None, only depth is counted. `is_local`: the result only decides an admission, a proposal or a query.
+    With the limit None, only depth is counted. `is_local` means that the result only decides an admission, a proposal
+    or a query of this node, so other nodes need not agree on it.
     """
 
     def __init__(self, limit: int | None, calls: int = CALLS_PROPOSED, *, is_local: bool = False) -> None:
@@ -96,13 +106,14 @@ class Steps:
         self.used = 0
         # Operations on arguments until the trial of `size_probe` is cut short; 0 for never.
         self.operations_left = 0
+        # The frame of `call` while it runs; None otherwise.
         self._caller: FrameType | None = None
         self._is_paused = False
         self._is_collecting = False
         # The depth of each frame by its id. A frame that reuses an id overwrites the entry.
         self._depths: dict[int, int] = {}
         # The depth for which Python's recursion limit is known to suffice.
-        self._room = min(calls, CALLS_SHALLOW)
+        self._safe_depth = min(calls, CALLS_SHALLOW)
 
     def spend(self, count: int) -> None:
         """Add steps. Raises OutOfSteps beyond the limit."""
@@ -113,35 +124,35 @@ class Steps:
 
     def uncounted(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function whose work depends on the node's caches, without counting."""
-        before, self._is_paused = self._is_paused, True
+        was_paused, self._is_paused = self._is_paused, True
         try:
             return function(*arguments)
         finally:
-            self._is_paused = before
+            self._is_paused = was_paused
 
     def untraced(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function like `uncounted`, with the trace function suspended: for long work without user code."""
-        before = sys.gettrace()
+        previous_trace = sys.gettrace()
         try:
             sys.settrace(None)
             return function(*arguments)
         finally:
-            sys.settrace(before)
+            sys.settrace(previous_trace)
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count. Raises OutOfSteps, RecursionError. A debugger's trace function is suspended.
 
-        The caller has called `make_room`.
+        The caller must first call `make_room`.
         """
         gc.callbacks.append(Steps._on_collection)
-        before, token = sys.gettrace(), RUNNING.set(self)
+        previous_trace, token = sys.gettrace(), RUNNING.set(self)
         self._caller = sys._getframe()
         sys.settrace(self._on_call)
         try:
             return function(*arguments)
         finally:
             self._caller = None
-            sys.settrace(before)
+            sys.settrace(previous_trace)
             RUNNING.reset(token)
             gc.callbacks.remove(Steps._on_collection)
 
@@ -152,16 +163,17 @@ class Steps:
             steps._is_collecting = phase == "start"
 
     def _on_call(self, frame: FrameType, event: str, argument: object) -> Any:
+        """Check the depth of a new frame, and return its trace function; None if its lines are not counted."""
         if self._is_paused or self._is_collecting:
             return None
         code = frame.f_code
         depth = self._depths.get(id(frame.f_back), 0) + (code.co_name not in _COMPREHENSIONS)
         self._depths[id(frame)] = depth
-        if depth > self._room and code is not Steps._on_collection.__code__:
+        if depth > self._safe_depth and code is not Steps._on_collection.__code__:
             if depth > self.calls:
                 raise _too_deep(self)
             make_room(_ROOM_DEEP)
-            self._room = self.calls
+            self._safe_depth = self.calls
         if _is_raclette(frame):
             return None
         if str(frame.f_globals.get("__name__")).partition(".")[0] in _UNCOUNTED:
@@ -181,11 +193,12 @@ class Steps:
         return self._on_line
 
     def _on_uncounted(self, frame: FrameType, event: str, argument: object) -> Any:
+        """Trace the outermost frame of an `_UNCOUNTED` package: counting stays paused until it returns."""
         self._is_paused = event != "return"
         return self._on_uncounted
 
     def resume(self) -> None:
-        """Trace the running call again. Python stops when a trace function raises."""
+        """Restore the trace functions of the running call, which Python removes when one of them raises."""
         if self._caller is None or RUNNING.get() is not self:
             return
         frame: FrameType | None = sys._getframe()
@@ -231,7 +244,11 @@ def _is_raclette(frame: FrameType) -> bool:
 
 
 def steps_for(steps_max: int, *, strict: bool, is_validated: bool, is_local: bool) -> Steps:
-    """Return the counter for one call in a block. `is_validated`: the chain has `stepLimit`."""
+    """Return the counter for one call in a block.
+
+    `strict` means that the block is being validated, not built. `is_validated` means that the chain has `stepLimit`;
+    without it, validation limits only the depth.
+    """
     if not strict:
         return Steps(steps_max, is_local=is_local)
     return Steps(CHECKED_FACTOR * steps_max, CALLS_CHECKED) if is_validated else Steps(None, CALLS_WITHOUT_STEP_LIMIT)

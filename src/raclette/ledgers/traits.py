@@ -1,4 +1,8 @@
-"""Properties that a ledger declares about itself, so that other packages need not know it by name."""
+"""Properties that a ledger declares about itself, so that other packages need not know it by name.
+
+A *ledger* is the application that executes transactions; `bank`, `coins`, `poll` and `data` are built-in ones. Its
+*parameters* are the section `config.ledger` of the genesis file. A *capability* is a feature that clients can use.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -8,10 +12,11 @@ from typing import Any, Literal
 # nonce, or spent outputs. `CONTRACTS` is also the parameter of a ledger with `optional_contracts`.
 ACCOUNTS, OUTPUTS = "accounts", "outputs"
 PAYMENTS, NAMES, MESSAGES, ELECTIONS = "payments", "names", "messages", "elections"
+# Entries are arbitrary values appended to the chain; stamps are records of files' hashes.
 ENTRIES, STAMPS, CONTRACTS = "entries", "stamps", "contracts"
-# Also the parameter of a ledger with `optional_treasury`.
+# A currency of the chain's own. This is also the parameter of a ledger with `optional_treasury`.
 TREASURY = "treasury"
-_OF_MODEL = {
+_CAPABILITIES_BY_MODEL = {
     "accounts": (ACCOUNTS, PAYMENTS, NAMES, MESSAGES),
     "outputs": (OUTPUTS, PAYMENTS, NAMES),
     "votes": (ACCOUNTS, ELECTIONS),
@@ -21,7 +26,7 @@ _OF_MODEL = {
 
 
 def has_own_entries(capabilities: Collection[str]) -> bool:
-    """Return whether every transaction is an entry without nonce, as on `data`."""
+    """Return whether entries use the ledger `data`'s own format, without nonces, instead of Ethereum transactions."""
     return ENTRIES in capabilities and ACCOUNTS not in capabilities
 
 
@@ -35,16 +40,17 @@ class Traits:
     model: Literal["accounts", "outputs", "votes", "entries", ""] = ""
     # The ledger runs EVM contracts.
     contracts: bool = False
-    # Accounts without stake may enter the validator registry, and the parameter `rollByStake` exists.
+    # Accounts without stake may enter the validator registry. The ledger then has the parameter `rollByStake`, with
+    # which a higher stake displaces the lowest one from a full registry.
     open_registry: bool = False
     # Parameters that a new genesis states, because an absent parameter selects the rule of older chains.
     recommended: Mapping[str, Any] = field(default_factory=dict)
-    # Those of them that simulations omit: no workload needs them, and the results of a seed depend on genesis.
+    # Keys of `recommended` that simulations omit: no workload needs them, and the results of a seed depend on genesis.
     unsimulated: tuple[str, ...] = ()
     # Return one line per risk of the given parameters: what can happen, and which value is safe.
     cautions: Callable[[Mapping[str, Any]], Iterable[str]] = lambda parameters: ()
-    # Relative share of the hunt's runs of whole nodes that use the ledger; for built-in ledgers only. With 0, only
-    # `raclette hunt --ledger` uses it.
+    # Relative frequency with which the hunt (randomised testing with faults) picks this built-in ledger for runs of
+    # whole nodes. With 0, only `raclette hunt --ledger` uses it.
     hunt_weight: int = 1
     # Plural noun for its transactions in reports.
     noun: str = "transactions"
@@ -66,7 +72,7 @@ class Traits:
     @property
     def capabilities(self) -> tuple[str, ...]:
         """What clients can do on the ledger."""
-        return *_OF_MODEL[self.model], *self.also, *([CONTRACTS] if self.contracts else [])
+        return *_CAPABILITIES_BY_MODEL[self.model], *self.also, *([CONTRACTS] if self.contracts else [])
 
     @property
     def has_wallet_page(self) -> bool:

@@ -1,7 +1,10 @@
-"""Calls of user-defined rules and actions within the limits of `steps`.
+"""Calls of user code (a custom ledger's methods, or a program's validation rule) within resource limits.
 
 User code is trusted: it runs in the node's process with the node's rights. The limits guard against mistakes, such as
 a loop over an unchecked argument. They are no sandbox, and code can evade them.
+
+`ledgers.steps` counts the nested calls and the *steps*, which are executed lines. This module separates failures of the
+code, which decide a transaction's outcome, from failures of the local machine, which must not.
 """
 
 import errno
@@ -20,7 +23,7 @@ SPARE_BYTES = 64 * 1024 * 1024
 # Maximum characters kept of an exception message from user code.
 SAID_MAX = 500
 # The packages whose frames stand between a ledger and user code.
-_NOT_OF_USERS = ("raclette", "contextlib")
+_FRAMEWORK_PACKAGES = ("raclette", "contextlib")
 
 Result = TypeVar("Result")
 
@@ -54,7 +57,7 @@ class GuardedState:
         return keys
 
     def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
-        """Return `reader(state, *arguments)` for the steps of one access, however much it reads or indexes."""
+        """Return `reader(state, *arguments)`, charged as one state access however much the reader does."""
         try:
             steps = RUNNING.get()
             if steps is None:
@@ -87,6 +90,7 @@ class GuardedState:
         return cast(StateWriter, self._state)
 
     def _access(self, method: Callable[..., Result], *arguments: object) -> Result:
+        """Call a method of the state for a fixed number of steps, and remember a failure of the store."""
         try:
             steps = RUNNING.get()
             if steps is None:
@@ -108,6 +112,8 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     try:
         result = _call(function, arguments, steps)
     except Exception:
+        # Exceeding the step limit takes precedence over any exception. This includes `OutOfSteps` itself, which `_call`
+        # turns into EndsProgram.
         if steps.used <= steps.limit:
             raise
     else:
@@ -117,6 +123,7 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
 
 
 def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps: Steps) -> Result:
+    """Run the counted call, and translate exhausted resources and exits into the errors of `call_user_code`."""
     try:
         return steps.call(function, *arguments)
     except RecursionError:
@@ -132,6 +139,7 @@ def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps:
     except BaseException as error:
         raise EndsProgram(type(error).__name__) from None
     if cause.endswith("there is"):
+        # After a MemoryError, test the node's memory: this raises MemoryError again if the node itself has too little.
         bytearray(SPARE_BYTES)
     raise TooLarge(cause)
 
@@ -139,10 +147,10 @@ def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps:
 def text_of(error: BaseException) -> str:
     """Return an exception's message, truncated and safe to send; empty if its `__str__` raises."""
     try:
-        said = str(error)
+        message = str(error)
     except Exception:
         return ""
-    return sendable(said[:SAID_MAX])
+    return sendable(message[:SAID_MAX])
 
 
 def describe_error(error: BaseException) -> str:
@@ -150,10 +158,11 @@ def describe_error(error: BaseException) -> str:
 
     Clients get this text, so it names the file without its folder.
     """
-    places = [
+    locations = [
         (frame.f_code.co_filename, line)
         for frame, line in walk_tb(error.__traceback__)
-        if str(frame.f_globals.get("__name__")).partition(".")[0] not in _NOT_OF_USERS
+        if str(frame.f_globals.get("__name__")).partition(".")[0] not in _FRAMEWORK_PACKAGES
     ]
-    own = [f" ({PurePath(file).name}, line {line})" for file, line in places if file == places[0][0]]
-    return f"{type(error).__name__}: {text_of(error)}{sendable(own[-1]) if own else ''}"
+    # The user's file is that of the outermost frame outside the framework.
+    suffixes = [f" ({PurePath(file).name}, line {line})" for file, line in locations if file == locations[0][0]]
+    return f"{type(error).__name__}: {text_of(error)}{sendable(suffixes[-1]) if suffixes else ''}"
