@@ -1,4 +1,7 @@
-"""Account ledger: Ethereum's transfers and fees, encrypted messages, a directory of names and public keys."""
+"""Account ledger: Ethereum's transfers and fees, encrypted messages, a directory of names and public keys.
+
+The registry in `raclette.ledgers` reads `make_ledger` and `traits`; simulations use `sample_transactions`.
+"""
 
 from raclette.ledgers.bank.bank import Bank, gas_for
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS, registration, sign_registration
@@ -9,7 +12,8 @@ make_ledger = Bank
 traits = Traits(
     "accounts with Ethereum's transactions, fees, encrypted messages and a directory of names",
     model="accounts",
-    # Half of all runs: most planted bugs and client tricks target it.
+    # About half of the runs of the hunt (randomised testing) use this ledger, since most of its deliberately planted
+    # bugs and misbehaving clients target it.
     hunt_weight=6,
     open_registry=True,
     noun="payments",

@@ -27,25 +27,28 @@ def decode_account(record: bytes | None) -> tuple[int, int]:
     """Return (nonce, balance), or (0, 0) for None. Raises StoreDamaged, since records come from the local store."""
     if record is None:
         return 0, 0
-    end = len(record) - len(_TAIL)
-    prefix = record[2] if end > 3 else 0xFF
+    tail_start = len(record) - len(_TAIL)
+    # The nonce follows the list's two-byte prefix. In RLP, a byte below 0x80 is its own value, and 0x80 + n announces n
+    # bytes. A record that is too short gets the prefix 0xFF, which fails the length check below.
+    prefix = record[2] if tail_start > 3 else 0xFF
     if prefix < 0x80:
-        nonce, at = prefix, 3
+        nonce, balance_start = prefix, 3
     else:
-        at = prefix - 0x80 + 3
-        nonce = int.from_bytes(record[3:at])
-    prefix = record[at] if at < end else 0xFF
+        balance_start = prefix - 0x80 + 3
+        nonce = int.from_bytes(record[3:balance_start])
+    prefix = record[balance_start] if balance_start < tail_start else 0xFF
     if prefix < 0x80:
-        balance, stop = prefix, at + 1
+        balance, balance_end = prefix, balance_start + 1
     else:
-        stop = at + 1 + prefix - 0x80
-        balance = int.from_bytes(record[at + 1 : stop])
-    if stop != end or record[0] != 0xF8 or not (record.endswith(_TAIL) or _ends_with_hashes(record)):
+        balance_end = balance_start + 1 + prefix - 0x80
+        balance = int.from_bytes(record[balance_start + 1 : balance_end])
+    if balance_end != tail_start or record[0] != 0xF8 or not (record.endswith(_TAIL) or _ends_with_hashes(record)):
         raise StoreDamaged(f"not an account record: {record[:120].hex()}")
     return nonce, balance
 
 
 def _ends_with_hashes(record: bytes) -> bool:
+    """Return whether the record ends with any two 32-byte RLP strings, as a contract's account does."""
     return record[-len(_TAIL)] == record[-len(_TAIL) // 2] == _TAIL[0]
 
 

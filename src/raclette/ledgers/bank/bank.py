@@ -9,6 +9,9 @@ It follows Ethereum's rules for transfers (Yellow Paper, section 6; EIP-1559, EI
 - Contract creation, blobs and delegations are refused. Data is a memo or a directory registration, or is ignored.
 
 `decode` runs all stateless checks once; `execute` only compares nonce, fee cap and balance.
+
+A *memo* is an encrypted message. The *directory* maps accounts to names and public keys. The validator registry, or
+*roll*, maps validators' nodes to the accounts whose stake they vote with. `alloc` is genesis' table of accounts.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -38,8 +41,8 @@ from raclette.primitives.spelling import did_you_mean, quoted
 
 # Most money a genesis may hold, in wei. Rewards of 2**64 blocks at 2**128 wei still fit a balance's 256 bits.
 SUPPLY_WEI_MAX = 2**192
-# A number written with so many digits, decimal or hexadecimal, is below it.
-_DIGITS_SURE = 48
+# Any number of at most this many digits, decimal or hexadecimal, is below `SUPPLY_WEI_MAX`.
+_SAFE_DIGITS = 48
 _ACCOUNT_KEYS = ("balance", "nonce", "name", "publicKey", "node")
 # Keys that geth and Besu write beside a balance: comments, and contract fields (accepted if empty).
 _REMARKS = ("comment", "privateKey")
@@ -111,8 +114,8 @@ class Bank:
         """Decode, recover the sender and run the stateless checks. Raises only Refused."""
         try:
             hash_, sender, detail = decode_authored(raw, self.chain_id, allow_unprotected=self._allow_unprotected)
-        except DecodeError as wrong:
-            raise Refused(wrong.reason, str(wrong)) from None
+        except DecodeError as error:
+            raise Refused(error.reason, str(error)) from None
         tip, cap = detail.max_priority_fee, detail.max_fee
         if detail.to is None:
             raise Refused("no-contracts", "contract creation refused: the bank has no contracts")
@@ -143,7 +146,7 @@ class Bank:
         return gas_for(to, data, access_list)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Yield the recipient, for the address index."""
+        """Yield the recipient as an address that the transaction involves (`MET`), for the explorer's index."""
         yield Mention(MET, transaction.detail.to)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
@@ -174,7 +177,10 @@ class Bank:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written."""
+        """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written.
+
+        `strict` means validating a block. Otherwise the block is being built, and invalid transactions are left out.
+        """
         block = Execute(context, state, self.chain_id, self.stakes_before(state))
         result = Execution()
         included, receipts, gas_limit = result.included, result.receipts, context.gas_limit
@@ -237,7 +243,7 @@ def _mere_balance(entry: Any) -> int | None:
     """Parse an entry that has only a balance (fast path for a large genesis); return None for any other."""
     if type(entry) is dict and len(entry) == 1:
         text = entry.get("balance")
-        if type(text) is str and len(text) <= _DIGITS_SURE and text.isalnum() and text.isascii():
+        if type(text) is str and len(text) <= _SAFE_DIGITS and text.isalnum() and text.isascii():
             try:
                 return int(text, 16 if text.startswith("0x") else 10)
             except ValueError:
@@ -246,22 +252,24 @@ def _mere_balance(entry: Any) -> int | None:
 
 
 def _parse_account(entry: Any, path: str) -> tuple[int, int]:
+    """Return (nonce, balance) of an `alloc` entry. Raises ConfigError."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f'{path} is {entry!r}; accepted: an object like {{"balance": "1000"}}')
     for key in entry:
         if key not in _ACCOUNT_KEYS:
-            _check_foreign(key, entry[key], path)
+            _check_extra_key(key, entry[key], path)
     nonce = quantity(entry["nonce"], f"{path}.nonce", high=NONCE_MAX) if "nonce" in entry else 0
     return nonce, quantity(entry.get("balance", 0), f"{path}.balance", high=SUPPLY_WEI_MAX)
 
 
-def _check_foreign(key: str, value: Any, path: str) -> None:
+def _check_extra_key(key: str, value: Any, path: str) -> None:
+    """Raise ConfigError unless this key of an `alloc` entry can be ignored: a remark, or an empty contract field."""
     if key in _CONTRACT_KEYS:
         if value not in (None, "", "0x", {}):
             raise ConfigError(f"{path}.{key}: the bank has no contracts; accepted: {', '.join(_ACCOUNT_KEYS)}")
     elif key not in _REMARKS:
-        question = did_you_mean(key, _ACCOUNT_KEYS)
-        raise ConfigError(f"{path}.{key} is unknown; {question}accepted: {', '.join(_ACCOUNT_KEYS)}")
+        suggestion = did_you_mean(key, _ACCOUNT_KEYS)
+        raise ConfigError(f"{path}.{key} is unknown; {suggestion}accepted: {', '.join(_ACCOUNT_KEYS)}")
 
 
 def _address_argument(argument: Any) -> bytes:
@@ -270,8 +278,8 @@ def _address_argument(argument: Any) -> bytes:
     if isinstance(argument, str):
         try:
             return parse_address(argument)
-        except DecodeError as wrong:
-            raise Misuse(str(wrong)) from None
+        except DecodeError as error:
+            raise Misuse(str(error)) from None
     raise Misuse(f"an address is {ADDRESS_BYTES} bytes or hex text, not {quoted(argument)}")
 
 

@@ -1,13 +1,15 @@
 """On-chain directory of account names and public keys, for payments by name and encrypted memos.
 
 Encryption needs a public key, but an address is only its hash, and a first signature reveals the key too late for the
-first message to an account. An account therefore publishes name and key: in genesis (`name` and `publicKey` in
-`alloc`), or by a transaction to `DIRECTORY_ADDRESS` with the data public key (33 bytes) | name. In the state, unlike on
-a tracker, an entry is agreed by consensus and provable. Recording every sender's key automatically would cost two trie
-updates per account.
+first message to an account. An account therefore publishes name and key: in genesis (`name` and `publicKey` in `alloc`,
+the table of initial accounts), or by a transaction to `DIRECTORY_ADDRESS` whose data is the public key (33 bytes)
+followed by the name. An entry in the state, unlike one on a separate server, is agreed by consensus and provable.
+Recording every sender's key automatically would cost two trie updates per account.
 
 Each account has at most one name, first come first served, which allows squatting where the base fee is zero. Names are
-permanent, since a reassigned name would misdirect payments; only a treasury's recovery moves one.
+permanent, since a reassigned name would misdirect payments. A name moves only when the ledger `community` recovers an
+account to a new key (spec/treasury.md).
+
 State records, beside accounts (20-byte keys):
 
     0x01 | address (20)          -> RLP [public key, name]
@@ -107,8 +109,8 @@ def parse_registration(data: bytes, sender: bytes) -> Entry:
     name = check_name(data[COMPRESSED_KEY_BYTES:])
     try:
         owner = address_of(data[:COMPRESSED_KEY_BYTES])
-    except DecodeError as wrong:
-        raise Refused("bad-registration", f"directory: {wrong}") from None
+    except DecodeError as error:
+        raise Refused("bad-registration", f"directory: {error}") from None
     if owner != sender:
         raise Refused("bad-registration", "directory: the public key is not the sender's")
     return Entry(data[:COMPRESSED_KEY_BYTES], name.decode())
@@ -132,10 +134,10 @@ def publish_genesis(owner: bytes, entry: Mapping[str, Any], path: str, state: di
     try:
         public_key, address = key_and_address(_key_bytes(key_text))
         check_name(name.encode())
-    except (ValueError, DecodeError) as wrong:
-        raise ConfigError(f"{path}.publicKey: {wrong}; accepted: 33 or 65 bytes in hex") from None
-    except Refused as wrong:
-        raise ConfigError(f"{path}.name: {wrong}") from None
+    except (ValueError, DecodeError) as error:
+        raise ConfigError(f"{path}.publicKey: {error}; accepted: 33 or 65 bytes in hex") from None
+    except Refused as error:
+        raise ConfigError(f"{path}.name: {error}") from None
     if address != owner:
         raise ConfigError(f"{path}.publicKey belongs to {checksum_address(address)}")
     key = name_key(name)

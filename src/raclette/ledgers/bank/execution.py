@@ -1,6 +1,10 @@
 """Block execution for `bank`: each account is decoded once, changed in memory and written once.
 
 The state is unchanged until `finish`, so an invalid block leaves no trace. Hot path: a few microseconds per transfer.
+
+A transaction is a transfer, a registration in the directory of names, or a change of the validator registry (the
+*roll*). `Bank.decode` has run the stateless checks. `transaction.gas` is the gas used; `detail.gas` is the sender's
+limit.
 """
 
 from collections.abc import Callable
@@ -36,6 +40,7 @@ class Execute:
         chain_id: int,
         stake: Callable[[bytes], int] | None = None,
     ) -> None:
+        """Start a block. `stake` returns an account's stake before the block, or is None: see `Registry`."""
         self._context = context
         self._registry = Registry(state, chain_id, stake)
         self._state = state
@@ -63,7 +68,7 @@ class Execute:
         return None
 
     def run(self, transaction: Transaction) -> Receipt:
-        """Execute a transaction without obstacle. The beneficiary can spend the fee within the same block."""
+        """Execute a transaction that `obstacle` accepts. The beneficiary can spend the fee within the same block."""
         detail: EthereumTransaction = transaction.detail
         gas, to, value = transaction.gas, detail.to, detail.value
         sender = self._accounts.get(transaction.sender) or self._account(transaction.sender)

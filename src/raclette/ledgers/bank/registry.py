@@ -1,4 +1,8 @@
-"""Buffered changes to the name directory and the validator registry during block execution."""
+"""Buffered changes to the name directory and the validator registry during block execution.
+
+The directory maps accounts to names and public keys. The validator registry, or *roll*, maps each validator's node to
+the account whose stake it votes with. `data` is always the data of the transaction that requests the change.
+"""
 
 from collections.abc import Callable
 
@@ -13,10 +17,13 @@ class Registry:
     __slots__ = ("_chain_id", "_records", "_roll", "_stake", "_state")
 
     def __init__(self, state: StateWriter, chain_id: int, stake: Callable[[bytes], int] | None = None) -> None:
+        """Start a block. With `stake` (an account's stake before it), a higher stake can enter a full roll."""
         self._state = state
         self._chain_id = chain_id
         self._stake = stake
+        # The directory's new state entries.
         self._records: dict[bytes, bytes] = {}
+        # Loaded by the block's first `enroll`.
         self._roll: ValidatorRegistry | None = None
 
     def register(self, sender: bytes, data: bytes) -> bool:
@@ -31,7 +38,7 @@ class Registry:
         return True
 
     def enroll(self, sender: bytes, data: bytes) -> bool:
-        """Add the sender's node to the validator registry, or remove it; return the success."""
+        """Add the sender's node to the roll, or remove it if `data` is empty. Return whether the roll changed."""
         if self._roll is None:
             self._roll = ValidatorRegistry(read_roll(self._state), self._stake)
         return self._roll.change(sender, parse_entry(data, self._chain_id, sender))

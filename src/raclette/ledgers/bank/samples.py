@@ -1,4 +1,7 @@
-"""Workloads: pre-signed transfers between sample accounts, for demos, benchmarks and tests."""
+"""Workloads: pre-signed transfers between sample accounts, for demos, benchmarks and tests.
+
+The *sample accounts* have publicly known keys, derived from their index, and are funded by the sample genesis.
+"""
 
 from collections.abc import Sequence
 
