@@ -1,4 +1,7 @@
-"""UTXO ledger: unspent outputs, locked by a stack script with two operations."""
+"""UTXO ledger: unspent outputs, locked by a stack script with two operations.
+
+The registry in `raclette.ledgers` reads `make_ledger` and `traits`; simulations use `sample_transactions`.
+"""
 
 from raclette.ledgers.coins.coins import FRESH, Coins, cautions
 from raclette.ledgers.coins.samples import sample_payments, sample_transactions, sign_payment, sign_split

@@ -3,6 +3,10 @@
 Any transaction that satisfies an output's script can spend it. An address's balance is the sum of the outputs locked to
 it, indexed in `records`. The fee is inputs minus outputs; the mempool ranks by fee per gas. `decode` runs all stateless
 checks once.
+
+An *outpoint* identifies an output by transaction hash and index. A `Coin` is an output with its outpoint (`place` is
+the index). A `Spend` is a decoded transaction, and its `coins` are its inputs. It may carry one request (`asks`): to
+register a name in the *directory*, or to change the validator registry (the *roll*).
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -111,16 +115,16 @@ class Coins:
         """
         try:
             spend = decode_spend(raw, self.chain_id, names=self._names)
-        except DecodeError as wrong:
-            raise Refused(wrong.reason, str(wrong)) from None
+        except DecodeError as error:
+            raise Refused(error.reason, str(error)) from None
         gas = gas_of(len(raw), spend)
         if gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {gas}, limit {self.gas_limit}")
-        claims = tuple(coin.outpoint for coin in spend.coins)
-        return Transaction(raw, keccak256(raw), spend.owner, None, spend.fee // gas, gas, claims, spend)
+        outpoints = tuple(coin.outpoint for coin in spend.coins)
+        return Transaction(raw, keccak256(raw), spend.owner, None, spend.fee // gas, gas, outpoints, spend)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Yield the owners of all inputs and outputs, for the address index."""
+        """Yield the owners of all inputs and outputs as involved addresses (`MET`), for the explorer's index."""
         spend: Spend = transaction.detail
         for output in (*(coin.output for coin in spend.coins), *spend.outputs):
             if output.amount:
@@ -137,14 +141,19 @@ class Coins:
         if obstacle is not None:
             missing = dict.fromkeys(coin.hash for coin in spend.coins if read_output(coin.outpoint, state) is None)
             raise Early(*obstacle, tuple(missing)) if missing else Refused(*obstacle)
+        # There is no nonce, and the inputs are both the sender's funds and the transaction's cost.
         return Standing(None, spend.spent, spend.spent)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
         """Raise Refused if the transaction would be invalid after `earlier`, e.g. by misstating their outputs."""
         spend: Spend = transaction.detail
-        made = {one.hash: one.detail.outputs for one in earlier}
-        others = tuple(coin for coin in spend.coins if coin.output not in made.get(coin.hash, ())[coin.place :][:1])
-        obstacle = find_obstacle(spend._replace(coins=others), state, self.base_fee, transaction.gas)
+        outputs_by_hash = {parent.hash: parent.detail.outputs for parent in earlier}
+        # An input that equals the output at its index in an `earlier` transaction is valid; the others must be in the
+        # state. The slices give that one output, or none if the index is out of range.
+        unmatched = tuple(
+            coin for coin in spend.coins if coin.output not in outputs_by_hash.get(coin.hash, ())[coin.place :][:1]
+        )
+        obstacle = find_obstacle(spend._replace(coins=unmatched), state, self.base_fee, transaction.gas)
         if obstacle is not None:
             raise Refused(*obstacle)
 
@@ -175,10 +184,12 @@ class Coins:
         """
         if path not in _QUERIES:
             raise UnknownQuery(f"the coins ledger has no query {path!r}; accepted: {', '.join(_QUERIES)}")
-        answer, most = _QUERIES[path]
-        if not 1 <= len(arguments) <= most:
-            raise Misuse(f"query {path!r} takes {'one argument' if most == 1 else '1 or 2'}, not {len(arguments)}")
-        return answer(arguments, state)
+        handler, arguments_max = _QUERIES[path]
+        if not 1 <= len(arguments) <= arguments_max:
+            raise Misuse(
+                f"query {path!r} takes {'one argument' if arguments_max == 1 else '1 or 2'}, not {len(arguments)}"
+            )
+        return handler(arguments, state)
 
 
 def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
@@ -213,13 +224,14 @@ def _parse_balance(entry: Any, path: str) -> int:
     return quantity(entry.get("balance", 0), f"{path}.balance", high=AMOUNT_MAX)
 
 
-def _sized(argument: Any, size: int, what: str) -> bytes:
+def _bytes_argument(argument: Any, size: int, what: str) -> bytes:
+    """Parse a query argument (bytes or hex text) of `size` bytes; `what` names it in errors. Raises Misuse."""
     data = argument
     if isinstance(argument, str):
         try:
             data = parse_address(argument) if size == ADDRESS_BYTES else parse_hex(argument)
-        except (ValueError, DecodeError) as wrong:
-            raise Misuse(f"{what}: {wrong}") from None
+        except (ValueError, DecodeError) as error:
+            raise Misuse(f"{what}: {error}") from None
     if not isinstance(data, bytes) or len(data) != size:
         raise Misuse(f"{what} is {size} bytes or hex text, not {quoted(argument)}")
     return data
@@ -237,35 +249,35 @@ def _coin_json(coin: Coin) -> dict[str, Any]:
 
 
 def _query_balance(arguments: Sequence[Any], state: StateReader) -> int:
-    return read_total(_sized(arguments[0], ADDRESS_BYTES, "an address"), state)
+    return read_total(_bytes_argument(arguments[0], ADDRESS_BYTES, "an address"), state)
 
 
 def _query_outputs(arguments: Sequence[Any], state: StateReader) -> list[dict[str, Any]]:
-    owner = _sized(arguments[0], ADDRESS_BYTES, "an address")
-    after = _sized(arguments[1], OUTPOINT_BYTES, "an outpoint") if len(arguments) > 1 else b""
-    shown: list[dict[str, Any]] = []
+    owner = _bytes_argument(arguments[0], ADDRESS_BYTES, "an address")
+    after = _bytes_argument(arguments[1], OUTPOINT_BYTES, "an outpoint") if len(arguments) > 1 else b""
+    page: list[dict[str, Any]] = []
     for coin in read_coins(owner, state, after):
-        shown.append(_coin_json(coin))
-        if len(shown) == OUTPUTS_SHOWN_MAX:
+        page.append(_coin_json(coin))
+        if len(page) == OUTPUTS_SHOWN_MAX:
             break
-    return shown
+    return page
 
 
 def _query_largest(arguments: Sequence[Any], state: StateReader) -> list[dict[str, Any]]:
-    owner = _sized(arguments[0], ADDRESS_BYTES, "an address")
-    least = arguments[1] if len(arguments) > 1 else 1
-    if isinstance(least, str):
+    owner = _bytes_argument(arguments[0], ADDRESS_BYTES, "an address")
+    amount_min = arguments[1] if len(arguments) > 1 else 1
+    if isinstance(amount_min, str):
         try:
-            least = int(least, 16 if least[:2] == "0x" else 10)
+            amount_min = int(amount_min, 16 if amount_min[:2] == "0x" else 10)
         except ValueError:
-            raise Misuse(f"a least amount is a number, not {quoted(least)}") from None
-    if not isinstance(least, int) or least < 0:
-        raise Misuse(f"a least amount is a number from 0 on, not {least!r:.60}")
-    return [_coin_json(coin) for coin in read_largest(owner, state, OUTPUTS_SHOWN_MAX, least)]
+            raise Misuse(f"a least amount is a number, not {quoted(amount_min)}") from None
+    if not isinstance(amount_min, int) or amount_min < 0:
+        raise Misuse(f"a least amount is a number from 0 on, not {amount_min!r:.60}")
+    return [_coin_json(coin) for coin in read_largest(owner, state, OUTPUTS_SHOWN_MAX, amount_min)]
 
 
 def _query_output(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
-    outpoint = _sized(arguments[0], OUTPOINT_BYTES, "an outpoint")
+    outpoint = _bytes_argument(arguments[0], OUTPOINT_BYTES, "an outpoint")
     output = read_output(outpoint, state)
     if output is None:
         return None
@@ -273,12 +285,12 @@ def _query_output(arguments: Sequence[Any], state: StateReader) -> dict[str, Any
 
 
 def _query_public_key(arguments: Sequence[Any], state: StateReader) -> str | None:
-    entry = directory.read_entry(_sized(arguments[0], ADDRESS_BYTES, "an address"), state)
+    entry = directory.read_entry(_bytes_argument(arguments[0], ADDRESS_BYTES, "an address"), state)
     return None if entry is None else "0x" + entry.public_key.hex()
 
 
 def _query_account(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]:
-    owner = _sized(arguments[0], ADDRESS_BYTES, "an address")
+    owner = _bytes_argument(arguments[0], ADDRESS_BYTES, "an address")
     entry = directory.read_entry(owner, state)
     return {
         "balance": read_total(owner, state),
@@ -298,7 +310,7 @@ def _query_whois(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]
     return {"address": checksum_address(owner), "name": name, "public_key": _query_public_key([owner], state)}
 
 
-# Name: (answer, most arguments).
+# Query name -> (handler, maximum number of arguments).
 _QUERIES: Mapping[str, tuple[Callable[[Sequence[Any], StateReader], Any], int]] = {
     "balance": (_query_balance, 1),
     "outputs": (_query_outputs, 2),

@@ -1,9 +1,12 @@
-"""Limits of the `coins` ledger, with units and reasons. They are consensus rules, equal on all nodes."""
+"""Limits of the `coins` ledger, with units and reasons. They are consensus rules, equal on all nodes.
+
+`coins` is a UTXO ledger: an output has a locking script, and the input that spends it an unlocking one (`script`).
+"""
 
 from raclette.primitives.units import KIBIBYTE
 
-# Maximum of genesis, of one output and of a transaction's sums, in the smallest unit (10**18 per coin). As in `bank`:
-# far above any real supply, far below the 256 bits that an encoded amount can hold.
+# Maximum of the genesis supply, of one output, and of a transaction's sums, in the smallest unit (10**18 per coin). As
+# in the ledger `bank`, it is far above any real supply and far below the 256 bits that an encoded amount can hold.
 AMOUNT_MAX = 2**192
 
 # Bytes of one stack item. The longest useful one is an account's signature (65) or a node's (64).
@@ -12,9 +15,9 @@ ITEM_BYTES_MAX = 80
 LOCK_SIGNATURES_MAX = 16
 # Items on the stack: that many signatures, and the address that one of them is compared with.
 STACK_DEPTH_MAX = LOCK_SIGNATURES_MAX + 1
-# Bytes of one script: that many signatures of 67 bytes each (with opcode and length).
+# Bytes of one script: `LOCK_SIGNATURES_MAX` signatures of 67 bytes each (with opcode and length).
 SCRIPT_BYTES_MAX = 1_072
-# Operations of the unlocking and the locking script together: each signature is pushed, met by an address, and checked.
+# Operations of the unlocking and locking scripts together. A signature takes three: push it, push an address, check.
 OPERATIONS_MAX = 3 * LOCK_SIGNATURES_MAX
 
 # Inputs and signatures of a transaction. At about 50 us per signature, a transaction with nonexistent inputs costs a
@@ -27,7 +30,7 @@ OUTPUTS_MAX = 256
 TRANSACTION_BYTES_MAX = 64 * KIBIBYTE
 
 # Gas. A byte and a signature cost as in Ethereum (EIP-2028; ecrecover). An output costs the writing of its three
-# records (output, owner, page) and the deletion of one.
+# records (the output, its owner's sum, and its entry in the owner's index) and the deletion of one.
 GAS_PER_BYTE = 16
 GAS_PER_SIGNATURE = 3_000
 GAS_PER_OUTPUT = 5_000

@@ -1,16 +1,20 @@
-"""State records of `coins` (unspent outputs, owner index) and their working copies during a block.
+"""State records of the ledger `coins` (unspent outputs, owner index) and their working copies during a block.
+
+An *outpoint* identifies an output by transaction hash and index; a `Coin` is an output with its outpoint. An output's
+*owner* is the address derived from its locking script. Numbers in parentheses are lengths in bytes.
 
     0x05 | outpoint (36)                        -> RLP [amount, locking script]
 
-The owner index makes `stake` one read and lists an address's outputs. With `indexBySize` it is
+The owner index gives an owner's balance in one read and lists its outputs. With the genesis parameter `indexBySize` the
+index is
 
     0x06 | owner (20)                           -> RLP [sum, [[size, number of outputs], ...]], smallest size first
     0x07 | owner (20) | size (1) | outpoint     -> 0x01
 
 where an output's size is the bit length of its amount. A payment then writes a few short records however many outputs
-an owner has, and the largest are found without reading the small ones. On older chains it is
+an owner has, and the largest are found without reading the small ones. Without that parameter it is
 
-    0x06 | owner (20)                           -> RLP [sum, which pages are there (a bit each)]
+    0x06 | owner (20)                           -> RLP [sum, bitmap of the non-empty pages]
     0x07 | owner (20) | page (1)                -> outpoints whose hash begins with that byte, sorted
 
 All records depend only on the set of unspent outputs, not on their order of creation.
@@ -29,9 +33,10 @@ from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_t
 
 _OUTPUT = b"\x05"
 _OWNER = b"\x06"
-_PAGE = b"\x07"
+_INDEX = b"\x07"
 _OUTPUT_KEY_BYTES = 1 + OUTPOINT_BYTES
-# Outputs of an owner that are read from the index in one piece; more are read by the first byte of their hash.
+# An owner with up to this many outputs is listed in one scan of the index; one with more, in 256 batches by the first
+# byte of the outpoint.
 LISTED_AT_ONCE_MAX = 20_000
 
 
@@ -65,23 +70,23 @@ def amount_of(key: bytes, value: bytes) -> int:
 
 def read_total(owner: bytes, state: StateReader) -> int:
     """Return the sum of an owner's unspent outputs."""
-    return _owner(owner, state).total
+    return _load_index(owner, state).total
 
 
 def read_coins(owner: bytes, state: StateReader, after: bytes = b"") -> Iterator[Coin]:
     """Iterate over an owner's unspent outputs by outpoint, starting after `after`."""
-    return _coins(_owner(owner, state).outpoints(after), state)
+    return _coins(_load_index(owner, state).outpoints(after), state)
 
 
 def read_largest(owner: bytes, state: StateReader, count: int, least: int = 1) -> list[Coin]:
     """Return up to `count` of an owner's outputs of at least `least`: largest first, then by outpoint."""
-    found: list[Coin] = []
-    for outpoints in _owner(owner, state).by_size(least):
+    largest: list[Coin] = []
+    for outpoints in _load_index(owner, state).by_size(least):
         coins = (coin for coin in _coins(outpoints, state) if coin.output.amount >= least)
-        found += nsmallest(count - len(found), coins, key=lambda coin: (-coin.output.amount, coin.outpoint))
-        if len(found) == count:
+        largest += nsmallest(count - len(largest), coins, key=lambda coin: (-coin.output.amount, coin.outpoint))
+        if len(largest) == count:
             break
-    return found
+    return largest
 
 
 def _coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin]:
@@ -91,8 +96,8 @@ def _coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin]:
             yield Coin(outpoint[:-INDEX_BYTES], int.from_bytes(outpoint[-INDEX_BYTES:]), output)
 
 
-class _Owner(Protocol):
-    """Working copy of one owner's index."""
+class _OwnerIndex(Protocol):
+    """Working copy of one owner's index. `total` is the sum of the owner's unspent outputs."""
 
     total: int
 
@@ -103,47 +108,48 @@ class _Owner(Protocol):
         """Yield groups of outpoints by descending amount. Outputs below `least` may be missing."""
 
     def change(self, outpoint: bytes, amount: int) -> None:
-        """Add an output, or remove it (an amount below zero)."""
+        """Add an output, or remove it if `amount` is its negated amount."""
 
     def write(self, state: StateWriter) -> None:
         """Write the records that changed."""
 
 
 @decodes_record
-def _owner(owner: bytes, state: StateReader, *, by_size: bool = False) -> _Owner:
+def _load_index(owner: bytes, state: StateReader, *, by_size: bool = False) -> _OwnerIndex:
     """Load an owner's index in its stored format; `by_size` chooses the format of a new one."""
     record = state.get(_OWNER + owner)
-    none: list[Item] = [b"", [] if by_size else b""]
-    total, index = none if record is None else rlp.decode_list(record, 2)
+    empty_record: list[Item] = [b"", [] if by_size else b""]
+    total, index = empty_record if record is None else rlp.decode_list(record, 2)
     if isinstance(index, list):
-        return _SizedOwner(owner, state, bytes_to_int(total), index)
-    return _PagedOwner(owner, state, bytes_to_int(total), bytes_to_int(index))
+        return _SizeIndex(owner, state, bytes_to_int(total), index)
+    return _PageIndex(owner, state, bytes_to_int(total), bytes_to_int(index))
 
 
-class _SizedOwner:
-    """One owner's outputs with `indexBySize`."""
+class _SizeIndex:
+    """One owner's index in the format of `indexBySize`: one record per output, grouped by size."""
 
     def __init__(self, owner: bytes, state: StateReader, total: int, index: list[Item]) -> None:
         self.total = total
         self._owner = owner
         self._state = state
+        # The number of outputs of each size.
         self._counts = {bytes_to_int(size): bytes_to_int(count) for size, count in map(as_list, index)}
         # Keys of added (true) and removed outputs.
         self._changes: dict[bytes, bool] = {}
 
     def outpoints(self, after: bytes) -> Iterator[bytes]:
         if sum(self._counts.values()) <= LISTED_AT_ONCE_MAX:
-            yield from self._between(b"", after)
+            yield from self._with_prefix(b"", after)
             return
-        for first in range(after[0] if after else 0, 256):
-            yield from self._between(bytes((first,)), after)
+        for first_byte in range(after[0] if after else 0, 256):
+            yield from self._with_prefix(bytes((first_byte,)), after)
 
-    def _between(self, start: bytes, after: bytes) -> list[bytes]:
-        """Return the outpoints that begin with `start` and follow `after`, in order."""
-        if start:
-            keys = [key for size in self._counts for key in self._state.keys(self._key(size, start))]
+    def _with_prefix(self, prefix: bytes, after: bytes) -> list[bytes]:
+        """Return the outpoints that begin with `prefix` and follow `after`, in order."""
+        if prefix:
+            keys = [key for size in self._counts for key in self._state.keys(self._key(size, prefix))]
         else:
-            keys = self._state.keys(_PAGE + self._owner)
+            keys = self._state.keys(_INDEX + self._owner)
         return sorted(outpoint for key in keys if (outpoint := key[-OUTPOINT_BYTES:]) > after)
 
     def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
@@ -158,23 +164,26 @@ class _SizedOwner:
         self._changes[self._key(size, outpoint)] = amount > 0
 
     def write(self, state: StateWriter) -> None:
-        for key, is_there in self._changes.items():
-            _write(state, key, b"\x01" if is_there else None)
+        for key, is_unspent in self._changes.items():
+            _write_if_changed(state, key, b"\x01" if is_unspent else None)
         counts = [[int_to_bytes(size), int_to_bytes(count)] for size, count in sorted(self._counts.items()) if count]
-        _write(state, _OWNER + self._owner, rlp.encode([int_to_bytes(self.total), counts]) if counts else None)
+        _write_if_changed(
+            state, _OWNER + self._owner, rlp.encode([int_to_bytes(self.total), counts]) if counts else None
+        )
 
     def _key(self, size: int, outpoint: bytes) -> bytes:
-        return _PAGE + self._owner + bytes((size,)) + outpoint
+        return _INDEX + self._owner + bytes((size,)) + outpoint
 
 
-class _PagedOwner:
-    """One owner's sum and pages."""
+class _PageIndex:
+    """One owner's index without `indexBySize`: up to 256 pages, each with the outpoints that share a first byte."""
 
-    def __init__(self, owner: bytes, state: StateReader, total: int, there: int) -> None:
+    def __init__(self, owner: bytes, state: StateReader, total: int, page_bitmap: int) -> None:
         self.total = total
-        self._there = there
+        self._page_bitmap = page_bitmap
         self._owner = owner
         self._state = state
+        # The pages loaded so far, by number.
         self._pages: dict[int, set[bytes]] = {}
 
     def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
@@ -196,27 +205,27 @@ class _PagedOwner:
     def write(self, state: StateWriter) -> None:
         for number, page in self._pages.items():
             bit = 1 << number
-            self._there = self._there | bit if page else self._there & ~bit
-            _write(state, self._page_key(number), b"".join(sorted(page)) or None)
-        record = rlp.encode([int_to_bytes(self.total), int_to_bytes(self._there)]) if self._there else None
-        _write(state, _OWNER + self._owner, record)
+            self._page_bitmap = self._page_bitmap | bit if page else self._page_bitmap & ~bit
+            _write_if_changed(state, self._page_key(number), b"".join(sorted(page)) or None)
+        record = rlp.encode([int_to_bytes(self.total), int_to_bytes(self._page_bitmap)]) if self._page_bitmap else None
+        _write_if_changed(state, _OWNER + self._owner, record)
 
     def _page_key(self, number: int) -> bytes:
-        return _PAGE + self._owner + bytes((number,))
+        return _INDEX + self._owner + bytes((number,))
 
     def _page(self, number: int) -> set[bytes]:
         page = self._pages.get(number)
         if page is None:
-            record = self._state.get(self._page_key(number)) if self._there >> number & 1 else None
-            page = self._pages[number] = set(_cut(record or b""))
+            record = self._state.get(self._page_key(number)) if self._page_bitmap >> number & 1 else None
+            page = self._pages[number] = set(_split_outpoints(record or b""))
         return page
 
 
-def _cut(record: bytes) -> Iterator[bytes]:
-    return (record[at : at + OUTPOINT_BYTES] for at in range(0, len(record), OUTPOINT_BYTES))
+def _split_outpoints(record: bytes) -> Iterator[bytes]:
+    return (record[offset : offset + OUTPOINT_BYTES] for offset in range(0, len(record), OUTPOINT_BYTES))
 
 
-def _write(state: StateWriter, key: bytes, value: bytes | None) -> None:
+def _write_if_changed(state: StateWriter, key: bytes, value: bytes | None) -> None:
     if state.get(key) != value:
         state.set(key, value)
 
@@ -227,9 +236,9 @@ class Unspent:
     def __init__(self, state: StateWriter, *, by_size: bool = False) -> None:
         self._state = state
         self._by_size = by_size
-        # In order of first use, which is the order of writing; None for what is spent.
+        # Changed outputs by outpoint, in order of first change, which is the order of writing; None if spent.
         self._outputs: dict[bytes, Output | None] = {}
-        self._owners: dict[bytes, _Owner] = {}
+        self._owners: dict[bytes, _OwnerIndex] = {}
 
     def get(self, outpoint: bytes) -> Output | None:
         """Return the unspent output at `outpoint`, or None."""
@@ -240,23 +249,23 @@ class Unspent:
     def spend(self, coin: Coin) -> None:
         """Remove a coin, which must exist."""
         self._outputs[coin.outpoint] = None
-        self._owner(coin.output).change(coin.outpoint, -coin.output.amount)
+        self._index_of(coin.output).change(coin.outpoint, -coin.output.amount)
 
     def add(self, coin: Coin) -> None:
         """Add a coin, which must be new."""
         self._outputs[coin.outpoint] = coin.output
-        self._owner(coin.output).change(coin.outpoint, coin.output.amount)
+        self._index_of(coin.output).change(coin.outpoint, coin.output.amount)
 
     def write(self) -> None:
         """Write each changed record once."""
         for outpoint, output in self._outputs.items():
-            _write(self._state, _OUTPUT + outpoint, None if output is None else encode_output(output))
+            _write_if_changed(self._state, _OUTPUT + outpoint, None if output is None else encode_output(output))
         for owner in self._owners.values():
             owner.write(self._state)
 
-    def _owner(self, output: Output) -> _Owner:
+    def _index_of(self, output: Output) -> _OwnerIndex:
         owner = owner_of(output.lock)
-        held = self._owners.get(owner)
-        if held is None:
-            held = self._owners[owner] = _owner(owner, self._state, by_size=self._by_size)
-        return held
+        index = self._owners.get(owner)
+        if index is None:
+            index = self._owners[owner] = _load_index(owner, self._state, by_size=self._by_size)
+        return index

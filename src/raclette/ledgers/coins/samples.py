@@ -1,5 +1,8 @@
 """Sample workload of `coins`: chains of payments, each from the change of the previous one.
 
+A *coin* is an unspent output. The *sample accounts* have publicly known keys, and get their first coin from `alloc`,
+the accounts of genesis. Wallets also use `sign_payment`.
+
 Payments with several outputs follow "Leader selection in proof of stake": one output of the payer is split among the
 next few accounts in random parts, and the rest returns to the payer.
 """
@@ -21,8 +24,8 @@ from raclette.primitives.randomness import Random
 
 # Bytes of a payment from one input to its payer only, and of each further output, with amounts of 32 bytes each.
 _PAYMENT_BYTES_MAX, _OUTPUT_BYTES_MAX = 320, 64
-# How finely random parts are drawn.
-_GRAIN = 1_000
+# An amount is split in proportion to random weights from 1 to this value.
+_WEIGHT_MAX = 1_000
 
 
 def genesis_coin(owner: bytes, alloc: Mapping[str, Any]) -> Coin | None:
@@ -35,7 +38,10 @@ def genesis_coin(owner: bytes, alloc: Mapping[str, Any]) -> Coin | None:
 def sign_payment(
     key: AccountKey, chain_id: int, coins: Sequence[Coin], to: bytes, amount: int, fee: int = 0
 ) -> tuple[bytes, Coin | None]:
-    """Spend all `coins` of `key` to pay `amount`; return the raw payment and any change. Raises Misuse if too few."""
+    """Spend all `coins` of `key` to pay `amount`. Return the raw transaction, and the change as a coin or None.
+
+    Raises Misuse if the coins do not cover amount and fee, or if `amount` is below 1.
+    """
     return sign_split(key, chain_id, coins, [(to, amount)], fee)
 
 
@@ -56,9 +62,10 @@ def sign_split(
 
 def random_parts(amount: int, count: int, random: Random) -> list[int]:
     """Split `amount`, raised to `count` if smaller, into `count` random parts of at least 1."""
-    weights = [1 + random.below(_GRAIN) for _ in range(count)]
-    rest, whole = max(0, amount - count), sum(weights)
-    parts = [1 + rest * weight // whole for weight in weights]
+    weights = [1 + random.below(_WEIGHT_MAX) for _ in range(count)]
+    rest, total_weight = max(0, amount - count), sum(weights)
+    parts = [1 + rest * weight // total_weight for weight in weights]
+    # The first part gets what rounding down has left over.
     parts[0] += rest + count - sum(parts)
     return parts
 
@@ -83,27 +90,31 @@ def sample_payments(
     one is random, several are the accounts after the sender and get random parts. Raises Misuse if an account runs out
     of money, ConfigError for more receivers than accounts.
     """
-    least, most = outputs
-    if not 1 <= least <= most <= min(OUTPUTS_MAX - 1, max(1, accounts - 1)):
+    receivers_min, receivers_max = outputs
+    # One output is reserved for the change, and a split payment goes to accounts other than the sender.
+    if not 1 <= receivers_min <= receivers_max <= min(OUTPUTS_MAX - 1, max(1, accounts - 1)):
         accepted = min(OUTPUTS_MAX - 1, max(1, accounts - 1))
-        raise ConfigError(f"workload.outputs: {least} to {most}; accepted are 1 to {accepted}, as accounts say")
+        raise ConfigError(
+            f"workload.outputs: {receivers_min} to {receivers_max}; accepted are 1 to {accepted}, as accounts say"
+        )
     random = Random(seed)
     keys = [sample_key(first_account + index) for index in range(accounts)]
-    purses = [genesis_coin(key.address, alloc) for key in keys]
+    # The coin that each account spends next; None if it has none.
+    next_coins = [genesis_coin(key.address, alloc) for key in keys]
     payments = []
     for index in range(count):
-        turn = index % accounts
+        sender = index % accounts
         receivers = [random.below(accounts)]
         amount = values[index] if values else 1 + random.below(value_max)
         parts = [amount]
-        wanted = random.between(least, most) if most > 1 else 1
-        if wanted > 1:
-            receivers = [(turn + step) % accounts for step in range(1, wanted + 1)]
-            parts = random_parts(amount, wanted, random)
-        shares = [(keys[to].address, part) for to, part in zip(receivers, parts, strict=True)]
-        purse = purses[turn]
-        coins = [] if purse is None else [purse]
-        raw, purses[turn] = sign_split(keys[turn], chain_id, coins, shares, price * _gas_max(wanted))
+        receiver_count = random.between(receivers_min, receivers_max) if receivers_max > 1 else 1
+        if receiver_count > 1:
+            receivers = [(sender + step) % accounts for step in range(1, receiver_count + 1)]
+            parts = random_parts(amount, receiver_count, random)
+        payouts = [(keys[to].address, part) for to, part in zip(receivers, parts, strict=True)]
+        coin = next_coins[sender]
+        coins = [] if coin is None else [coin]
+        raw, next_coins[sender] = sign_split(keys[sender], chain_id, coins, payouts, price * _gas_max(receiver_count))
         payments.append(raw)
     return payments
 

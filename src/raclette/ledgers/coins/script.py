@@ -1,10 +1,10 @@
-"""Stack script that defines the spending conditions of an output.
+"""Stack script that defines the spending conditions of an output of the UTXO ledger `coins`.
 
 An output carries a *locking* script, the input that spends it an *unlocking* script. The unlocking script runs first,
 then the locking one, on the same stack. There are two operations:
 
     DATA n <n bytes>    0x01: push the bytes (one byte of length)
-    CHECK_SIG           0x02: pop an address, pop a signature; the script fails unless the one made the other
+    CHECK_SIG           0x02: pop an address, pop a signature; the script fails unless that address's key signed
 
 The spend is valid if every step succeeds and the stack ends empty. A payment to an address uses
 
@@ -84,24 +84,25 @@ def operations(script: bytes) -> Iterator[Operation]:
     """Yield the steps of a script. Raises Refused on reaching a malformed step."""
     if len(script) > SCRIPT_BYTES_MAX:
         raise Refused("script-too-long", f"script: {len(script)} bytes, at most {SCRIPT_BYTES_MAX}")
-    at = 0
-    while at < len(script):
-        opcode = script[at]
+    offset = 0
+    while offset < len(script):
+        opcode = script[offset]
         if opcode == CHECK_SIG:
             yield Operation(opcode, b"")
-            at += 1
+            offset += 1
             continue
         if opcode != DATA:
             known = ", ".join(f"{code:#04x} {name}" for code, name in NAMES.items())
-            raise Refused("script-opcode", f"script: {opcode:#04x} at byte {at} is no operation; there are {known}")
-        size = script[at + 1] if at + 1 < len(script) else -1
-        item = script[at + 2 : at + 2 + size] if size >= 0 else b""
+            raise Refused("script-opcode", f"script: {opcode:#04x} at byte {offset} is no operation; there are {known}")
+        # A missing length byte gives -1, which fails the length check below.
+        size = script[offset + 1] if offset + 1 < len(script) else -1
+        item = script[offset + 2 : offset + 2 + size] if size >= 0 else b""
         if len(item) != size:
-            raise Refused("script-truncated", f"script: DATA at byte {at} goes beyond the end")
+            raise Refused("script-truncated", f"script: DATA at byte {offset} goes beyond the end")
         if size > ITEM_BYTES_MAX:
-            raise Refused("script-item", f"script: an item of {size} bytes at byte {at}, at most {ITEM_BYTES_MAX}")
+            raise Refused("script-item", f"script: an item of {size} bytes at byte {offset}, at most {ITEM_BYTES_MAX}")
         yield Operation(opcode, item)
-        at += 2 + size
+        offset += 2 + size
 
 
 def run(unlock: bytes, lock: bytes, digest: bytes) -> int:
@@ -139,8 +140,8 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
         raise Refused("bad-signature", "script: a signature is r, s in the lower half, and a parity of 0 or 1")
     try:
         signer = recover_compact(digest, signature)
-    except DecodeError as wrong:
-        raise Refused("bad-signature", f"script: {wrong}") from None
+    except DecodeError as error:
+        raise Refused("bad-signature", f"script: {error}") from None
     if signer != address:
         raise Refused("bad-signature", f"script: signed by 0x{signer.hex()}, not by 0x{address.hex()}")
 
@@ -148,22 +149,23 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
 @lru_cache(maxsize=_LOCKS_REMEMBERED)
 def signatures_of_lock(lock: bytes) -> int:
     """Return how many signatures a lock requires, at least 1. Raises Refused if it is malformed or unspendable."""
-    own: list[bytes] = []
+    # Items that the lock itself has pushed and not yet consumed. Signatures must come from the unlocking script.
+    pushed: list[bytes] = []
     signatures = 0
     for operation in operations(lock):
         if operation.opcode == DATA:
-            own.append(operation.item)
+            pushed.append(operation.item)
             continue
-        if not own or len(own[-1]) != ADDRESS_BYTES:
+        if not pushed or len(pushed[-1]) != ADDRESS_BYTES:
             raise Refused("lock-unspendable", "script: a locking script's CHECK_SIG follows DATA with an address")
-        own.pop()
-        if own:
-            # What is signed contains the hash of this very output: its signature cannot be known beforehand.
+        pushed.pop()
+        if pushed:
+            # A spend's signature covers this locking script, so the script cannot already contain that signature.
             raise Refused("lock-unspendable", "script: a locking script cannot contain the signature itself")
         signatures += 1
-    if own or not 0 < signatures <= LOCK_SIGNATURES_MAX:
-        found = f"{signatures} CHECK_SIG and {len(own)} items left"
+    if pushed or not 0 < signatures <= LOCK_SIGNATURES_MAX:
+        summary = f"{signatures} CHECK_SIG and {len(pushed)} items left"
         raise Refused(
-            "lock-unspendable", f"script: {found}; expected 1 to {LOCK_SIGNATURES_MAX} CHECK_SIG and no items"
+            "lock-unspendable", f"script: {summary}; expected 1 to {LOCK_SIGNATURES_MAX} CHECK_SIG and no items"
         )
     return signatures

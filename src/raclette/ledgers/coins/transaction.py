@@ -1,4 +1,4 @@
-"""Transaction format of `coins`: encoding, signing and stateless validation.
+"""Transaction format of the UTXO ledger `coins`: encoding, signing and stateless validation.
 
     0x55 | RLP [chain id, [input, ...], [output, ...]]
     input  = [hash of the transaction that made it, index, amount, locking script, unlocking script]
@@ -12,9 +12,10 @@ A signature covers `sighash`: chain id, all inputs without unlocking scripts, al
 It is valid for one chain, one transaction and one input. Encodings are unique (see `script`), so only the signers can
 change a transaction's hash.
 
-One output may have amount zero and only pushes instead of a lock. `ROLL_ADDRESS` with a node id and the node's
-signature adds the node of the first input's owner to the validator registry; alone, it removes the node. If genesis
-allows `names`, `DIRECTORY_ADDRESS` with that owner's public key and a name registers both.
+One output may be a *request*: it has amount zero, and its script only pushes data. Pushing `ROLL_ADDRESS`, a node id
+and the node's signature adds the node of the first input's owner to the validator registry (the *roll*); `ROLL_ADDRESS`
+alone removes that node. If the genesis parameter `names` is set, pushing `DIRECTORY_ADDRESS`, that owner's public key
+and a name registers both in the directory of names.
 
 Source of the idea: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System" (2008), sections 2 and 9.
 """
@@ -78,7 +79,11 @@ Request: TypeAlias = RollChange | directory.Entry
 
 
 class Spend(NamedTuple):
-    """A decoded transaction; `Transaction.detail` of this ledger. `signatures` were checked, `fee` is in total."""
+    """A decoded transaction; `Transaction.detail` of this ledger.
+
+    `coins` are the inputs and `unlocks` their unlocking scripts. `signatures` is the number of verified signatures,
+    `fee` the whole fee (not per gas), and `asks` the request that an output carries, if any.
+    """
 
     coins: tuple[Coin, ...]
     unlocks: tuple[bytes, ...]
@@ -105,32 +110,32 @@ def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
     if raw[:1] != bytes((TRANSACTION_TYPE,)):
         raise Refused("type-not-supported", f"transaction type not supported: coins begin with {TRANSACTION_TYPE:#x}")
     chain, inputs, outputs = rlp.decode_list(raw[1:], 3)
-    have = bytes_to_int(chain, size_max=8)
-    if have != chain_id:
-        raise Refused("wrong-chain", f"invalid chain id: have {have} want {chain_id}")
-    read = _bounded(outputs, OUTPUTS_MAX, "output")
-    made = tuple(_read_output(*_fields(item, 2)) for item in read)
-    consumed = [_read_input(*_fields(item, 5)) for item in _bounded(inputs, INPUTS_MAX, "input")]
+    signed_chain_id = bytes_to_int(chain, size_max=8)
+    if signed_chain_id != chain_id:
+        raise Refused("wrong-chain", f"invalid chain id: have {signed_chain_id} want {chain_id}")
+    output_items = _bounded_list(outputs, OUTPUTS_MAX, "output")
+    created = tuple(_read_output(*_fields(item, 2)) for item in output_items)
+    consumed = [_read_input(*_fields(item, 5)) for item in _bounded_list(inputs, INPUTS_MAX, "input")]
     coins = tuple(coin for coin, _ in consumed)
     unlocks = tuple(unlock for _, unlock in consumed)
     _require_distinct(coins)
-    fee = _fee(coins, made)
-    asks = _check_outputs(made, chain_id, owner_of(coins[0].output.lock), names)
-    needed = sum(signatures_of_lock(coin.output.lock) for coin in coins)
-    if needed > SIGNATURES_MAX:
-        raise Refused("too-many-signatures", f"{needed} signatures to check, at most {SIGNATURES_MAX}")
-    body = body_hash(chain_id, coins, made)
+    fee = _fee(coins, created)
+    request = _check_outputs(created, chain_id, owner_of(coins[0].output.lock), names)
+    signatures_needed = sum(signatures_of_lock(coin.output.lock) for coin in coins)
+    if signatures_needed > SIGNATURES_MAX:
+        raise Refused("too-many-signatures", f"{signatures_needed} signatures to check, at most {SIGNATURES_MAX}")
+    body = body_hash(chain_id, coins, created)
     signatures = sum(
         run(unlock, coin.output.lock, sighash(body, index)) for index, (coin, unlock) in enumerate(consumed)
     )
-    return Spend(coins, unlocks, made, signatures, fee, asks)
+    return Spend(coins, unlocks, created, signatures, fee, request)
 
 
 def body_hash(chain_id: int, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
     """Hash the part of a transaction that every signature covers."""
-    spent = [[coin.hash, int_to_bytes(coin.place), *_output_fields(coin.output)] for coin in coins]
-    made = [_output_fields(output) for output in outputs]
-    return keccak256(_DOMAIN + rlp.encode([int_to_bytes(chain_id), spent, made]))
+    input_fields = [[coin.hash, int_to_bytes(coin.place), *_output_fields(coin.output)] for coin in coins]
+    output_fields = [_output_fields(output) for output in outputs]
+    return keccak256(_DOMAIN + rlp.encode([int_to_bytes(chain_id), input_fields, output_fields]))
 
 
 def sighash(body: bytes, index: int) -> bytes:
@@ -144,8 +149,8 @@ def encode_spend(chain_id: int, coins: Sequence[Coin], unlocks: Sequence[bytes],
         [coin.hash, int_to_bytes(coin.place), *_output_fields(coin.output), unlock]
         for coin, unlock in zip(coins, unlocks, strict=True)
     ]
-    made = [_output_fields(output) for output in outputs]
-    return bytes((TRANSACTION_TYPE,)) + rlp.encode([int_to_bytes(chain_id), inputs, made])
+    output_fields = [_output_fields(output) for output in outputs]
+    return bytes((TRANSACTION_TYPE,)) + rlp.encode([int_to_bytes(chain_id), inputs, output_fields])
 
 
 def sign_spend(
@@ -182,10 +187,10 @@ def _output_fields(output: Output) -> list[bytes]:
     return [int_to_bytes(output.amount), output.lock]
 
 
-def _bounded(item: Item, most: int, what: str) -> list[Item]:
+def _bounded_list(item: Item, count_max: int, what: str) -> list[Item]:
     items = as_list(item)
-    if not 0 < len(items) <= most:
-        raise Refused(f"{what}-count", f"a transaction with {len(items)} {what}s; accepted are 1 to {most}")
+    if not 0 < len(items) <= count_max:
+        raise Refused(f"{what}-count", f"a transaction with {len(items)} {what}s; accepted are 1 to {count_max}")
     return items
 
 
@@ -217,41 +222,41 @@ def _require_distinct(coins: Sequence[Coin]) -> None:
 
 
 def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
-    brought = sum(coin.output.amount for coin in coins)
-    taken = sum(output.amount for output in outputs)
-    for what, total in (("inputs", brought), ("outputs", taken)):
+    input_sum = sum(coin.output.amount for coin in coins)
+    output_sum = sum(output.amount for output in outputs)
+    for what, total in (("inputs", input_sum), ("outputs", output_sum)):
         if total > AMOUNT_MAX:
             raise Refused("amount-overflow", f"the {what} hold {total} together, at most {AMOUNT_MAX}")
-    if taken > brought:
-        raise Refused("outputs-exceed-inputs", f"outputs take {taken}, inputs bring {brought}")
-    return brought - taken
+    if output_sum > input_sum:
+        raise Refused("outputs-exceed-inputs", f"outputs take {output_sum}, inputs bring {input_sum}")
+    return input_sum - output_sum
 
 
 def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, names: bool) -> Request | None:
     """Require spendable locks and positive amounts, except for one request output; return that request."""
-    asks: Request | None = None
+    request: Request | None = None
     for index, output in enumerate(outputs):
         if output.amount:
-            signatures_of_lock(output.lock)
+            signatures_of_lock(output.lock)  # raises if the lock is unspendable
         elif not output.lock.startswith((_ROLL_PUSH, _NAME_PUSH) if names else _ROLL_PUSH):
             raise Refused("amount-zero", f"output {index} has the amount 0")
-        elif asks is not None:
+        elif request is not None:
             raise Refused("bad-roll-entry", "roll: one change for each transaction")
         elif output.lock.startswith(_ROLL_PUSH):
-            asks = _roll_change(output.lock, chain_id, owner)
+            request = _parse_roll_request(output.lock, chain_id, owner)
         else:
-            asks = _entry(output.lock, owner)
-    return asks
+            request = _parse_name_request(output.lock, owner)
+    return request
 
 
-def _entry(script: bytes, owner: bytes) -> directory.Entry:
+def _parse_name_request(script: bytes, owner: bytes) -> directory.Entry:
     steps = list(operations(script))
     if any(step.opcode != DATA for step in steps) or len(steps) != 3 or len(steps[1].item) != COMPRESSED_KEY_BYTES:
         raise Refused("bad-registration", "directory: its address, a public key of 33 bytes, and a name")
     return directory.parse_registration(steps[1].item + steps[2].item, owner)
 
 
-def _roll_change(script: bytes, chain_id: int, owner: bytes) -> RollChange:
+def _parse_roll_request(script: bytes, chain_id: int, owner: bytes) -> RollChange:
     steps = list(operations(script))
     if any(step.opcode != DATA for step in steps) or len(steps) not in (1, 3):
         raise Refused("bad-roll-entry", "roll: the roll's address, then a node id and its signature, or nothing")

@@ -1,4 +1,9 @@
-"""Coin selection and fee calculation for wallets of the `coins` ledger."""
+"""Coin selection and fee calculation for wallets of the `coins` ledger.
+
+A *coin* is an unspent output. Callers pass the payer's coins largest first; `price` is in wei per gas. Instead of
+paying a receiver, a transaction can carry a *request*: an output of amount zero that registers a name, or that changes
+the validator registry (the *roll*).
+"""
 
 from collections.abc import Iterable
 from typing import Any
@@ -30,43 +35,43 @@ def pay_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], to: bytes, a
     """
     if not amount:
         raise Refused("no-amount", "the amount is 0; expected at least 1 wei")
-    taken, fee = _take(coins, amount, price, 0)
-    return sign_payment(key, chain_id, taken, to, amount, fee)[0]
+    selected, fee = _select_coins(coins, amount, price, 0)
+    return sign_payment(key, chain_id, selected, to, amount, fee)[0]
 
 
 def name_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], name: str, price: int) -> bytes:
     """Sign a registration of the payer's name and public key. Raises Refused like `pay_from`, or for a bad name."""
-    return _say(key, chain_id, coins, name_output(name, key.public_key), price, GAS_PER_REGISTRATION)
+    return _sign_request(key, chain_id, coins, name_output(name, key.public_key), price, GAS_PER_REGISTRATION)
 
 
 def entry_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], data: bytes, price: int) -> bytes:
     """Sign a change of the validator registry (`data` as in `roll_output`). Raises Refused like `pay_from`."""
-    return _say(key, chain_id, coins, roll_output(data), price, GAS_PER_ENTRY + GAS_PER_BYTE * len(data))
+    return _sign_request(key, chain_id, coins, roll_output(data), price, GAS_PER_ENTRY + GAS_PER_BYTE * len(data))
 
 
-def _say(key: AccountKey, chain_id: int, coins: Iterable[Coin], output: Output, price: int, gas: int) -> bytes:
+def _sign_request(key: AccountKey, chain_id: int, coins: Iterable[Coin], output: Output, price: int, gas: int) -> bytes:
     """Sign a transaction with a request `output` that costs `gas`; the coins return to the payer, less the fee."""
-    taken, fee = _take(coins, 0, price, gas)
-    rest = Output(sum(coin.output.amount for coin in taken) - fee, lock_to(key.address))
-    return sign_spend(chain_id, taken, [output, rest] if rest.amount else [output], [[key]] * len(taken))
+    selected, fee = _select_coins(coins, 0, price, gas)
+    change = Output(sum(coin.output.amount for coin in selected) - fee, lock_to(key.address))
+    return sign_spend(chain_id, selected, [output, change] if change.amount else [output], [[key]] * len(selected))
 
 
-def _take(coins: Iterable[Coin], amount: int, price: int, more_gas: int) -> tuple[list[Coin], int]:
+def _select_coins(coins: Iterable[Coin], amount: int, price: int, extra_gas: int) -> tuple[list[Coin], int]:
     """Select the first coins that suffice, at least one; return them and the fee."""
-    taken: list[Coin] = []
-    held = 0
+    selected: list[Coin] = []
+    total = 0
     for coin in coins:
-        taken.append(coin)
-        held += coin.output.amount
-        fee = price * (payment_gas(len(taken)) + more_gas)
-        if held >= amount + fee:
-            return taken, fee
-        if len(taken) == INPUTS_MAX:
-            said = f"the {INPUTS_MAX} largest coins hold {format_amount(held)} together: send it in parts"
-            raise Refused("coins-too-small", said)
-    wanted = max(1, amount + price * (payment_gas(max(1, len(taken))) + more_gas))
-    said = f"insufficient funds: {format_amount(held)} at hand, {format_amount(wanted)} needed"
-    raise Refused("insufficient-funds", said)
+        selected.append(coin)
+        total += coin.output.amount
+        fee = price * (payment_gas(len(selected)) + extra_gas)
+        if total >= amount + fee:
+            return selected, fee
+        if len(selected) == INPUTS_MAX:
+            message = f"the {INPUTS_MAX} largest coins hold {format_amount(total)} together: send it in parts"
+            raise Refused("coins-too-small", message)
+    needed = max(1, amount + price * (payment_gas(max(1, len(selected))) + extra_gas))
+    message = f"insufficient funds: {format_amount(total)} at hand, {format_amount(needed)} needed"
+    raise Refused("insufficient-funds", message)
 
 
 def read_coin(shown: dict[str, Any]) -> Coin:
