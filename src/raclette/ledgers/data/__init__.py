@@ -1,4 +1,7 @@
-"""Ledger of signed data entries, with a user-defined rule that validates each new entry."""
+"""Ledger of signed data entries, with a user-defined rule that validates each new entry.
+
+The registry in `raclette.ledgers` reads `make_ledger` and `traits`; simulations use `sample_transactions`.
+"""
 
 from raclette.ledgers.data.entry import DATA_BYTES_MAX, Entry, sign_entry
 from raclette.ledgers.data.ledger import Data, Rule, cautions

@@ -3,7 +3,8 @@
 Wire format: RLP [data, signature (65 bytes: r, s, y parity)]. The author is recovered from the signature, which also
 covers the chain id. There is no nonce: to add the same value twice, include a counter or time in the data.
 
-On a chain with permissions, data of the form `PERMISSIONS_ADDRESS` | salt (8) | change is a change of permissions.
+On a chain that restricts accounts (`ledgers.permissions`), an entry grants or revokes permissions if its data is
+`PERMISSIONS_ADDRESS` | salt (8 bytes) | encoded `permissions.Change`.
 """
 
 from typing import NamedTuple
@@ -21,7 +22,7 @@ _DOMAIN = "raclette/data"
 _SIGNATURE_BYTES = 65
 # Every peer stores each entry in a block and in the state, so this allows a few pages of text and no media.
 DATA_BYTES_MAX = 16 * 1024
-# Bytes that make a repeated change of permissions differ from the earlier one.
+# The ledger refuses duplicate entries, so a salt makes a repeated change of permissions differ from the earlier one.
 SALT_BYTES = 8
 
 
@@ -56,8 +57,8 @@ def decode_entry(raw: bytes, chain_id: int) -> Entry:
     """Decode a transaction and recover its author. Raises DecodeError."""
     if len(raw) > DATA_BYTES_MAX + 2 * _SIGNATURE_BYTES:
         raise DecodeError("oversized", f"{len(raw)} bytes; data has at most {DATA_BYTES_MAX}")
-    first, second = rlp.decode_list(raw, 2)
-    data, signature = as_bytes(first), as_bytes(second, _SIGNATURE_BYTES)
+    data_item, signature_item = rlp.decode_list(raw, 2)
+    data, signature = as_bytes(data_item), as_bytes(signature_item, _SIGNATURE_BYTES)
     if len(data) > DATA_BYTES_MAX:
         raise DecodeError("oversized", f"{len(data)} bytes of data, at most {DATA_BYTES_MAX}")
     # Only low s is valid (EIP-2); otherwise a third party could give an entry a second hash.

@@ -4,8 +4,8 @@ The rule is a function of the entry and the earlier entries. Every peer runs it 
 so it is a consensus rule: a peer whose rule differs on one entry forks off. Genesis holds the rule's name (`rule`), so
 peers with different names reject each other at the handshake; rename a rule when you change it. It must be pure: no
 clock, randomness, files or decisions by floats. A rule that raises, or needs too many steps, too much stack or memory
-(`user_code`), rejects the entry; its attribute `steps_max` sets the step limit. Without a rule, every new signed entry
-is valid.
+(`user_code`), rejects the entry. A *step* is an executed line, and the rule's attribute `steps_max` limits them.
+Without a rule, every new signed entry is valid. `Past` is the sequence of the entries in a state.
 
 `maxDepth` bounds the JSON nesting of an entry before the rule runs. Without it, a recursive rule may exhaust the stack
 under some Python versions only.
@@ -57,10 +57,12 @@ Rule: TypeAlias = Callable[[Entry, Past], bool]
 # Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
 SUPPLY_MAX = 2**192
 ENTRIES_SHOWN_MAX = 1_000
+# Rejections, as (reason code, message).
 DUPLICATE = ("duplicate", "this author has added exactly this already")
+# The node's `StepBudget` cut the rule short. The entry is admitted to the mempool, and waits for a later proposal.
 _UNDECIDED = ("rule", "the rule needs more steps than are left for now")
 _PARAMETERS = ("rule", "maxDepth", STEP_LIMIT, PERMISSIONS)
-# Most levels that JSON parsers of all peers read.
+# Upper bound of `maxDepth`: the deepest nesting that the JSON parsers of all peers can read.
 DEPTH_MAX = 254
 # "name" and "publicKey" are accepted and ignored, so that the sample accounts can be used.
 _ACCOUNT_KEYS = ("balance", "node", "name", "publicKey")
@@ -115,17 +117,17 @@ class Data:
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from {address: {"balance", "node"}}. Raises ConfigError with the path."""
         state: dict[bytes, bytes] = {}
-        for text, given in sorted(alloc.items()):
-            path = f"alloc.{text}"
-            owner = address(text, path)
-            if not isinstance(given, Mapping):
-                raise ConfigError(f'{path} is {given!r}; accepted: an object like {{"balance": "1"}}')
-            for key in given:
+        for address_text, account in sorted(alloc.items()):
+            path = f"alloc.{address_text}"
+            owner = address(address_text, path)
+            if not isinstance(account, Mapping):
+                raise ConfigError(f'{path} is {account!r}; accepted: an object like {{"balance": "1"}}')
+            for key in account:
                 if key not in _ACCOUNT_KEYS:
                     raise ConfigError(f"{path}.{key} is unknown; accepted: {', '.join(_ACCOUNT_KEYS)}")
             if owner in state:
                 raise ConfigError(f"{path}: duplicate address in alloc")
-            balance = quantity(given.get("balance", 0), f"{path}.balance", high=SUPPLY_MAX)
+            balance = quantity(account.get("balance", 0), f"{path}.balance", high=SUPPLY_MAX)
             if balance:
                 state[owner] = int_to_bytes(balance)
         if self.supply(state.items()) > SUPPLY_MAX:
@@ -136,11 +138,12 @@ class Data:
         """Decode an entry and recover its author. Raises Refused."""
         try:
             entry = decode_entry(raw, self.chain_id)
-        except DecodeError as wrong:
-            raise Refused(wrong.reason, str(wrong)) from None
+        except DecodeError as error:
+            raise Refused(error.reason, str(error)) from None
         gas = intrinsic_gas(entry.data)
         if gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {gas}, limit {self.gas_limit}")
+        # An entry has no nonce and no fee. It conflicts with any other transaction that has the same entry id.
         return Transaction(raw, keccak256(raw), entry.author, None, 0, gas, (entry.id,), entry)
 
     def on_node_turn(self, now: int) -> None:
@@ -153,9 +156,9 @@ class Data:
             raise Refused(*DUPLICATE)
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
-        objection = self._objection(transaction, state, Steps(self._steps_max, is_local=True))
-        if objection is not None and objection is not _UNDECIDED:
-            raise Refused(*objection)
+        rejection = self._objection(transaction, state, Steps(self._steps_max, is_local=True))
+        if rejection is not None and rejection is not _UNDECIDED:
+            raise Refused(*rejection)
         return Standing(None, 0, 0)
 
     @enforces_permissions
@@ -163,28 +166,29 @@ class Data:
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Append in order, then pay the reward. A proposer stops once the included entries have used `steps_max`."""
-        result, used = Execution(), 0
+        result, steps_used = Execution(), 0
+        # `strict` means validating a block. `is_local` means that this node proposes it and may leave entries out.
         is_local = not strict and not context.is_ordered
         for transaction in transactions:
-            if used >= self._steps_max and is_local:
+            if steps_used >= self._steps_max and is_local:
                 break
             if result.gas_used + transaction.gas > context.gas_limit:
                 if strict:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
             steps = steps_for(self._steps_max, strict=strict, is_validated=self._validates_steps, is_local=is_local)
-            objection = self._objection(transaction, state, steps)
-            if objection is None:
-                used += steps.used
+            rejection = self._objection(transaction, state, steps)
+            if rejection is None:
+                steps_used += steps.used
                 write = mark_used if self._changes_permissions(transaction.detail) else append
                 write(state, transaction.detail)
                 result.gas_used += transaction.gas
                 result.included.append(transaction)
                 result.receipts.append(Receipt(True, result.gas_used))
             elif strict:
-                raise InvalidBlock(objection[0], f"entry {len(result.included)}: {objection[1]}")
+                raise InvalidBlock(rejection[0], f"entry {len(result.included)}: {rejection[1]}")
             else:
-                result.refused.append((transaction, objection[0]))
+                result.refused.append((transaction, rejection[0]))
         if context.reward:
             balance = self.stake(context.beneficiary, state) + context.reward
             state.set(context.beneficiary, int_to_bytes(balance))
@@ -211,10 +215,10 @@ class Data:
             case "count", []:
                 return len(past)
             case "entries", [int(first), int(count)] if first >= 0:
-                return [_shown(entry) for entry in past[first : first + max(0, min(count, ENTRIES_SHOWN_MAX))]]
+                return [_entry_json(entry) for entry in past[first : first + max(0, min(count, ENTRIES_SHOWN_MAX))]]
             case "by", [account]:
-                found = zip(range(ENTRIES_SHOWN_MAX), past.by(_address(account)), strict=False)
-                return [_shown(entry) for _, entry in found]
+                newest = zip(range(ENTRIES_SHOWN_MAX), past.by(_address(account)), strict=False)
+                return [_entry_json(entry) for _, entry in newest]
             case "balance", [account]:
                 return self.stake(_address(account), state)
             case "nonce", [_]:
@@ -243,10 +247,11 @@ class Data:
             raise  # a local failure must not decide validity
         except Undecided:
             return _UNDECIDED
-        except TooLarge as wrong:
-            is_valid, cause = False, f": it needs {wrong}"
+        except TooLarge as excess:
+            is_valid, cause = False, f": it needs {excess}"
         except Exception as error:
             is_valid, cause = False, f": it raised {describe_error(error)}"
+        # Raise a failure of the store even if the rule has caught it.
         guarded.check()
         return None if is_valid else ("rule", f"the rule of this chain does not allow it{cause}")
 
@@ -276,7 +281,7 @@ def is_nested_deeper(data: bytes, levels: int) -> bool:
     return False
 
 
-def _shown(entry: Entry) -> dict[str, str]:
+def _entry_json(entry: Entry) -> dict[str, str]:
     return {"author": checksum_address(entry.author), "data": "0x" + entry.data.hex()}
 
 
@@ -285,5 +290,5 @@ def _address(argument: Any) -> bytes:
         return argument
     try:
         return parse_address(argument)
-    except (DecodeError, AttributeError, TypeError) as wrong:
-        raise Misuse(f"an address is 20 bytes or hex text: {wrong}") from None
+    except (DecodeError, AttributeError, TypeError) as error:
+        raise Misuse(f"an address is 20 bytes or hex text: {error}") from None

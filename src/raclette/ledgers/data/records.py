@@ -1,9 +1,13 @@
 """State records of the `data` ledger, and the view of earlier entries that a rule receives.
 
-0x11 "count"                -> how many there are
-0x12 | index (8)            -> RLP [RLP [author, data], index of the author's entry before + 1, or nothing]
-0x13 | author (20)          -> index of the author's last entry + 1
-0x14 | entry id (32)        -> index + 1; 0x00 for a change of permissions, which is not listed
+The ledger is an append-only list of signed *entries*; the *rule* is the user's function that validates each new one.
+Each author's entries form a linked list, newest first. A *link* is an entry's index + 1, so that 0 means none.
+Numbers in parentheses are lengths in bytes.
+
+    0x11 "count"          -> number of entries
+    0x12 | index (8)      -> RLP [RLP [author, data], link to the author's previous entry]
+    0x13 | author (20)    -> link to the author's last entry
+    0x14 | entry id (32)  -> link to the entry; 0x00 for a change of permissions, which is not in the list
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -17,7 +21,7 @@ from raclette.primitives import rlp
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 
-# The key of a balance is an address, which may have the same prefix.
+# A scan for entries must also check the key's length: a balance is stored under an address, which may have this prefix.
 ENTRY_PREFIX, ENTRY_KEY_BYTES = b"\x12", 9
 _COUNT = b"\x11count"
 
@@ -37,11 +41,11 @@ class Past(Sequence[Entry]):
     def __getitem__(self, index: slice) -> list[Entry]: ...
     def __getitem__(self, index: int | slice) -> Entry | list[Entry]:
         if isinstance(index, slice):
-            return [self._at(one)[0] for one in range(*index.indices(len(self)))]
-        place = index + len(self) if index < 0 else index
-        if not 0 <= place < len(self):
+            return [self._at(position)[0] for position in range(*index.indices(len(self)))]
+        absolute = index + len(self) if index < 0 else index
+        if not 0 <= absolute < len(self):
             raise IndexError(index)
-        return self._at(place)[0]
+        return self._at(absolute)[0]
 
     def __iter__(self) -> Iterator[Entry]:
         return (self._at(index)[0] for index in range(len(self)))
@@ -51,32 +55,35 @@ class Past(Sequence[Entry]):
 
     def by(self, author: bytes) -> Iterator[Entry]:
         """Yield an author's entries, newest first, without reading those of others."""
-        next_one = _number(self._state.get(_author_key(author)))
-        while next_one:
-            entry, next_one = self._at(next_one - 1)
+        link = _number(self._state.get(_author_key(author)))
+        while link:
+            entry, link = self._at(link - 1)
             yield entry
 
     def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
-        """Return `reader(state, *arguments)`, which costs a rule the steps of one access."""
+        """Return `reader(state, *arguments)`. It counts as one state access towards a rule's limit of steps."""
         if isinstance(self._state, GuardedState):
             return self._state.read(reader, *arguments)
         return reader(self._state, *arguments)
 
     @decodes_record
     def _at(self, index: int) -> tuple[Entry, int]:
+        """Return the entry at `index`, and the link to its author's previous entry."""
         record = self._state.get(_index_key(index))
         if record is None:
             raise IndexError(index)
-        entry, before = rlp.decode_list(record, 2)
-        return Entry.decode(as_bytes(entry)), bytes_to_int(before, size_max=8)
+        entry, previous_link = rlp.decode_list(record, 2)
+        return Entry.decode(as_bytes(entry)), bytes_to_int(previous_link, size_max=8)
 
 
 def data_in(record: bytes) -> bytes:
     """Return the data in an entry's state record, without decoding the rest. Raises DecodeError."""
     start = 0
     for _ in range(3):  # the headers of the record's list, its first string, and the entry's list
-        short = record[start] & 0x3F if start < len(record) else 0
-        start += 1 if short < 56 else short - 54
+        # The low six bits of an RLP header are a length below 56, or 55 + the number of length bytes that follow.
+        length_code = record[start] & 0x3F if start < len(record) else 0
+        start += 1 if length_code < 56 else length_code - 54
+    # Skip the author: a header of one byte, and the address.
     _, start, end = rlp.header_at(record, start + 1 + ADDRESS_BYTES, len(record))
     return record[start:end]
 
@@ -84,12 +91,12 @@ def data_in(record: bytes) -> bytes:
 def append(state: StateWriter, entry: Entry) -> None:
     """Append an entry to the state."""
     index = _number(state.get(_COUNT))
-    before = state.get(_author_key(entry.author)) or b""
-    own = int_to_bytes(index + 1)
-    state.set(_index_key(index), rlp.encode([entry.encode(), before]))
-    state.set(_author_key(entry.author), own)
-    state.set(_id_key(entry.id), own)
-    state.set(_COUNT, own)
+    previous_link = state.get(_author_key(entry.author)) or b""
+    link = int_to_bytes(index + 1)
+    state.set(_index_key(index), rlp.encode([entry.encode(), previous_link]))
+    state.set(_author_key(entry.author), link)
+    state.set(_id_key(entry.id), link)
+    state.set(_COUNT, link)
 
 
 def mark_used(state: StateWriter, entry: Entry) -> None:

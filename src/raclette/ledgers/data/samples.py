@@ -1,4 +1,7 @@
-"""Workloads: data that sample accounts sign, for demos, benchmarks and tests."""
+"""Workloads: data that sample accounts sign, for demos, benchmarks and tests.
+
+The *sample accounts* have publicly known keys, derived from their index. An *entry* is a transaction of `data`.
+"""
 
 from raclette.chain.genesis import Genesis, sample_key
 from raclette.ledgers.data.entry import sign_entry
