@@ -1,4 +1,9 @@
-"""Ledger for a community: payments, names, elections, entries and stamps with one account, one nonce and no fees."""
+"""Ledger for a community: payments, names, elections, entries and stamps with one account, one nonce and no fees.
+
+It combines the ledgers `bank` (or `evm`, with contracts), `poll` (elections) and `data` (*entries*: values appended to
+the chain). A *stamp* records a file's hash. The optional *treasury* gives the community its own currency. The registry
+in `raclette.ledgers` reads `make_ledger` and `traits`.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -17,16 +22,16 @@ def make_ledger(
     chain_id: int, *, base_fee: int = 0, gas_limit: int = GAS_LIMIT_DEFAULT, parameters: Mapping[str, Any] | None = None
 ) -> Community:
     """Create the ledger that the parameters `treasury` and `contracts` select. Raises ConfigError."""
-    kind = Community
+    ledger_class = Community
     if TREASURY in (parameters or {}):
         from raclette.ledgers.community.treasury.ledger import TreasuryCommunity
 
-        kind = TreasuryCommunity
+        ledger_class = TreasuryCommunity
     elif read_flag(parameters or {}, CONTRACTS):
         from raclette.ledgers.community.contracts import ContractCommunity
 
-        kind = ContractCommunity
-    return kind(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=parameters)
+        ledger_class = ContractCommunity
+    return ledger_class(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=parameters)
 
 
 def _examples(parameters: Mapping[str, Any], people: Sequence[str]) -> list[str]:

@@ -1,8 +1,12 @@
 """The `community` ledger: a host with accounts, and parts for elections, entries and stamps.
 
-The host (`bank`, or `evm` in `contracts`) decodes and executes every transaction, and owns nonces, balances, names,
-stake and permissions. Afterwards each part executes the included transactions to its address (`part`). The order
-between host and parts is irrelevant, since neither reads the other's state. A failed action uses its nonce and gas.
+The *host* is the base ledger: `bank`, or `evm` in the subclass `ContractCommunity`. It decodes and executes every
+transaction, and owns nonces, balances, names, stake and permissions. A *part* is an embedded ledger with its own
+address and state (module `part`): `poll` for elections, `Entries` for appended values, and `Notary` for *stamps*, which
+record files' hashes. An *action* is a transaction to a part's address.
+
+After the host, each part executes the block's actions for it. The order between host and parts is irrelevant, since
+neither reads the other's state. A failed action uses its nonce and gas.
 
 `config.ledger` has the parameters of the host and of `poll` side by side, `contracts`, `treasury`, and
 `gasPerDay` (`sender_limit`). Gas is always free.
@@ -50,23 +54,24 @@ class Community(Bank):
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
         """Give host and parts their parameters. Raises ConfigError, also for a base fee."""
-        given = {**ASSUMED, **(parameters or {})}
-        of_poll = [name for name in POLL_PARAMETERS if name not in self.host_parameters]
-        check_keys(given, (CONTRACTS, TREASURY, GAS_PER_DAY, *self.host_parameters, *of_poll), "config.ledger")
+        effective = {**ASSUMED, **(parameters or {})}
+        poll_keys = [name for name in POLL_PARAMETERS if name not in self.host_parameters]
+        check_keys(effective, (CONTRACTS, TREASURY, GAS_PER_DAY, *self.host_parameters, *poll_keys), "config.ledger")
         for name in (FREE_GAS, "keepFailed"):
-            if given[name] is not True:
-                raise ConfigError(f"config.ledger.{name} is {given[name]!r:.60}; accepted with {self.name}: true")
+            if effective[name] is not True:
+                raise ConfigError(f"config.ledger.{name} is {effective[name]!r:.60}; accepted with {self.name}: true")
         if base_fee:
             raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger {self.name} has no fees")
-        super().__init__(chain_id, gas_limit=gas_limit, parameters=_among(given, self.host_parameters))
-        check_one_list(self.permission_rules, given)
-        self._limit = SenderLimit(given)
-        self._poll = poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_among(given, of_poll))
+        super().__init__(chain_id, gas_limit=gas_limit, parameters=_select(effective, self.host_parameters))
+        check_one_list(self.permission_rules, effective)
+        self._limit = SenderLimit(effective)
+        self._poll = poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_select(effective, poll_keys))
         self.idle_seconds = poll.idle_seconds
         self._elections = Part(POLL_ADDRESS, poll)
         entries = Part(ENTRIES_ADDRESS, Entries(chain_id, 0, self.gas_limit))
         notary = Part(NOTARY_ADDRESS, Notary(chain_id, 0, self.gas_limit))
         self._parts: dict[bytes | None, Part] = {part.address: part for part in (self._elections, entries, notary)}
+        # The part that answers each query. Queries that are neither here nor the host's go to the elections.
         self._queries = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
         if clashes := self._queries.keys() & {*poll.queries, *self.host_queries}:
             raise Misuse(f"two parts of {self.name} have the query {min(clashes)!r}")
@@ -123,10 +128,12 @@ class Community(Bank):
         standing = super().admit(transaction, state)
         if not isinstance(transaction, PartTransaction):
             return standing
+        # `futile` is (reason code, message) if the action can be included but would fail.
         futile = self._parts[transaction.detail.to].admit(transaction, standing.next_nonce or 0, state)
         return standing._replace(futile=futile)
 
     def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
+        """Return whether an election accepts this transaction from a sender that lacks the permission `send`."""
         action = self._elections.own(transaction)
         return action is not None and self._poll.is_invited(action, self._elections.view(state))
 
@@ -144,7 +151,7 @@ class Community(Bank):
         return self._poll.next_deadline(self._elections.view(state))
 
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
-        """Raise Refused if the sender is over its limit at this time. Administrators have none."""
+        """Raise Refused if the sender is over its daily gas limit at `timestamp` (s). Administrators have no limit."""
         if self.permission_rules is None or not is_listed(ADMIN, transaction.sender, state):
             self._limit.check(transaction.sender, state, timestamp)
 
@@ -155,12 +162,13 @@ class Community(Bank):
         refused: list[tuple[Transaction, str]] = []
 
         def within_limit() -> Iterator[Transaction]:
-            for place, transaction in enumerate(transactions):
+            for index, transaction in enumerate(transactions):
                 try:
                     self.check_at(transaction, state, context.timestamp)
                 except Refused as refusal:
+                    # `strict` means validating a block. A block that is being built omits the transaction.
                     if strict:
-                        raise InvalidBlock(refusal.reason, f"transaction {place}, 0x{transaction.hash.hex()}") from None
+                        raise InvalidBlock(refusal.reason, f"transaction {index}, 0x{transaction.hash.hex()}") from None
                     refused.append((transaction, refusal.reason))
                 else:
                     yield transaction
@@ -168,12 +176,13 @@ class Community(Bank):
         result = super().execute(context, within_limit(), state, strict=strict)
         result.refused += refused
         self._limit.charge(result, state, context.timestamp)
-        actions = {place: one for place, one in enumerate(result.included) if isinstance(one, PartTransaction)}
+        actions = {index: tx for index, tx in enumerate(result.included) if isinstance(tx, PartTransaction)}
         succeeded: set[bytes] = set()
         for address, part in self._parts.items():
-            succeeded |= part.execute(context, [one for one in actions.values() if one.detail.to == address], state)
-        for place, action in actions.items():
-            result.receipts[place] = result.receipts[place]._replace(succeeded=action.hash in succeeded)
+            succeeded |= part.execute(context, [tx for tx in actions.values() if tx.detail.to == address], state)
+        for index, action in actions.items():
+            result.receipts[index] = result.receipts[index]._replace(succeeded=action.hash in succeeded)
+        # Carry this block's changes of permissions into the elections' own list of organisers.
         update_organisers(self.permission_rules, result.included, state, self._elections.view(state))
         return result
 
@@ -191,5 +200,5 @@ class Community(Bank):
         raise UnknownQuery(f"the {self.name} ledger has no query {path!r}; accepted: {accepted}")
 
 
-def _among(parameters: Mapping[str, Any], names: Sequence[str]) -> dict[str, Any]:
+def _select(parameters: Mapping[str, Any], names: Sequence[str]) -> dict[str, Any]:
     return {name: value for name, value in parameters.items() if name in names}

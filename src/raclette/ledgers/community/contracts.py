@@ -1,4 +1,9 @@
-"""The `community` ledger with `evm` as its host. Contracts cannot call parts: to them these are empty accounts."""
+"""The variant of the `community` ledger that runs EVM contracts.
+
+Its *host*, the base ledger that executes every transaction, is `evm` instead of `bank`. Its *parts* are the embedded
+ledgers for elections, entries and file stamps, each at its own address. Contracts cannot call parts: to a contract,
+those addresses are empty accounts.
+"""
 
 from raclette.chain.transaction import EthereumTransaction, intrinsic_gas
 from raclette.ledgers.community.community import Community
@@ -8,13 +13,13 @@ from raclette.ledgers.evm.ledger import Evm
 
 
 class ContractCommunity(Community, Evm):
-    """`evm` with parts and a limit per sender."""
+    """`evm` with parts and a gas limit per sender. By the order of the bases, `Community`'s `super()` is `Evm`."""
 
     host_parameters = (*Community.host_parameters, "fork", "forkFields", "market", "targetGasLimit")
     host_queries = (*Community.host_queries, "market")
 
     def message(self, sender: bytes, detail: EthereumTransaction) -> Message:
-        """Build the interpreter's message, with a part's gas as the surcharge. Raises Refused."""
+        """Build the EVM's call, with a part's gas beyond the intrinsic gas as a surcharge. Raises Refused."""
         part = self._part_for(detail)
         if part is None:
             return super().message(sender, detail)

@@ -1,4 +1,8 @@
-"""Entries on `community`: the data of an Ethereum transaction to `ENTRIES_ADDRESS`, in the records of `data`."""
+"""The part of the `community` ledger that keeps *entries*: arbitrary values that accounts append to a list.
+
+An entry is the data of an Ethereum transaction to `ENTRIES_ADDRESS`. An author can add the same value only once. State
+records and queries are those of the standalone ledger `data`, whose `Past` is the sequence of stored entries.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -19,7 +23,7 @@ GAS_PER_RECORD, GAS_PER_BYTE = 40_000, 200
 
 
 class Entries(Register):
-    """The list of entries, with the queries of `data`."""
+    """The list of entries, with the queries of `data`. The base classes document the overridden methods."""
 
     name = "entries"
     queries = ("count", "entries", "by")

@@ -1,5 +1,8 @@
 """Stamps on `community`: an Ethereum transaction to `NOTARY_ADDRESS` whose data is the SHA-256 of a file.
 
+A *stamp* proves that a file existed at a block's time. The notary is a part of the ledger `community`, with a state of
+its own; its base class `Register` calls `obstacle` and then `append` for each transaction.
+
 Each author stamps a file once. Stamps are numbered per file in the order of the chain, and none is ever rewritten:
 
     0x01 | hash (32)               -> number of stamps
@@ -67,13 +70,13 @@ class Notary(Register):
         """
         match path, list(arguments):
             case "stamps", [text]:
-                return _page(_asked_hash(text), 0, state)
+                return _page(_hash_argument(text), 0, state)
             case "stamps", [text, int(first)] if first >= 0:
-                return _page(_asked_hash(text), first, state)
+                return _page(_hash_argument(text), first, state)
             case "stamp", [text, author]:
-                digest = _asked_hash(text)
+                digest = _hash_argument(text)
                 number = state.get(_AUTHOR + digest + asked_address(author))
-                return None if number is None else _stamp(digest, int.from_bytes(number), state)
+                return None if number is None else _stamp_json(digest, int.from_bytes(number), state)
         raise Misuse(f"query {path!r} got {arguments!r:.80}; accepted: stamps HASH [FIRST], stamp HASH ADDRESS")
 
 
@@ -84,11 +87,11 @@ def _count(digest: bytes, state: StateReader) -> int:
 def _page(digest: bytes, first: int, state: StateReader) -> dict[str, Any]:
     count = _count(digest, state)
     numbers = range(first, min(count, first + LISTED_MAX))
-    return {"count": count, "stamps": [_stamp(digest, number, state) for number in numbers]}
+    return {"count": count, "stamps": [_stamp_json(digest, number, state) for number in numbers]}
 
 
 @decodes_record
-def _stamp(digest: bytes, number: int, state: StateReader) -> dict[str, Any]:
+def _stamp_json(digest: bytes, number: int, state: StateReader) -> dict[str, Any]:
     author, time, block, transaction = rlp.decode_list(state.get(_STAMP + digest + number.to_bytes(8)) or b"", 4)
     return {
         "author": checksum_address(as_bytes(author)),
@@ -98,7 +101,7 @@ def _stamp(digest: bytes, number: int, state: StateReader) -> dict[str, Any]:
     }
 
 
-def _asked_hash(argument: Any) -> bytes:
+def _hash_argument(argument: Any) -> bytes:
     """Parse a query argument (hex text) as a file's hash. Raises Misuse."""
     try:
         digest = parse_hex(argument) if isinstance(argument, str) else b""

@@ -1,7 +1,9 @@
 """A ledger as a part of `community`: it gets the transactions to its address, and a state of its own.
 
-The host owns nonces and balances. A part's keys lie behind a prefix of 33 bytes, so none is as long as an address, a
-name's key or a contract's. It sees one account: the current sender's, with the host's nonce and no balance.
+The ledger `community` consists of a *host*, the base ledger that executes every transaction and owns nonces and
+balances, and of *parts*: embedded ledgers such as the one for elections. A part's state keys get a prefix of 33 bytes,
+so none has the length of the host's keys for accounts, names or contracts. A part sees one account: the current
+sender's, with the host's nonce and no balance.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -16,7 +18,10 @@ from raclette.ledgers.bank.account import encode_account
 
 
 class PartLedger(Ledger, Protocol):
-    """A ledger with Ethereum's transactions and no fees. Its `execute` takes the transactions one at a time."""
+    """A ledger with Ethereum's transactions and no fees.
+
+    Its `execute` must finish each transaction before it takes the next from the iterator, which switches the sender.
+    """
 
     def gas_for(self, to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
         """Return the gas that such a transaction uses. Raises Refused."""
@@ -27,7 +32,7 @@ class PartLedger(Ledger, Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartTransaction(Transaction):
-    """A transaction as the host has decoded it; `inner` is the same one as its part has."""
+    """A transaction as the host has decoded it; `inner` is the same transaction as its part has decoded it."""
 
     inner: Transaction
 
@@ -80,7 +85,7 @@ class Part:
         return PartState(state, self._prefix)
 
     def genesis(self, members: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """Return the part's entries of the initial state. Raises ConfigError."""
+        """Return the part's initial state entries. `members` has the form of genesis' `alloc`. Raises ConfigError."""
         return {self._prefix + key: value for key, value in self.ledger.genesis(members).items()}
 
     def admit(self, transaction: PartTransaction, next_nonce: int, state: StateReader) -> tuple[str, str] | None:
@@ -98,17 +103,24 @@ class Part:
         """
         view = self.view(state)
 
-        def in_turn() -> Iterator[Transaction]:
+        def with_sender_shown() -> Iterator[Transaction]:
             for transaction in transactions:
                 if not self._hides_record(transaction.sender, state):
                     view.show_sender(transaction.sender, transaction.detail.nonce)
                     yield transaction.inner
 
-        done = self.ledger.execute(replace(context, reward=0, is_ordered=True), in_turn(), view, strict=False)
-        return {one.hash for one, receipt in zip(done.included, done.receipts, strict=True) if receipt.succeeded}
+        # The host has paid the reward and fixed the block's contents, so no local policy may omit a transaction.
+        result = self.ledger.execute(
+            replace(context, reward=0, is_ordered=True), with_sender_shown(), view, strict=False
+        )
+        return {tx.hash for tx, receipt in zip(result.included, result.receipts, strict=True) if receipt.succeeded}
 
     def _hides_record(self, sender: bytes, state: StateReader) -> bool:
-        """Return whether the sender's account would hide a record, such as the tally of a name with 19 letters."""
+        """Return whether the sender's address equals the key of one of the part's records.
+
+        `PartState` would then return the account instead of the record. Any key of 20 bytes can collide, such as that
+        of the tally of an election whose name has 19 letters.
+        """
         return state.get(self._prefix + sender) is not None
 
     def own(self, transaction: Transaction) -> Transaction | None:

@@ -1,4 +1,8 @@
-"""Base class of the parts of `community` that only append records: entries and stamps."""
+"""Base class of the parts of `community` that only append records: entries and stamps.
+
+A *part* is a ledger embedded in `community`, with its own address and state. The *host*, the base ledger, has already
+checked nonces and gas. An *entry* is an arbitrary value, and a *stamp* is a file's hash.
+"""
 
 from abc import abstractmethod
 from collections.abc import Iterable, Mapping
@@ -14,6 +18,7 @@ from raclette.ledgers.accounts import Accounts
 class Register(Accounts):
     """A part whose transactions each append one record. The host checks their nonces."""
 
+    # Names of the queries that `community` forwards to this part.
     queries: ClassVar[tuple[str, ...]]
 
     @abstractmethod
@@ -22,7 +27,7 @@ class Register(Accounts):
 
     @abstractmethod
     def append(self, transaction: Transaction, context: BlockContext, state: StateWriter) -> None:
-        """Write the record of a transaction without obstacle."""
+        """Write the record of a transaction for which `obstacle` has returned None."""
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Return no entries: a register begins empty."""
@@ -33,7 +38,7 @@ class Register(Accounts):
         return ()
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Mark a transaction that would fail as futile."""
+        """Report in `Standing.futile` why the transaction would fail. Nonce, funds and cost are left to the host."""
         return Standing(None, 0, 0, self.obstacle(transaction, state))
 
     def execute(

@@ -1,4 +1,8 @@
-"""Sample workload of `community`: the sample accounts in turn pay, vote, add entries and stamp files."""
+"""Sample workload of `community`: the sample accounts in turn pay, vote, add entries and stamp files.
+
+The *sample accounts* have publicly known keys, derived from their index. An *entry* is a value appended to the chain,
+and a *stamp* records a file's hash. Demos and simulations get the workload through `ledgers.samples`.
+"""
 
 from typing import Any
 
@@ -17,13 +21,14 @@ from raclette.primitives.randomness import Random
 ELECTION = "sample-0"
 # More gas than any transaction of the workload uses.
 _GAS_EACH = 100_000
-# Of eight transactions, one each is an entry, a stamp and, until its sender has voted, a vote.
+# Each transaction draws one of eight kinds. One kind each is an entry, a stamp and a vote; the others are payments. A
+# sender that has already voted pays instead.
 _KINDS = 8
 _ENTRY, _STAMP, _VOTE = range(3)
 
 
 def sample_parameters(accounts: int, count: int) -> dict[str, Any]:
-    """Return `config.ledger` with an election for all accounts, and a higher limit if the workload needs one."""
+    """Return `config.ledger` with an election for all accounts, and a higher `gasPerDay` if the workload needs one."""
     needed = _GAS_EACH * (count // accounts + 1)
     limit = {GAS_PER_DAY: needed} if needed > GAS_PER_DAY_DEFAULT else {}
     return {"elections": sample_elections(accounts, 1)["elections"][:1], **limit}
@@ -37,21 +42,21 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
 
         return sign_calls(demand.calls, chain_id, 0)
     random, keys = Random(demand.seed), [sample_key(index) for index in range(demand.accounts)]
-    has_election = any(one["id"] == ELECTION for one in genesis.ledger_parameters.get("elections", ()))
-    voters, raws = set(range(demand.accounts) if has_election else ()), []
+    has_election = any(item["id"] == ELECTION for item in genesis.ledger_parameters.get("elections", ()))
+    yet_to_vote, transactions = set(range(demand.accounts) if has_election else ()), []
     for index in range(demand.count):
-        nonce, turn = divmod(index, demand.accounts)
-        key, kind = keys[turn], None if demand.values else random.below(_KINDS)
+        nonce, sender = divmod(index, demand.accounts)
+        key, kind = keys[sender], None if demand.values else random.below(_KINDS)
         if kind == _ENTRY:
             raw = sign_entry(key, chain_id=chain_id, nonce=nonce, data=b'"sample %d"' % index)
         elif kind == _STAMP:  # accounts stamp the same file with the same nonce
             raw = sign_stamp(key, chain_id=chain_id, nonce=nonce, digest=keccak256(b"file %d" % nonce))
-        elif kind == _VOTE and turn in voters:
-            voters.remove(turn)
+        elif kind == _VOTE and sender in yet_to_vote:
+            yet_to_vote.remove(sender)
             vote = Vote(ELECTION.encode(), random.below(len(CHOICES)))
             raw = sign_action(key, chain_id=chain_id, nonce=nonce, action=vote)
         else:
             value = demand.values[index] if demand.values else 1 + random.below(demand.value_max)
             raw = sign_transfer(key, chain_id=chain_id, nonce=nonce, to=random.choice(keys).address, value=value)
-        raws.append(raw)
-    return raws
+        transactions.append(raw)
+    return transactions

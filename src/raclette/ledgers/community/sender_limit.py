@@ -4,7 +4,8 @@ Used gas fills a sender's bucket, and `gasPerDay` drains from it evenly. While i
 may contain the sender's transactions. A block is judged by its parent's state and its own time, so a sender can
 overshoot by one block's gas, and then waits longer.
 
-In the state, behind the prefix "limit": address -> the time at which the bucket is empty, times `gasPerDay`.
+In the state, behind the prefix "limit": address -> the time (seconds since 1970) at which the bucket is empty,
+multiplied by `gasPerDay`. That scale keeps the arithmetic in integers: one gas adds `DAY_S`.
 """
 
 from collections.abc import Mapping
@@ -18,7 +19,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.rlp import int_to_bytes
 
 GAS_PER_DAY = "gasPerDay"
-# About 9,500 payments, 2,400 stamps or 1 MB of entries.
+# About 9,500 payments, 2,400 stamps of files or 1 MB of data entries.
 GAS_PER_DAY_DEFAULT = 200_000_000
 DAY_S = 86_400
 _PREFIX = prefix_of("limit")
@@ -29,19 +30,20 @@ class SenderLimit:
 
     def __init__(self, parameters: Mapping[str, Any]) -> None:
         """Read `gasPerDay`. Raises ConfigError."""
-        given = parameters.get(GAS_PER_DAY, GAS_PER_DAY_DEFAULT)
-        self.gas_per_day = quantity(given, f"config.ledger.{GAS_PER_DAY}", high=2**63 - 1)
+        value = parameters.get(GAS_PER_DAY, GAS_PER_DAY_DEFAULT)
+        self.gas_per_day = quantity(value, f"config.ledger.{GAS_PER_DAY}", high=2**63 - 1)
 
     def check(self, sender: bytes, state: StateReader, timestamp: int) -> None:
         """Raise Refused if a block on `state` with this time may not contain the sender's transactions."""
         if not self.gas_per_day:
             return
-        wait = _read(sender, state) // self.gas_per_day - DAY_S - timestamp + 1
-        if wait > 0:
+        # The sender may send once its bucket will be empty in less than a day.
+        wait_s = _scaled_empty_time(sender, state) // self.gas_per_day - DAY_S - timestamp + 1
+        if wait_s > 0:
             raise Refused(
                 "sender-limit",
                 f"{checksum_address(sender)} has used the {self.gas_per_day:,} gas a day that this chain allows each "
-                f"sender; it can send again in {wait:,} s",
+                f"sender; it can send again in {wait_s:,} s",
             )
 
     def charge(self, block: Execution, state: StateWriter, timestamp: int) -> None:
@@ -49,14 +51,14 @@ class SenderLimit:
         if not self.gas_per_day:
             return
         used: dict[bytes, int] = {}
-        before = 0
+        previous_cumulative = 0
         for transaction, receipt in zip(block.included, block.receipts, strict=True):
-            used[transaction.sender] = used.get(transaction.sender, 0) + receipt.cumulative_gas - before
-            before = receipt.cumulative_gas
+            used[transaction.sender] = used.get(transaction.sender, 0) + receipt.cumulative_gas - previous_cumulative
+            previous_cumulative = receipt.cumulative_gas
         for sender, gas in used.items():
-            empty = max(_read(sender, state), timestamp * self.gas_per_day) + gas * DAY_S
-            state.set(_PREFIX + sender, int_to_bytes(empty))
+            empty_at = max(_scaled_empty_time(sender, state), timestamp * self.gas_per_day) + gas * DAY_S
+            state.set(_PREFIX + sender, int_to_bytes(empty_at))
 
 
-def _read(sender: bytes, state: StateReader) -> int:
+def _scaled_empty_time(sender: bytes, state: StateReader) -> int:
     return int.from_bytes(state.get(_PREFIX + sender) or b"")

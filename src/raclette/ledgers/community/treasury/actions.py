@@ -1,4 +1,9 @@
-"""The treasury's actions: lines of text in the data of a transaction to the reserve (TRE-8)."""
+"""The treasury's actions: lines of text in the data of a transaction to the reserve (TRE-8).
+
+The *treasury* gives the ledger `community` its own currency. A *ticket* is the address of a single-use key that an
+invitation's link carries. A *recovery* moves a member's account to a new key: an administrator proposes it, the old key
+can refuse during a waiting time, and the new key then claims it. TRE-n are rules of spec/treasury.md.
+"""
 
 import re
 from dataclasses import dataclass
@@ -10,10 +15,11 @@ from raclette.primitives.spelling import quoted
 
 # An address without a known private key. It holds the money that is not in circulation.
 RESERVE = bytes(13) + b"reserve"
+# Maximum tickets in one `Invite`.
 TICKETS_MAX = 200
 
 
-# These are no named tuples, with which `Refuse()` would be false, and a `Join` could equal a `Cancel`.
+# These are not named tuples, with which `Refuse()` would be false, and a `Join` could equal a `Cancel`.
 @dataclass(frozen=True)
 class Issue:
     """A move of `amount` wei from the reserve to the sender."""
@@ -39,7 +45,7 @@ class Join:
 
 @dataclass(frozen=True)
 class Recover:
-    """A proposal to move the account `old` to `new`. `not_before` is in seconds since 1970."""
+    """A proposal to move the account `old` to `new`. `not_before` (seconds since 1970) can extend the waiting time."""
 
     old: bytes
     new: bytes
@@ -48,12 +54,12 @@ class Recover:
 
 @dataclass(frozen=True)
 class Refuse:
-    """The end of a recovery, sent by the account's own key."""
+    """The rejection of a proposed recovery, sent by the account's old key."""
 
 
 @dataclass(frozen=True)
 class Cancel:
-    """The end of a recovery, sent by an administrator."""
+    """The cancellation of the proposed recovery of `old`, sent by an administrator."""
 
     old: bytes
 
@@ -68,8 +74,10 @@ class Claim:
 
 Action: TypeAlias = Issue | Invite | Join | Recover | Refuse | Cancel | Claim
 
+# Patterns of the arguments, each with its leading space.
 _ADDRESS, _KEY = " 0x[0-9a-f]{40}", " 0x[0-9a-f]{66}"
 _AMOUNT, _TIME = " (0|[1-9][0-9]{0,57})", " (0|[1-9][0-9]{0,10})"
+# Usage text for error messages -> pattern of the line. The lookahead forbids issuing 0.
 _FORMS = {
     "issue AMOUNT": f"issue(?! 0){_AMOUNT}",
     "invite AMOUNT UNTIL TICKET...": f"invite{_AMOUNT}{_TIME}({_ADDRESS}){{1,{TICKETS_MAX}}}",
@@ -111,7 +119,7 @@ def verb_of(action: Action) -> str:
 
 def encode_action(verb: str, *arguments: int | bytes) -> bytes:
     """Return the data of an action's transaction."""
-    words = ("0x" + one.hex() if isinstance(one, bytes) else str(one) for one in arguments)
+    words = ("0x" + argument.hex() if isinstance(argument, bytes) else str(argument) for argument in arguments)
     return " ".join((verb, *words)).encode()
 
 

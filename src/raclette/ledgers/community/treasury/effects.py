@@ -1,4 +1,9 @@
-"""What the treasury's actions change in the state."""
+"""State changes of the treasury's actions, which `actions` defines and `rules` checks (spec/treasury.md).
+
+The *treasury* gives the ledger `community` its own currency; the *reserve* is the account with the unissued money. A
+*ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a new key. A `SUCCESSOR`
+record *retires* a ticket or an old account, so that it can neither send nor receive.
+"""
 
 from typing import assert_never
 
@@ -23,12 +28,16 @@ from raclette.ledgers.permissions import SEND, set_listed
 
 
 def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[Move, ...]:
-    """Apply an action that `rules` accepts, and return the money that it moved. A new recovery waits until `due`."""
+    """Apply an action that `rules` accepts, and return the transfers that it made.
+
+    `due` is the earliest time, in seconds since 1970, at which a recovery that is proposed now can be claimed.
+    """
     match action:
         case Issue(amount):
             return _move(RESERVE, sender, amount, state)
         case Invite(amount, until, tickets):
             for ticket in tickets:
+                # `until` 0 withdraws invitations, and skips tickets that are unknown, used or already withdrawn.
                 if until or is_withdrawable(ticket, state):
                     state.set(records.TICKET + ticket, records.Invitation(sender, until, amount).encode())
         case Join(member):
@@ -49,6 +58,7 @@ def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[
 
 
 def _join(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
+    """Retire the ticket, admit `member`, and pay it the invitation's amount."""
     amount = open_invitation(ticket, state).amount
     state.set(records.SUCCESSOR + ticket, member)
     records.add_to_list(member, state)
@@ -57,6 +67,7 @@ def _join(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
 
 
 def _claim(old: bytes, new: bytes, public_key: bytes, state: StateWriter) -> tuple[Move, ...]:
+    """Complete a recovery: retire `old`, and give `new` its membership, name and balance."""
     state.set(records.RECOVERY + old, None)
     state.set(records.SUCCESSOR + old, new)
     records.replace_on_list(old, new, state)
@@ -70,6 +81,7 @@ def _claim(old: bytes, new: bytes, public_key: bytes, state: StateWriter) -> tup
 
 
 def _move(sender: bytes, receiver: bytes, amount: int, state: StateWriter) -> tuple[Move, ...]:
+    """Transfer `amount` wei, and return the transfer for the receipt. An account that becomes empty is deleted."""
     if not amount:
         return ()
     for account, change in ((sender, -amount), (receiver, amount)):

@@ -1,4 +1,11 @@
-"""`community` with the parameter `treasury`. The treasury is no `Part`, since parts see no balances."""
+"""The `community` ledger with a *treasury*: its own currency, a list of members, invitations and recovery.
+
+Genesis fixes the total supply, the *ceiling*. The *reserve* is the account with the money that is not in circulation.
+An *action* is a transaction with a command for the reserve (`actions`); `rules` checks it and `effects` applies it. A
+*recovery* moves an account to a new key, unless the old key refuses in time. TRE-n are rules of spec/treasury.md.
+
+The treasury is a subclass instead of an embedded ledger (`Part`), since parts see no balances.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, assert_never
@@ -48,12 +55,12 @@ class TreasuryCommunity(Community):
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
         """Read `treasury`, and give `Community` the other parameters. Raises ConfigError."""
-        others = dict(parameters or {})
-        self.settings = read_settings(others.pop(TREASURY, None))
+        remaining = dict(parameters or {})
+        self.settings = read_settings(remaining.pop(TREASURY, None))
         self.own_currency = self.settings.currency
-        if read_flag(others, CONTRACTS):
+        if read_flag(remaining, CONTRACTS):
             raise ConfigError(f"{PATH} cannot be combined with contracts, which could pay accounts that are no members")
-        super().__init__(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=others)
+        super().__init__(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=remaining)
         if self.permission_rules is None or not {SEND, ISSUE} <= set(self.permission_rules.names):
             raise ConfigError(f"{PATH} needs the keys admin, send and issue in config.ledger.permissions")
         self._permissions = self.permission_rules
@@ -75,19 +82,22 @@ class TreasuryCommunity(Community):
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state, with the reserve on no list of members or voters (TRE-2). Raises ConfigError."""
-        texts = dict(zip(owners_of(alloc), alloc, strict=True))
-        reserve = _reserve_in(alloc, texts.pop(RESERVE, None))
-        people = {text: alloc[text] for text in texts.values()}
-        state = DictState(super().genesis(people))
+        # Address -> its spelling in `alloc`, the accounts of genesis.
+        alloc_keys = dict(zip(owners_of(alloc), alloc, strict=True))
+        reserve = _reserve_in(alloc, alloc_keys.pop(RESERVE, None))
+        member_alloc = {key: alloc[key] for key in alloc_keys.values()}
+        state = DictState(super().genesis(member_alloc))
         state.set(RESERVE, encode_account(0, reserve) if reserve else None)
-        founders = set(texts)
+        founders = set(alloc_keys)
         for name in self._permissions.names:
-            founders.update(() if name == CONNECT else self._permissions.first_holders(name, people))
+            # The holders of `connect` are nodes, not accounts.
+            founders.update(() if name == CONNECT else self._permissions.first_holders(name, member_alloc))
         for account in sorted(founders):
             if records.is_reserved(account):
                 raise ConfigError(f"{checksum_address(account)} is reserved; remove it from alloc and permissions")
             records.add_to_list(account, state)
-        for account in (*texts, RESERVE):
+        for account in (*alloc_keys, RESERVE):
+            # `step` is the currency's smallest amount, in wei.
             if (balance := records.balance_of(account, state)) % self.own_currency.step:
                 raise ConfigError(
                     f"alloc gives {checksum_address(account)} {self.own_currency.show(balance)}; "
@@ -120,12 +130,12 @@ class TreasuryCommunity(Community):
                 assert_never(action)
 
     def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
-        """Exempt from `send` the actions whose senders `Rules.check` has already checked."""
+        """Return whether the sender needs no permission `send`. `Rules.check` has checked these actions' senders."""
         action = action_of(transaction.detail)
         return super()._is_invited(transaction, state) if action is None else isinstance(action, Join | Refuse | Claim)
 
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
-        """Raise Refused for a sender over its limit that does not refuse a recovery (TRE-15)."""
+        """Raise Refused if the sender is over its gas limit. Refusing a recovery is exempt (TRE-15)."""
         if not isinstance(action_of(transaction.detail), Refuse):
             super().check_at(transaction, state, timestamp)
 
@@ -143,13 +153,14 @@ class TreasuryCommunity(Community):
             if receipt.succeeded and (data := change_data(transaction)) is not None:
                 for account in grantees_of(Change.decode(data)):
                     records.add_to_list(account, state)
-        for place, transaction in enumerate(result.included):
+        for index, transaction in enumerate(result.included):
             if (action := action_of(transaction.detail)) is not None:
-                receipt = result.receipts[place]
-                result.receipts[place] = self._act(transaction.sender, action, receipt, state, context.timestamp)
+                receipt = result.receipts[index]
+                result.receipts[index] = self._act(transaction.sender, action, receipt, state, context.timestamp)
         return result
 
     def _act(self, sender: bytes, action: Action, receipt: Receipt, state: StateWriter, now: int) -> Receipt:
+        """Check an action again on the block's state and time, apply it if valid, and return its updated receipt."""
         try:
             self._rules.check_action(sender, action, state)
             check_time(sender, action, state, now)
@@ -164,9 +175,9 @@ class TreasuryCommunity(Community):
         return super().query(path, arguments, state)
 
 
-def _reserve_in(alloc: Mapping[str, Any], text: str | None) -> int:
-    """Return the balance of the entry `text`, which is the reserve's. Raises ConfigError."""
-    if text is None or not isinstance(alloc[text], Mapping):
+def _reserve_in(alloc: Mapping[str, Any], key: str | None) -> int:
+    """Return the balance of the reserve, which has this key in `alloc`. Raises ConfigError."""
+    if key is None or not isinstance(alloc[key], Mapping):
         raise ConfigError(f'{PATH} needs the reserve in alloc: "{checksum_address(RESERVE)}": {{"balance": WEI}}')
-    check_keys(alloc[text], ("balance", "comment"), f"alloc.{text}")
-    return quantity(alloc[text].get("balance", 0), f"alloc.{text}.balance", high=SUPPLY_WEI_MAX)
+    check_keys(alloc[key], ("balance", "comment"), f"alloc.{key}")
+    return quantity(alloc[key].get("balance", 0), f"alloc.{key}.balance", high=SUPPLY_WEI_MAX)

@@ -1,4 +1,9 @@
-"""The treasury's queries. Amounts are decimal texts in wei; none reads more than a page of records."""
+"""The treasury's queries. Amounts are decimal texts in wei; none reads more than a page of records.
+
+The *treasury* gives the ledger `community` its own currency. The *ceiling* is the total supply, and the *reserve* its
+unissued part. A *ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a new key,
+its *successor*, and leaves the old one *retired*. spec/treasury.md describes each answer under "Queries".
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -14,6 +19,7 @@ from raclette.ledgers.permissions import ADMIN, SEND, is_listed
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.keys import checksum_address
 
+# Maximum members in one answer.
 PAGE = 100
 # Each query with its arguments.
 QUERIES = {
@@ -22,6 +28,7 @@ QUERIES = {
     "members": "the first place, from 0",
     "invitations": f"1 to {TICKETS_MAX} addresses of tickets",
 }
+# Reason code of `open_invitation`'s refusal -> the invitation's status.
 _STATUSES = {"invitation-used": "used", "invitation-withdrawn": "withdrawn"}
 
 
@@ -53,7 +60,7 @@ def _totals(state: StateReader) -> dict[str, Any]:
 
 def _members(start: int, state: StateReader) -> dict[str, Any]:
     count = records.number_at(records.COUNT, state)
-    accounts = (records.member_at(place, state) for place in range(start, min(start + PAGE, count)))
+    accounts = (records.member_at(index, state) for index in range(start, min(start + PAGE, count)))
     return {"count": count, "members": [_member(account, state) for account in accounts if account]}
 
 
@@ -75,8 +82,8 @@ def _name(account: bytes, state: StateReader) -> str | None:
     return None if entry is None else entry.name
 
 
-def _present(account: bytes, state: StateReader) -> bytes:
-    """Return the key that has a member's name after its recoveries; after more than a page of them, one without."""
+def _latest_successor(account: bytes, state: StateReader) -> bytes:
+    """Follow an account's recoveries to its current address, but through at most `PAGE` of them."""
     for _ in range(PAGE):
         if (successor := state.get(records.SUCCESSOR + account)) is None:
             break
@@ -91,11 +98,15 @@ def _status(account: bytes, state: StateReader) -> str:
         return "suspended"
     if state.get(records.SUCCESSOR + account) is not None:
         return "retired"
+    # "reserved" covers the addresses of the ledger's services, and unused tickets.
     return "new" if records.is_new(account, state) else "reserved"
 
 
 def _open_recovery(old: bytes, state: StateReader) -> dict[str, Any] | None:
-    """Describe a recovery that is not void. `obstacle` is the reason code of a due claim's refusal, or None."""
+    """Describe the recovery of `old`; None if it has none, or if a later transaction of `old` has voided it.
+
+    `obstacle` is the reason code with which a claim would be refused after the waiting time, or None.
+    """
     recovery, obstacle = records.recovery_of(old, state), None
     if recovery is None or recovery.nonce != records.nonce_of(old, state):
         return None
@@ -119,9 +130,9 @@ def _recovery_for(new: bytes, state: StateReader) -> dict[str, Any] | None:
     old = state.get(records.PREDECESSOR + new)
     if old is None:
         return None
-    found = _open_recovery(old, state)
-    if found is not None and found["new"] == checksum_address(new):
-        return found
+    recovery = _open_recovery(old, state)
+    if recovery is not None and recovery["new"] == checksum_address(new):
+        return recovery
     return {"open": False, "old": checksum_address(old), "name": _name(old, state)}
 
 
@@ -140,5 +151,5 @@ def _invitation(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
         "amount": str(invitation.amount),
         "until": invitation.until,
         "member": member and checksum_address(member),
-        "name": member and _name(_present(member, state), state),
+        "name": member and _name(_latest_successor(member, state), state),
     }

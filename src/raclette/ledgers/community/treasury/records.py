@@ -1,4 +1,10 @@
-"""The treasury's records in the state. `spec/treasury.md` lists their formats."""
+"""State records of the treasury, which gives the ledger `community` its own currency and a list of members.
+
+A *ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a new key. A used ticket
+or a recovered account is *retired*, and its *successor* is the account that replaced it. The *list* holds all members,
+also *suspended* ones, which have lost the permission to send; a *place* is an index in it. The byte formats and the
+rules TRE-n are in spec/treasury.md.
+"""
 
 from typing import NamedTuple
 
@@ -7,15 +13,21 @@ from raclette.ledgers.bank.account import decode_account
 from raclette.ledgers.community.part import prefix_of
 from raclette.primitives.rlp import int_to_bytes
 
+# Key prefixes, with the rest of the key and the value:
+#   TICKET + ticket -> `Invitation`              RECOVERY + old account -> `Recovery`
+#   SUCCESSOR + retired account -> successor     PREDECESSOR + new key -> old account of its last proposed recovery
+#   PLACE + account -> place                     MEMBER + place -> account
+#   COUNT -> length of the list                  CEILING -> total supply in wei, fixed by genesis
 TICKET, RECOVERY, SUCCESSOR, PREDECESSOR, PLACE, MEMBER, COUNT, CEILING = (
     prefix_of("treasury") + bytes([kind]) for kind in range(8)
 )
-# The addresses of the reserve, the directory and the other services begin so. Finding such a key takes 2**72 tries.
+# Prefix of the addresses of the ledger's services, such as the reserve of unissued money and the directory of names.
+# Finding a private key for an address with this prefix takes 2**72 tries.
 _RESERVED = bytes(9)
 
 
 class Invitation(NamedTuple):
-    """What a ticket is good for. `until` is 0 after a withdrawal."""
+    """An offer to join with `amount` wei. It expires at `until`, in seconds since 1970; 0 means withdrawn."""
 
     inviter: bytes
     until: int
@@ -56,7 +68,7 @@ def recovery_of(old: bytes, state: StateReader) -> Recovery | None:
 
 
 def number_at(key: bytes, state: StateReader) -> int:
-    """Return the value of `COUNT` or `CEILING`."""
+    """Return the integer stored under a key such as `COUNT` or `CEILING`; 0 if absent."""
     return int.from_bytes(state.get(key) or b"")
 
 
@@ -90,12 +102,12 @@ def add_to_list(account: bytes, state: StateWriter) -> None:
     if not is_on_list(account, state):
         count = number_at(COUNT, state)
         state.set(COUNT, int_to_bytes(count + 1))
-        _place(account, count, state)
+        _set_place(account, count, state)
 
 
 def replace_on_list(old: bytes, new: bytes, state: StateWriter) -> None:
     """Give `new` the place of the listed account `old`."""
-    _place(new, number_at(PLACE + old, state), state)
+    _set_place(new, number_at(PLACE + old, state), state)
     state.set(PLACE + old, None)
 
 
@@ -104,6 +116,6 @@ def member_at(place: int, state: StateReader) -> bytes | None:
     return state.get(MEMBER + place.to_bytes(8))
 
 
-def _place(account: bytes, place: int, state: StateWriter) -> None:
+def _set_place(account: bytes, place: int, state: StateWriter) -> None:
     state.set(PLACE + account, place.to_bytes(8))
     state.set(MEMBER + place.to_bytes(8), account)

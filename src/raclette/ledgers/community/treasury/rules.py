@@ -1,4 +1,11 @@
-"""The conditions of payments, grants and the treasury's actions. `effects` applies an action that meets them."""
+"""The conditions of payments, grants and the treasury's actions. `effects` applies an action that meets them.
+
+The *treasury* gives the ledger `community` its own currency; the *reserve* holds the unissued money. A *grant* gives
+accounts a permission. A *ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a
+new key, which *claims* it after a waiting time. A used ticket or a recovered account is *retired*. An account is
+*listed* if it is a member or a suspended one, and *new* if it is neither listed, retired, a ticket nor a service's
+address. TRE-n are rules of spec/treasury.md.
+"""
 
 from collections.abc import Sequence
 from typing import assert_never
@@ -62,11 +69,11 @@ class Rules:
     def _check_decimals(self, amount: int) -> None:
         currency = self._settings.currency
         if amount % currency.step:
-            said = f"{currency.show(amount)} has too many decimals; {currency.name} has {currency.decimals}"
-            raise Refused("too-many-decimals", said)
+            message = f"{currency.show(amount)} has too many decimals; {currency.name} has {currency.decimals}"
+            raise Refused("too-many-decimals", message)
 
     def check(self, transaction: Transaction, state: StateReader) -> None:
-        """Check a transaction for the block after `state`, at any time (TRE-9)."""
+        """Check the conditions for inclusion in the block after `state`, none of which depends on time (TRE-9)."""
         sender, detail = transaction.sender, transaction.detail
         _check_not_retired(sender, state)
         _check_not_retired(detail.to, state)
@@ -75,10 +82,10 @@ class Rules:
         elif (data := self._permissions.data_of(transaction)) is not None:
             _check_grant(Change.decode(data), state)
         elif detail.value and detail.to == RESERVE:
-            self._permissions.require(ISSUE, sender, state)  # TRE-7
+            self._permissions.require(ISSUE, sender, state)  # TRE-7: this takes money out of circulation
         elif detail.value and not self._permissions.allows(SEND, detail.to, state):  # TRE-6
-            standing = "is suspended" if records.is_on_list(detail.to, state) else "is not a member"
-            raise Refused("not-a-member", f"{checksum_address(detail.to)} {standing}; only members can be paid")
+            status = "is suspended" if records.is_on_list(detail.to, state) else "is not a member"
+            raise Refused("not-a-member", f"{checksum_address(detail.to)} {status}; only members can be paid")
 
     def check_action(self, sender: bytes, action: Action, state: StateReader) -> None:
         """Check an action's conditions, except those of `check_time`."""
@@ -107,11 +114,12 @@ class Rules:
                 assert_never(action)
 
     def _check_reserve(self, amount: int, state: StateReader) -> None:
-        held, show = records.balance_of(RESERVE, state), self._settings.currency.show
-        if amount > held:
-            raise Refused("reserve-empty", f"this needs {show(amount)}, but the reserve holds only {show(held)}")
+        balance, show = records.balance_of(RESERVE, state), self._settings.currency.show
+        if amount > balance:
+            raise Refused("reserve-empty", f"this needs {show(amount)}, but the reserve holds only {show(balance)}")
 
     def _check_invite(self, amount: int, until: int, tickets: Sequence[bytes], state: StateReader) -> None:
+        """Check new invitations or, if `until` is 0, their withdrawal."""
         if until:  # TRE-11
             self._check_reserve(amount * len(tickets), state)
             for ticket in tickets:
@@ -120,7 +128,7 @@ class Rules:
             raise Refused("no-invitation", "no invitation is left to withdraw: each is unknown, used or withdrawn")
 
     def _check_recover(self, old: bytes, new: bytes, state: StateReader) -> None:
-        """Check TRE-14."""
+        """Check that the chain allows recovery, `old` is listed and `new` is new (TRE-14)."""
         if self._settings.recovery_seconds is None:
             raise Refused("recovery-off", "this community was founded without recovery; only a backup opens an account")
         _check_not_retired(old, state)
@@ -134,8 +142,8 @@ def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> N
     match action:
         case Join():
             if (invitation := records.invitation_of(sender, state)) and 0 < invitation.until <= now:
-                said = f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
-                raise Refused("invitation-expired", said)
+                message = f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
+                raise Refused("invitation-expired", message)
         case Claim(old):
             if (recovery := records.recovery_of(old, state)) and now < recovery.due:
                 raise Refused("too-early", f"the waiting time ends in {recovery.due - now:,} s; claim the account then")
@@ -152,7 +160,7 @@ def is_withdrawable(ticket: bytes, state: StateReader) -> bool:
 
 
 def open_invitation(ticket: bytes, state: StateReader) -> records.Invitation:
-    """Return the invitation that a ticket can use until it expires. Raises Refused."""
+    """Return a ticket's invitation if it is still open; `check_time` checks its expiry. Raises Refused."""
     invitation = records.invitation_of(ticket, state)
     if invitation is None:
         raise Refused("no-invitation", f"this chain has no such invitation; {_ASK_AGAIN}")
@@ -192,14 +200,14 @@ def _check_new(account: bytes, state: StateReader) -> None:
 
 
 def _check_not_retired(account: bytes, state: StateReader) -> None:
-    """Check TRE-17."""
+    """Raise Refused for a used ticket, or an account that a recovery has moved (TRE-17)."""
     successor = state.get(records.SUCCESSOR + account)
     if successor is None:
         return
     if records.invitation_of(account, state) is not None:
         raise Refused("invitation-used", f"the invitation was already used, for {checksum_address(successor)}")
-    said = f"{checksum_address(account)} is retired: a recovery has moved it to {checksum_address(successor)}"
-    raise Refused("account-moved", said)
+    message = f"{checksum_address(account)} is retired: a recovery has moved it to {checksum_address(successor)}"
+    raise Refused("account-moved", message)
 
 
 def _check_grant(change: Change, state: StateReader) -> None:

@@ -1,4 +1,8 @@
-"""The parameter `config.ledger.treasury` (TRE-1)."""
+"""Parser of the genesis parameter `config.ledger.treasury` (rule TRE-1 of spec/treasury.md).
+
+The *treasury* gives the ledger `community` its own currency. A *recovery* moves a member's account to a new key after a
+waiting time, `recoverySeconds`, during which the old key can refuse.
+"""
 
 import re
 from collections.abc import Mapping
@@ -14,7 +18,8 @@ PATH = "config.ledger.treasury"
 RECOVERY_SECONDS = "recoverySeconds"
 RECOVERY_SECONDS_MAX = 366 * 86_400
 _LENGTHS_MAX = {"name": 64, "currency": 32, "symbol": 8}
-# Controls, line separators, overrides of direction and surrogates, by number: categories depend on Python's version.
+# Control characters, line separators, overrides of direction and surrogates. They are listed by code point because
+# Unicode categories depend on Python's version.
 _UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
@@ -45,16 +50,17 @@ def read_settings(section: Any) -> Settings:
     if re.match("[-+.,0-9]", symbol):
         raise ConfigError(f"{PATH}.symbol is {symbol!r}, which reads as part of an amount; begin it with a letter")
     decimals = quantity(section["decimals"], f"{PATH}.decimals", high=DECIMALS)
-    wait = None
+    wait_s = None
     if RECOVERY_SECONDS in section:
-        wait = quantity(section[RECOVERY_SECONDS], f"{PATH}.{RECOVERY_SECONDS}", low=1, high=RECOVERY_SECONDS_MAX)
-    return Settings(name, Currency(currency, symbol, decimals), wait)
+        wait_s = quantity(section[RECOVERY_SECONDS], f"{PATH}.{RECOVERY_SECONDS}", low=1, high=RECOVERY_SECONDS_MAX)
+    return Settings(name, Currency(currency, symbol, decimals), wait_s)
 
 
 def _label(text: Any, key: str) -> str:
-    most = _LENGTHS_MAX[key]
-    if not isinstance(text, str) or not 1 <= len(text) <= most or text != text.strip(" ") or _UNPRINTABLE.search(text):
+    """Return `text` if it is a valid name for the setting `key`. Raises ConfigError."""
+    limit = _LENGTHS_MAX[key]
+    if not isinstance(text, str) or not 1 <= len(text) <= limit or text != text.strip(" ") or _UNPRINTABLE.search(text):
         raise ConfigError(
-            f"{PATH}.{key} is {text!r:.80}; accepted: 1 to {most} printable characters, without spaces at the ends"
+            f"{PATH}.{key} is {text!r:.80}; accepted: 1 to {limit} printable characters, without spaces at the ends"
         )
     return text
