@@ -57,10 +57,11 @@ def test_bound_notices_a_wait_for_a_repair_timer(monkeypatch, case, bug):
 
 
 # The three chosen seeds need a resumed sync, a chain of early change, and an unpruned link.
+# Seed 355 needs a leader's unpruned announcement.
 SEEDS = dict.fromkeys(PROTOCOLS, 7) | {"simplex": 21, "hotstuff": 59, "nakamoto": 80}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("protocol", "seed"), SEEDS.items())
+@pytest.mark.parametrize(("protocol", "seed"), [*SEEDS.items(), ("hotstuff", 355)])
 def test_drawn_healthy_network_keeps_the_bound(protocol, seed):
     assert TACTIC.run(draw_healthy(protocol, seed)).breaches == ()

@@ -102,6 +102,7 @@ class Declaration:
             are not those of that block.
         all_propose: A block needs proposals of a quorum, which a patient `Pending` does not start. Nodes then ask for
             the block of a deadline without waiting for a leader.
+        leaders_decide: Only leaders get the deciding votes, so the other validators need their announcement of a block.
     """
 
     description: str = ""
@@ -138,6 +139,7 @@ class Declaration:
     votes_needed: Callable[[Values, Header], int] = lambda state, header: state.get("quorum", 0)
 
     all_propose: bool = False
+    leaders_decide: bool = False
 
 
 def check_third(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
