@@ -4,6 +4,7 @@ import asyncio
 import math
 import time
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -237,3 +238,11 @@ def test_time_for_cutting_is_charged_also_if_a_frame_stays_whole() -> None:
         scheduler.close()
 
     asyncio.run(story())
+
+
+def test_peer_that_leaves_while_its_frame_is_checked_is_still_charged() -> None:
+    limits = BudgetLimits(network_burst=0.5, network_share=0.0, total_burst=9.0)
+    scheduler = FrameScheduler(StubGate(), Ed25519Verifier(), None, None, None, Peers(), threads=0, limits=limits)
+    departed = SimpleNamespace(gone=True, network="flooder", in_background=False)
+    scheduler._deliver_and_charge(departed, [object()], seconds=1.0)
+    assert scheduler._budget.is_spent("flooder")

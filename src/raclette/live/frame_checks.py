@@ -352,7 +352,7 @@ class FrameScheduler:
         started, worth = time.thread_time(), 0.0
         for item in opened:
             if backlog.gone:
-                return
+                break  # its network still pays for the work
             if isinstance(item, PeerFault):
                 self._accuse(backlog.peer, item.reason)
             else:
