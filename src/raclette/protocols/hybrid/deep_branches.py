@@ -63,7 +63,8 @@ class Branch:
         elif self.work <= work:
             return []
         elif self.noted:
-            self.marks = [self.tip.hash, *reversed(self.noted)]
+            # The tip may also be the end of the last dropped span.
+            self.marks = list(dict.fromkeys([self.tip.hash, *reversed(self.noted)]))
             self.noted = []
             self._drop_blocks()
             self.tip, self.work = self.fork, self.fork_work
