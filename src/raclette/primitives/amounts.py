@@ -55,6 +55,6 @@ def parse_amount(text: str, *, unit: str = "coin") -> int:
 
 def format_amount(wei: int) -> str:
     """Format wei as coins, without trailing zeros."""
-    whole, rest = divmod(wei, ETHER)
+    whole, rest = divmod(abs(wei), ETHER)
     decimals = f"{rest:0{DECIMALS}d}".rstrip("0")
-    return f"{whole}.{decimals}" if decimals else str(whole)
+    return ("-" if wei < 0 else "") + (f"{whole}.{decimals}" if decimals else str(whole))
