@@ -188,3 +188,7 @@ def test_hybrid_spec_command_prints_documented_output() -> None:
     command, printed = re.findall(r'(?m)^\$ python -c "(.*)"\n(.*)$', (ROOT / "spec" / "hybrid.md").read_text())[0]
     run = subprocess.run([sys.executable, "-c", command], capture_output=True, text=True, check=True, timeout=60)
     assert run.stdout.strip() == printed
+
+
+def test_at_least_no_block_is_certain():
+    assert poisson_tail(2.0, 0) == 1

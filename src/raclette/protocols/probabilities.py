@@ -122,7 +122,7 @@ def _race(share: float, works: list[float], lead: list[float], own: int, replace
 
 def poisson(mean: float, count: int) -> list[float]:
     """Return the probabilities of 0 to `count` - 1 blocks where `mean` (below 700) are expected."""
-    return list(accumulate(range(1, count), lambda chance, mined: chance * mean / mined, initial=exp(-mean)))
+    return list(accumulate(range(1, count), lambda chance, mined: chance * mean / mined, initial=exp(-mean)))[:count]
 
 
 def poisson_tail(mean: float, count: int) -> float:
