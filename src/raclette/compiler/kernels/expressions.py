@@ -165,6 +165,8 @@ class Expressions(Writer):
 
     def _get_compare(self, node: ast.Compare) -> Value:
         if isinstance(node.ops[0], (ast.In, ast.NotIn)):
+            if len(node.ops) > 1:
+                self._fail("`in` cannot be part of a chain of comparisons")
             return self._is_one_of(self._value(node.left), node.comparators[0], isinstance(node.ops[0], ast.NotIn))
         return Value(self._all_of(self._comparisons(node), len(node.ops)), 1)
 

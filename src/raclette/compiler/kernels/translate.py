@@ -128,6 +128,8 @@ class _Function(Expressions):
             self._fail("one assignment at a time")
         if isinstance(target, ast.Name) and isinstance(source, ast.BinOp) and isinstance(source.left, ast.List):
             # `x = [value] * n` declares n separate variables: `x.0`, `x.1`, ...
+            if len(source.left.elts) != 1 or not isinstance(source.op, ast.Mult):
+                self._fail("a list must have the form [value] * count")
             self._lists[target.id] = self._constant_int(self._value(source.right))
             first = self._value(source.left.elts[0])
             for index in range(self._lists[target.id]):
