@@ -1,8 +1,10 @@
 """Block batching: delays a proposal under load, so that blocks are fewer and larger.
 
-A block costs votes, writes and trie hashing however small it is. After a block with many transactions the chain
-therefore reports nothing pending while more keep arriving and fewer than `ENOUGH` wait, for no longer than that block
-took from its proposal on (votes get at most half the time). It waits longer only while frames are queued at the gate.
+A block costs votes, writes and trie hashing however small it is. So after a block with many transactions, `holds` makes
+the chain report no pending transactions to the consensus engine, while more keep arriving and fewer than `ENOUGH` wait.
+The delay is at most as long as the previous block took from its proposal on, so voting takes at most half of the time.
+It lasts longer only while frames are queued at the *gate*, the stage that decodes and verifies peers' frames.
+
 After a small block nothing waits, so single payments stay fast. Measured with four nodes: 17 blocks instead of 47 and a
 sixth less CPU per transfer; a light, bursty load may see 5 to 10 ms more latency.
 
@@ -20,6 +22,7 @@ from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
 from raclette.primitives.units import MILLISECOND
 
+# The node routes timers of this owner to `BlockBatching.fired`.
 OWNER = "gathering"
 TIMER = "look"
 # Transactions in a block that indicate load.
@@ -44,11 +47,11 @@ class BatchingLimits:
 
 @dataclass(slots=True)
 class _Delay:
-    """The end of one block's delay: normally, if this node is behind, and as of the last check (0: it is over)."""
+    """The times (ns) at which one block's delay may end."""
 
-    usual: int = 0
-    latest: int = 0
-    until: int = 0
+    usual: int = 0  # applies while transactions keep arriving
+    latest: int = 0  # applies while frames are queued at the gate
+    until: int = 0  # whichever of the two the last check chose; 0 once the delay is over
 
 
 class BlockBatching:
@@ -57,21 +60,22 @@ class BlockBatching:
     def __init__(
         self, mempool: Mempool, out: Outbound, links: Links, look_again: Callable[[], None], limits: BatchingLimits
     ) -> None:
+        """`look_again()` reports the pending transactions to the engine."""
         self._limits = limits
         self._mempool, self._out, self._links, self._look_again = mempool, out, links, look_again
-        self._most = 0
-        # By parent.
+        self._max_delay_ns = 0
+        # By the hash of the delayed block's parent, oldest first.
         self._delays: dict[bytes, _Delay] = {}
-        # When a block was last released, and the pool's state at the last check.
-        self._began = self._seen = 0
+        # When `holds` last let a block go (ns), and the mempool's change counter at the last check.
+        self._released_at = self._mempool_version = 0
 
     def enable(self, most: int) -> None:
         """Delay blocks by up to `most` nanoseconds; with 0, as at first, nothing waits."""
-        self._most = most
+        self._max_delay_ns = most
 
     def holds(self, chain: ChainReads, parent: Header) -> bool:
         """Return whether a block on `parent` should wait for more transactions."""
-        if not self._most:
+        if not self._max_delay_ns:
             return False
         now, delay = self._out.now, self._delays.get(parent.hash)
         if delay is None:
@@ -80,17 +84,17 @@ class BlockBatching:
                 del self._delays[next(iter(self._delays))]
         if now < delay.until and self._waiting(chain, parent) < self._limits.enough:
             return True
-        delay.until, self._began = 0, now
+        delay.until, self._released_at = 0, now
         return False
 
     def _begin(self, chain: ChainReads, parent: Header) -> _Delay:
         if self._size(chain, parent) < self._limits.many:
             return _Delay()
-        self._seen = self._mempool.version
+        self._mempool_version = self._mempool.version
         self._out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
         now = self._out.now
-        usual = now + min(self._most, now - self._began)
-        return _Delay(usual, now + PATIENCE * self._most, usual)
+        usual = now + min(self._max_delay_ns, now - self._released_at)
+        return _Delay(usual, now + PATIENCE * self._max_delay_ns, usual)
 
     def _size(self, chain: ChainReads, header: Header) -> int:
         block = chain.block(header.hash)
@@ -103,7 +107,7 @@ class BlockBatching:
 
     def fired(self, _: str) -> None:
         """Extend or end each delay; after an end, report the pending transactions to the engine."""
-        has_changed, self._seen = self._mempool.version != self._seen, self._mempool.version
+        has_changed, self._mempool_version = self._mempool.version != self._mempool_version, self._mempool.version
         for delay in self._delays.values():
             if not delay.until:
                 continue

@@ -1,12 +1,18 @@
 """Reconstruction of compact blocks: fills short transaction ids from the mempool and requests the rest.
 
-A message about a block waits here until its body is complete. Proposals use a faster lane than transactions, so missing
-ones first get a moment to arrive, and large ones that gossip is fetching get longer. Then the sender is asked for what
-is missing; after a timeout or an id collision (wrong root), each peer that mentioned the block is asked in turn for the
-whole body.
+A compact block is a header and a list of short ids. A consensus message with such a block waits here until the body is
+complete. `Assemblies` only keeps state: it returns a `Step`, which `consensus_relay` carries out.
 
-The list of short ids is not authenticated, unlike the header. So each sender's list is a separate offer: a false one
+1. Proposals are sent with priority over transactions, so missing transactions get a moment to arrive by gossip.
+2. The block waits longer for *announced* transactions: peers have sent only their ids, and gossip is fetching them.
+3. The sender is asked for what is still missing.
+4. After a timeout or an id collision (wrong root), each peer that sent the block is asked in turn for the whole body.
+
+The list of short ids is not authenticated, unlike the header. So each sender's list is a separate *offer*: a false one
 penalises its sender, and the block is filled from the others.
+
+Two sets of peers get more time to answer. `unheard` peers have sent frames that still wait at the *gate*, this node's
+decoder and verifier. `moving` peers have a link that is busy with a transfer. Times are in nanoseconds.
 """
 
 from collections import Counter, OrderedDict
@@ -24,11 +30,11 @@ from raclette.primitives.marks import mark
 from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.units import MILLISECOND, SECOND
 
-# Timers of this part: named by the block's hash.
+# The name under which the node routes these timers. Each timer is named by its block's hash.
 OWNER = "assembly"
 # Most blocks waiting at once. A pipelined engine has a handful in flight; more is a flood.
 ASSEMBLIES_MAX = 64
-# ... and per peer. A full table takes a block from the peer that has most, from a validator only if all are validators.
+# The same limit for the blocks that count against one peer; see `_make_room`.
 ASSEMBLIES_PER_PEER_MAX = 16
 # Most messages waiting for one block (proposal, re-proposal, announcements). Each peer's first is always kept, so
 # Byzantine peers cannot crowd out the proposer.
@@ -50,6 +56,7 @@ IDLE_WAITS_MAX = 1
 ATTEMPTS_MAX = 8
 
 
+# Pairs of (index in the block, transaction).
 Items: TypeAlias = tuple[tuple[int, Transaction], ...]
 
 
@@ -98,20 +105,23 @@ class _Offer:
 
 
 class _Pending:
-    __slots__ = ("asked", "attempts", "awaited", "idle_waits", "offers", "owner", "unheard", "waiting", "waits")
+    """The state of one incomplete block."""
+
+    __slots__ = ("asked", "attempts", "awaited", "idle_waits", "offers", "owner", "timeouts", "waiting", "waits")
 
     def __init__(self, owner: bytes) -> None:
+        # The peer against whose limit the block counts: its earliest remaining sender.
         self.owner = owner
         self.waiting: list[Waiting] = []
         # Peers and their offers, in order of arrival.
         self.offers: dict[bytes, _Offer] = {}
         # Peers with unanswered requests, the latest last.
         self.asked: dict[bytes, None] = {}
-        self.attempts = 0
-        self.unheard = 0
-        # Waits for announced transactions: all, and those beside an idle peer that could send them.
+        self.attempts = 0  # requests sent
+        self.timeouts = 0  # timeouts while a request was open, including the ignored ones
+        # How often the timer fired before the first request: in all, and while a sender of the block had an idle link.
         self.waits = self.idle_waits = 0
-        # Hashes of the offered transactions that the present wait is for.
+        # Hashes of the announced transactions that the present wait is for.
         self.awaited: list[bytes] = []
 
     def messages_of(self, peer: bytes) -> int:
@@ -159,7 +169,7 @@ class Assemblies:
         """
         block_hash, peer = waiting.message.header.hash, waiting.peer
         pending = self._pending.get(block_hash)
-        known = pending is not None
+        was_pending = pending is not None
         if pending is None:
             pending = self._pending[block_hash] = _Pending(peer)
             self._make_room(peer)
@@ -170,8 +180,8 @@ class Assemblies:
         pending.waiting.append(waiting)
         if peer in pending.offers:
             return None
-        same = (offer for offer in pending.offers.values() if offer.reassembly.ids == reassembly.ids)
-        offer = next(same, None)
+        equal_offers = (offer for offer in pending.offers.values() if offer.reassembly.ids == reassembly.ids)
+        offer = next(equal_offers, None)
         if offer is not None:
             pending.offers[peer] = offer
             return None
@@ -179,7 +189,7 @@ class Assemblies:
         ready = self._completed(block_hash, pending, peer, offer)
         if ready is not None:
             return ready
-        if known:
+        if was_pending:
             return None
         return Wait(block_hash, GOSSIP_GRACE) if offer.missing else self.ask(block_hash)
 
@@ -188,7 +198,7 @@ class Assemblies:
         ready: list[Ready] = []
         for block_hash, pending in list(self._pending.items()):
             for peer, offer in list(pending.offers.items()):
-                if not self._found(offer, transactions):
+                if not self._fill_from_gossip(offer, transactions):
                     continue
                 try:
                     done = self._completed(block_hash, pending, peer, offer)
@@ -204,7 +214,7 @@ class Assemblies:
         pending = self._pending.get(block_hash)
         if pending is None or peer not in pending.asked:
             return None
-        is_late = peer != next(reversed(pending.asked))
+        is_late = peer != next(reversed(pending.asked))  # another peer has been asked since
         del pending.asked[peer]
         offer = pending.offers[peer]
         try:
@@ -225,11 +235,12 @@ class Assemblies:
             return None
         if pending.asked:
             peer = next(reversed(pending.asked))
-            pending.unheard += 1
-            most = MOVING_MAX if all(one in moving and one in pending.asked for one in pending.offers) else UNHEARD_MAX
-            if (peer in unheard or peer in moving) and pending.unheard <= most:
+            pending.timeouts += 1
+            limit = MOVING_MAX if all(one in moving and one in pending.asked for one in pending.offers) else UNHEARD_MAX
+            if (peer in unheard or peer in moving) and pending.timeouts <= limit:
                 return Wait(block_hash, ANSWER_TIMEOUT)
         elif not pending.attempts:
+            # Nothing has been requested yet. Wait on, within limits, if gossip is fetching missing transactions.
             pending.waits += 1
             pending.idle_waits += not all(peer in moving for peer in pending.offers)
             has_time = pending.waits <= MOVING_MAX and pending.idle_waits <= IDLE_WAITS_MAX
@@ -239,7 +250,10 @@ class Assemblies:
         return self.ask(block_hash, everything=True)
 
     def resume(self, expects: Callable[[bytes], bool]) -> list[Step]:
-        """Request the rest of each block that waits for offered transactions, of which gossip `expects` no more."""
+        """Request the rest of each block that waits in vain for announced transactions.
+
+        `expects(transaction_hash)` returns whether gossip can still bring that transaction.
+        """
         steps: list[Step] = []
         for block_hash, pending in self._pending.items():
             if pending.awaited and not pending.attempts:
@@ -286,6 +300,11 @@ class Assemblies:
         return tuple(pending.waiting) if pending is not None else ()
 
     def _make_room(self, peer: bytes) -> None:
+        """Enforce the limits on waiting blocks, after one more has been counted against `peer`.
+
+        A peer over its own limit loses its oldest offer. If only the total is too high, the peer with the most blocks
+        does; validators are chosen last.
+        """
         if len(self._pending) <= ASSEMBLIES_PER_PEER_MAX:
             return
         counts = Counter(pending.owner for pending in self._pending.values())
@@ -298,23 +317,24 @@ class Assemblies:
         if pending.offers:  # other peers offered it too, and it now counts against them
             self._make_room(pending.owner)
 
-    def _found(self, offer: _Offer, transactions: Sequence[Transaction]) -> bool:
+    def _fill_from_gossip(self, offer: _Offer, transactions: Sequence[Transaction]) -> bool:
         """Fill gossiped transactions into the offer; return whether it is complete."""
         if not offer.missing:
             return False
-        found = {}
+        raw_by_index = {}
         for transaction in transactions:
             index = offer.missing.pop(transaction.hash[:SHORT_ID_BYTES], None)
             if index is not None:
-                found[index] = transaction.raw
+                raw_by_index[index] = transaction.raw
         try:
-            offer.reassembly.fill(found)
+            offer.reassembly.fill(raw_by_index)
         except InvalidBlock:
             offer.missing = {}  # more than a block may hold: its sender will have to prove it
             return False
         return not offer.missing
 
     def _completed(self, block_hash: bytes, pending: _Pending, peer: bytes, offer: _Offer) -> Ready | None:
+        """Remove and return the block if the offer completes it. A false offer is withdrawn and raises InvalidBlock."""
         try:
             block = offer.reassembly.block()
         except InvalidBlock:

@@ -1,6 +1,12 @@
 """Relay of consensus messages: sends blocks in compact form and reconstructs received ones for the engine.
 
-A block is gossiped on only after the engine has accepted it.
+It sits between the network and the engine, the state machine of the consensus protocol. A compact block is a header and
+short transaction ids; `block_reassembly` completes it, and this module sends the requests that this takes.
+
+A message is either direct (`straight`) or *public*: spread to all nodes by Plumtree gossip, in which a GRAFT requests
+an announced item. A *statement* is a public message without a block, such as a vote. A block is gossiped on only after
+the engine has accepted it, and a statement only if the engine publishes it again. *Sync* is the separate download of
+missed blocks. REP-n are rules of spec/repetition.md.
 """
 
 from collections import OrderedDict
@@ -49,7 +55,7 @@ STATEMENTS_MAX = 4_096
 OWING_MAX = 1_024
 # Most bytes of transactions in one answer for a compact body: all that a block can have, so one peer answers for it.
 ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
-# Bytes of transactions that are kept after their blocks.
+# Most bytes of transactions that stay cached after a block has included them.
 INCLUDED_BYTES_MAX = 2 * BLOCK_BYTES_MAX
 # Completed blocks that are kept for sync: a few views of a pipelined engine.
 ASSEMBLED_MAX = 16
@@ -76,15 +82,16 @@ class ConsensusRelay:
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
         self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), gossip.pulls.hurry)
         gossip.pulls.validators = lambda: port.engine.validators()
+        # Gossiped blocks: block hash -> (frame, message kind).
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
-        # Public statements without a block: frames by id, and the senders of those that the engine has not published.
+        # Statements by their hash: (frame, message kind) of published ones, and the sender of those only received.
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
-        self._heard: OrderedDict[bytes, bytes] = OrderedDict()
-        # The statements published since the head last moved.
+        self._statement_senders: OrderedDict[bytes, bytes] = OrderedDict()
+        # Hashes of the statements published since the head last moved, as an ordered set.
         self._open: OrderedDict[bytes, None] = OrderedDict()
         # Public messages that the engine is validating: block hash -> sender, frame, kind.
         self.judging: dict[bytes, tuple[bytes, bytes, str]] = {}
-        # Answers that each peer may still send: one for each question, however late, over whatever link.
+        # Peer -> number of our requests for transactions that it may still answer, however late or after reconnecting.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
         # Transactions of the latest blocks by short id, and their bytes. Blocks of other leaders may repeat them.
         self._included: OrderedDict[bytes, Transaction] = OrderedDict()
@@ -106,8 +113,8 @@ class ConsensusRelay:
 
     def keep_included(self, included: Sequence[Transaction]) -> None:
         """Keep a new head's transactions for late requests and later blocks, if they are large or a link is busy."""
-        least = 0 if self._links.moving else LARGE_BYTES
-        for transaction in [one for one in included if len(one.raw) > least]:
+        threshold_bytes = 0 if self._links.moving else LARGE_BYTES
+        for transaction in [one for one in included if len(one.raw) > threshold_bytes]:
             if (short_id := transaction.hash[:SHORT_ID_BYTES]) not in self._included:
                 self._included[short_id] = transaction
                 self._included_bytes += len(transaction.raw)
@@ -122,7 +129,7 @@ class ConsensusRelay:
     def _by_short_id(self, short_id: bytes) -> Transaction | None:
         return self._mempool.by_short_id(short_id) or self._included.get(short_id)
 
-    # Out
+    # Sending
 
     def frame(self, message: Message, *, public: bool) -> bytes:
         """Encode a consensus message as a frame, with its block's body (if any) as short ids."""
@@ -137,7 +144,7 @@ class ConsensusRelay:
             item = keccak256(payload)
             _keep(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
             _keep(self._open, item, None, STATEMENTS_MAX)
-            self._gossip.publish(Topic.BLOCKS, (item,), self._heard.pop(item, None))
+            self._gossip.publish(Topic.BLOCKS, (item,), self._statement_senders.pop(item, None))
             return
         block_hash = message.header.hash
         self._keep_public(block_hash, self.frame(message, public=True), message.kind)
@@ -160,17 +167,18 @@ class ConsensusRelay:
         held = (self._public.get(item) or self._statements.get(item) for item in ids)
         return [frame for frame in held if frame is not None]
 
-    # In
+    # Receiving
 
     def received(self, peer: bytes, said: ConsensusMessage) -> None:
-        """Handle a consensus message from a peer."""
+        """Queue a peer's message for the engine, at once or when its block is complete. Raises PeerFault."""
         message = said.message
         if not carries_block(message):
             if not said.public or self._is_news(peer, message):
                 self._port.enqueue(Received(self._out.now, peer, message), straight=not said.public)
             return
         if said.public and self._port.engine.needs_certificate and author_of(message) is not None:
-            # A signed message about a block is not an announcement, whatever its flag says: the block is not final yet.
+            # Where certificates make blocks final, only final blocks are gossiped. A message that one validator has
+            # signed is about a block that is not final yet, so it counts as direct whatever its flag says.
             said = said._replace(public=False)
         block_hash = message.header.hash
         if said.public and said.short_ids is not None:  # a bare header is no copy of the block
@@ -195,7 +203,7 @@ class ConsensusRelay:
         self._act(self._assemblies.add(waiting, reassembly))
 
     def passed_by(self, peer: bytes, said: FarAhead) -> None:
-        """Mark a block that sync will fetch as seen by gossip."""
+        """Mark a block far above the head as seen by gossip; sync will fetch it."""
         if said.block_hash:
             self._gossip.fresh(peer, Topic.BLOCKS, (said.block_hash,))
 
@@ -204,7 +212,7 @@ class ConsensusRelay:
         item = keccak256(self._port.engine.encode(statement))
         if not self._gossip.fresh(peer, Topic.BLOCKS, (item,)):
             return False
-        _keep(self._heard, item, peer, STATEMENTS_MAX)
+        _keep(self._statement_senders, item, peer, STATEMENTS_MAX)
         return True
 
     def _is_stale(self, header: Header) -> bool:
@@ -214,7 +222,7 @@ class ConsensusRelay:
         )
 
     def _plausible(self, peer: bytes, header: Header) -> bool:
-        """Check an unsigned block's header before anything is stored or requested for it.
+        """Check an unsigned block's header, and return whether its body should be reconstructed.
 
         Raises PeerFault. A block on an unknown parent, or far below the head, is left to sync.
         """
@@ -222,7 +230,7 @@ class ConsensusRelay:
         if parent is None:
             check_orphan = optional_members(self._port.engine).check_orphan
             if check_orphan is not None:
-                check_orphan(header)  # else a block that does not exist would cost several peers a question
+                check_orphan(header)  # else a made-up header would cause requests to several peers
             self._fetch(peer, header.hash)
             return False
         if header.number != parent.number + 1:
@@ -239,13 +247,13 @@ class ConsensusRelay:
         A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
         chain. If the branch is heavier, its peers claim more weight and sync follows it.
         """
-        most = optional_members(self._port.engine).light_fork_max
+        max_depth = optional_members(self._port.engine).light_fork_max
         cursor: Header | None = parent
-        for _ in range((most or 0) + 1):
-            if most is None or cursor is None:
+        for _ in range((max_depth or 0) + 1):
+            if max_depth is None or cursor is None:
                 return False
             if self._chain.is_canonical(cursor):
-                return cursor.number + most < self._chain.head.number
+                return cursor.number + max_depth < self._chain.head.number
             cursor = self._chain.header(cursor.parent_hash)
         return True
 
@@ -273,7 +281,7 @@ class ConsensusRelay:
             self._act(self._assemblies.refused(peer, refusal.ids[0]))
 
     def resume(self) -> None:
-        """End the blocks' needless waits. Call after offered transactions have arrived or can no longer arrive."""
+        """Request what blocks still lack if gossip will not bring it. Call when gossip's requests end or fail."""
         for step in self._assemblies.resume(self._gossip.pulls.expects):
             self._act(step)
 
@@ -282,6 +290,7 @@ class ConsensusRelay:
         return peer in self._owed
 
     def _owe(self, peer: bytes, answers: int) -> None:
+        """Set the number of answers that the peer may still send."""
         self._owed.pop(peer, None)
         if answers:
             self._owed[peer] = answers
@@ -306,11 +315,11 @@ class ConsensusRelay:
         if any(index >= count for index in ask.indexes):
             raise PeerFault("bad-index", f"block {block.number} has {count} transactions")
         items: list[tuple[int, bytes]] = []
-        room = ANSWER_BYTES_MAX
+        bytes_left = ANSWER_BYTES_MAX
         for index in ask.indexes or range(count):
             raw = block.transactions[index]
-            room -= len(raw)
-            if room < 0:
+            bytes_left -= len(raw)
+            if bytes_left < 0:
                 break
             items.append((index, raw))
         frame = encode_block_transactions(ask.block_hash, items)
@@ -354,6 +363,7 @@ class ConsensusRelay:
             self.has_assembled = True
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
+        """Attach the complete block to each waiting message, and queue the messages for the engine."""
         for peer, message, public in waiting:
             whole = message.with_block(block)
             if public:
@@ -361,7 +371,7 @@ class ConsensusRelay:
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
-def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T, most: int) -> None:
-    memory[key] = value
-    if len(memory) > most:
-        memory.popitem(last=False)
+def _keep(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
+    cache[key] = value
+    if len(cache) > max_entries:
+        cache.popitem(last=False)

@@ -1,13 +1,17 @@
 """Attribution of engine errors, and muting of the authors that cause them.
 
+When the consensus engine raises an exception, the node restarts it (`engine_restart`). This module keeps the error from
+recurring at once: the node drops the messages of a *muted* author before the engine sees them. Times are nanoseconds.
+
 The event during which an engine fails need not be the cause: engines buffer messages, orphans and votes, and an earlier
 message may have damaged their state. So an error bans no peer, and an author is muted in one of two ways:
 
 - An error that the event raises in a fresh engine too is *reproducible*. Its author is muted, twice as long each time.
   Node ids are free and each restart cancels the view timer, so after a few such non-validators all are muted together.
 - Any other error starts the next *trial*, which mutes one group for seconds: first the peer whose message the engine
-  was working on, then the non-validators, then the other validators, f at a time. A trial under which the chain grows
-  is repeated a few times. An honest validator is thus muted only in turns, and a single culprit in every round.
+  was working on, then the non-validators, then the other validators, f (the tolerated number of faults) at a time.
+  One pass through these groups is a *round*. A trial under which the chain grows is repeated a few times. An honest
+  validator is thus muted only in turns, and a single culprit in every round.
 """
 
 from collections.abc import Callable
@@ -23,6 +27,7 @@ from raclette.primitives.units import MINUTE, SECOND
 # How long an author is muted after a reproducible error; it doubles if the next follows within `CALM` times that.
 MUTE_FIRST, MUTE_MAX = 1 * SECOND, 64 * SECOND
 CALM = 4
+# Most authors and blocks whose muting is remembered.
 AUTHORS_MAX = 1_024
 # Stands for all non-validators, which are muted together once so many have recently caused reproducible errors.
 NON_VALIDATORS, NON_VALIDATORS_MAX = b"non-validators", 4
@@ -34,7 +39,7 @@ TRIALS_FORGOTTEN = 2 * MINUTE
 
 
 def sender_of(event: Event) -> bytes | None:
-    """Return the author of the event's message, or else its peer; None for local events and gathered votes."""
+    """Return the author of the event's message, or else its peer; None for local events and batches of votes."""
     if isinstance(event, Received):
         return author_of(event.message) or event.peer
     return event.peer if isinstance(event, BlockReceived) else None
@@ -47,13 +52,14 @@ def suspect_of(error: Exception, own_id: bytes) -> bytes | None:
     """
     for frame, _ in reversed(list(walk_tb(error.__traceback__))):
         variables = frame.f_locals
-        for found in (*map(_signer, variables.values()), variables.get("peer")):
-            if isinstance(found, bytes) and found != own_id:
-                return found
+        for candidate in (*map(_signer, variables.values()), variables.get("peer")):
+            if isinstance(candidate, bytes) and candidate != own_id:
+                return candidate
     return None
 
 
 def _signer(value: Any) -> bytes | None:
+    """Return the author if `value` is a signed message, else None."""
     with suppress(Exception):  # the value may be half made, or the one that raised the error
         return author_of(value) if hasattr(type(value), "claims") else None
     return None
@@ -65,9 +71,9 @@ class Trials:
     def __init__(self) -> None:
         self.group: set[bytes] = set()
         self.until = 0
-        self._untried: list[set[bytes]] = []
-        self._is_first = False
-        self._length = TRIAL_FIRST
+        self._untried: list[set[bytes]] = []  # the remaining groups of this round
+        self._is_first = False  # whether this is the round's first trial, which mutes the suspects
+        self._length = TRIAL_FIRST  # of a trial in this round, before repetitions double it
         self._rounds = self._repetitions = 0
         # The head's height when this trial began, and when its round did.
         self._height = self._round_height = 0
@@ -79,6 +85,7 @@ class Trials:
         tolerated = max(1, len(others) // 3)
         is_running = now < self.until
         if self._rounds and not is_running and height > self._height and self._repetitions < REPETITIONS_MAX:
+            # The chain grew, and the error came back only after the trial: the group probably holds the culprit.
             self._repetitions += 1
         elif is_running and self._is_first and suspect and suspect not in self.group and len(self.group) < tolerated:
             self.group.add(suspect)  # several validators may send such messages
@@ -89,13 +96,13 @@ class Trials:
             self.group, self._repetitions = self._untried.pop(0), 0
         self.until, self._height = now + min(self._length << self._repetitions, TRIAL_MAX), height
 
-    def _begin_round(self, suspect: bytes | None, others: list[bytes], size: int, height: int) -> None:
+    def _begin_round(self, suspect: bytes | None, others: list[bytes], group_size: int, height: int) -> None:
         is_stuck = self._rounds and height <= self._round_height
         self._length = min(2 * self._length, TRIAL_MAX) if is_stuck else max(self._length // 2, TRIAL_FIRST)
         self._rounds, self._round_height = self._rounds + 1, height
         rest = [validator for validator in others if validator != suspect]
         rest = Random(self._rounds).sample(rest, len(rest))
-        groups = (set(rest[start : start + size]) for start in range(0, len(rest), size))
+        groups = (set(rest[start : start + group_size]) for start in range(0, len(rest), group_size))
         self._untried = [{suspect} if suspect else set(), {NON_VALIDATORS}, *groups]
 
 
@@ -123,10 +130,11 @@ class Muted:
 
     def suspected(self, now: int, suspect: bytes | None, height: int) -> None:
         """Start the next trial after an error that is not reproducible. `height` is that of the head."""
-        self._trials.failed(now, suspect, [one for one in self._validators() if one != self._own_id], height)
+        self._trials.failed(now, suspect, [node for node in self._validators() if node != self._own_id], height)
         self.until = max(self.until, self._trials.until)
 
     def _is_recent(self, now: int, name: bytes) -> bool:
+        """Return whether this author or block is muted, or was so lately that its next muting doubles."""
         until, length = self._until.get(name, (0, 0))
         return now < until + CALM * length
 

@@ -1,4 +1,7 @@
-"""The handlers' access to the engine."""
+"""The interface through which the node's components reach the engine, the consensus protocol's state machine.
+
+A *turn* is the node's handling of one input, such as a received frame or a timer.
+"""
 
 from typing import Protocol
 
@@ -15,7 +18,7 @@ class EnginePort(Protocol):
 
     @property
     def signs(self) -> bool:
-        """Whether the engine signs where the node's key has a vote."""
+        """Whether the engine may sign as a validator. False, for example, if the node has lost its stored votes."""
 
     def enqueue(self, event: Event, *, straight: bool = False) -> None:
         """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""

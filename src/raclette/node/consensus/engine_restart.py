@@ -1,5 +1,8 @@
 """Restart of the engine inside a running node, after a peer's message has raised an error in it.
 
+The engine is the consensus protocol's state machine: it takes an event and returns effects, some of which store its
+*records* on disk. `Node` performs the restart with the functions here.
+
 An engine that fails during an event is in an unknown state. But every engine can recover from its records after a
 crash, and no effect of the failed event has left it. So the node treats the error as a crash, and mutes its cause for a
 while (`engine_blame`). The message's block is not relayed, and a stored block that raised an error is not replayed.
@@ -37,7 +40,7 @@ FRAMES_LOGGED = 12
 
 
 def is_from_peers(event: Event) -> bool:
-    """Return whether the event brings messages or a block of other nodes."""
+    """Return whether the event brings a message, a batch of votes (`Gathered`) or a block of other nodes."""
     return isinstance(event, Gathered) or sender_of(event) is not None
 
 
@@ -58,7 +61,7 @@ def is_reproducible(event: Event, make_engine: Callable[[], Engine]) -> bool:
 
 
 def can_take_over(engine: Engine) -> bool:
-    """Return whether all of the engine's state is in its `__dict__`. A user's own engine may have slots."""
+    """Return whether `take_over` works: all state must be in `__dict__`, but a user's engine may have slots."""
     return hasattr(engine, "__dict__") and not any(kind.__dict__.get("__slots__") for kind in type(engine).__mro__)
 
 
@@ -79,5 +82,5 @@ def report(
 
 
 def take_over(engine: Engine, fresh: Engine) -> None:
-    """Give `engine` the state of a `fresh` one. All parts of the node, and the gate's threads, hold the former."""
+    """Give `engine` the state of a `fresh` one in place, since the node's components and threads hold references."""
     engine.__dict__ = fresh.__dict__

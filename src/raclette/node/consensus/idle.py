@@ -1,14 +1,21 @@
 """Empty blocks on an idle chain: tells the engine when one is due.
 
-Genesis may set `idle_interval_ms` (clients wait for confirmations, contracts read the time). A ledger with
-`idle_seconds` needs blocks while it `awaits_block` (an election that closes at a height) or its base fee falls, and one
-at its `next_deadline`; that follows from the parent's state, so all nodes agree on which blocks may be empty. With an
-interval any may be, but none early. The chain then reports pending work (`Chain.due`) and the engine proposes or
-replaces its leader, as for a transaction; so engines need no timer of their own.
+The engine, the consensus protocol's state machine, normally makes blocks only for transactions. An empty one is due:
+
+- after the *interval*, if genesis sets `idle_interval_ms` (clients wait for confirmations, contracts read the time);
+- while the ledger (the application) *awaits* a block: an election closes at a height, or the base fee is falling;
+- at the ledger's next *deadline*, a wall-clock time.
+
+The last two are polled every `idle_seconds` of the ledger. They follow from the parent's state, so all nodes agree on
+them. `IdleHandler` then makes the chain report pending work (`Chain.due` is the hash of the head that needs a child).
+The engine proposes, or *suspects* and replaces its leader, as for a transaction; so it needs no timer of its own.
+`IdleFrame` is the engine's *frame*, the hook that it asks whether a block may be empty.
 
 Each node measures from the moment at which it adopted its head. Header times alone would stall the chain for an hour
 after clocks ran an hour ahead. A hasty leader can make two empty blocks per interval on average. Empty blocks do not
 count as progress while transactions wait.
+
+A *term* is the period of one validator set. MYS-n are rules of spec/mysticeti.md, and REP-n of spec/repetition.md.
 """
 
 from collections.abc import Mapping
@@ -31,6 +38,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of, find_protocol
 from raclette.protocols.parameters import parse_parameters
 
+# The node routes timers of this owner to `IdleHandler.fired`.
 OWNER = "idle"
 # Timers for a block that the ledger awaits, and for one that is due by the interval alone.
 AWAITED, INTERVAL = "block", "interval"
@@ -45,10 +53,10 @@ def interval_of(genesis: Genesis, parameters: Mapping[str, Any] | None = None) -
 
     A later term's `parameters` replace those of genesis.
     """
-    given = genesis.protocol_parameters if parameters is None else parameters
-    if not given.get("idle_interval_ms"):
+    values = genesis.protocol_parameters if parameters is None else parameters
+    if not values.get("idle_interval_ms"):
         return 0
-    return parse_parameters(find_protocol(genesis.protocol).parameters, given).called_after_ms * MILLISECOND
+    return parse_parameters(find_protocol(genesis.protocol).parameters, values).called_after_ms * MILLISECOND
 
 
 def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
@@ -88,8 +96,8 @@ class IdleFrame(StandaloneFrame):
         if parent is None or not self._interval:
             return False
         # A node that adopted the parent late relies on the header times.
-        later = (block.header.timestamp - parent.timestamp) * SECOND
-        if parent.hash != self._chain.due and later < self._interval:
+        gap_ns = (block.header.timestamp - parent.timestamp) * SECOND
+        if parent.hash != self._chain.due and gap_ns < self._interval:
             raise NotYet("block-early", f"block {block.number} has no transactions, and the interval is not over")
         return True
 
@@ -106,12 +114,14 @@ class IdleHandler:
         self, port: EnginePort, chain: Chain, out: Outbound, links: Links, interval: int, protocol: str
     ) -> None:
         self._port, self._chain, self._out, self._links = port, chain, out, links
-        self._seconds = optional_members(chain.ledger).idle_seconds or 0
+        self._poll_seconds = optional_members(chain.ledger).idle_seconds or 0
         self._interval = interval
+        # Whether `CLOCK_GRACE_S` applies. It does not in protocols in which all validators propose at once.
         self._has_grace = not declaration_of(protocol).all_propose
         # Requests for a block on this head, and the time of the first.
-        self._calls = self._since = 0
-        # Whether the interval is over on this head, and its end on the wall clock if that has shortened it, else 0.
+        self._requests = self._first_request_at = 0
+        # Whether the interval is over on this head. `_interval_end` is its end on the wall clock (ns) if `started`
+        # shortened the wait by the head's age, and otherwise 0.
         self._is_interval_over = False
         self._interval_end = 0
 
@@ -119,7 +129,7 @@ class IdleHandler:
         """Start the timers, allowing for the head's age and a moment for links to come up."""
         self.head_moved()
         age = time_of_day(self._chain, self._out.now) - self._chain.head.timestamp * SECOND
-        self._wait(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
+        self._set_timer(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
         if age > 0:
             # Where all propose, the head can have the time of a round before the previous pause (MYS-33).
             intervals = 1 if self._has_grace else 2
@@ -143,16 +153,16 @@ class IdleHandler:
             self._out.cancel_timer(OWNER, INTERVAL)
         self._interval = interval
         self._is_interval_over, self._interval_end = False, 0
-        self._wait(INTERVAL, interval)
+        self._set_timer(INTERVAL, interval)
 
     def head_moved(self) -> None:
         """Restart the timers for a new head."""
-        self._calls = 0
+        self._requests = 0
         self._is_interval_over, self._interval_end = False, 0
-        self._wait(AWAITED, self._seconds * SECOND)
-        self._wait(INTERVAL, self._interval)
+        self._set_timer(AWAITED, self._poll_seconds * SECOND)
+        self._set_timer(INTERVAL, self._interval)
 
-    def _wait(self, name: str, delay: int) -> None:
+    def _set_timer(self, name: str, delay: int) -> None:
         if delay:
             self._out.set_timer(OWNER, name, delay)
 
@@ -160,30 +170,32 @@ class IdleHandler:
         """Report a due block to the engine and restart the timer."""
         if name == INTERVAL:
             self._is_interval_over = True
-            self._call(1)
-            self._wait(INTERVAL, min(self._interval, SECOND))
+            self._demand_block(suspect_from=1)
+            self._set_timer(INTERVAL, min(self._interval, SECOND))
         elif is_awaited(self._chain, self._chain.ledger, self._chain.head):
-            self._call(PATIENCE)
-            self._wait(AWAITED, self._seconds * SECOND)
+            self._demand_block(PATIENCE)
+            self._set_timer(AWAITED, self._poll_seconds * SECOND)
         elif (deadline := deadline_after(self._chain, self._chain.ledger, self._chain.head)) is not None:
             # The clock is read again each time, since a long timer would miss a correction of it.
             overdue = time_of_day(self._chain, self._out.now) // SECOND - deadline
             if overdue >= 0 and not self._has_grace:
-                # A block can have the time of an earlier round (MYS-33), so ballots would count during the grace.
+                # Allow no grace: a block can have the time of an earlier round (MYS-33), so an election would count
+                # ballots that were cast after its deadline.
                 self._chain.mark_due()
                 self._port.enqueue(Pending(self._out.now))
             elif overdue >= CLOCK_GRACE_S:
-                self._call(PATIENCE)
+                self._demand_block(PATIENCE)
             elif overdue >= 0:
                 self.request()
-            self._wait(AWAITED, self._seconds * SECOND)
+            self._set_timer(AWAITED, self._poll_seconds * SECOND)
 
-    def _call(self, patience: int) -> None:
-        if not self._calls:
-            self._since = self._out.now
-        self._calls += 1
+    def _demand_block(self, suspect_from: int) -> None:
+        """Ask the engine for a block. From request number `suspect_from` on this head, it may suspect the leader."""
+        if not self._requests:
+            self._first_request_at = self._out.now
+        self._requests += 1
         self._chain.mark_due()
-        self._port.enqueue(Pending(self._out.now, patient=self._calls < patience or self._is_cut_off()))
+        self._port.enqueue(Pending(self._out.now, patient=self._requests < suspect_from or self._is_cut_off()))
 
     def request(self) -> None:
         """Ask the engine for a block, which may be empty, without suspecting the leader."""
@@ -198,5 +210,5 @@ class IdleHandler:
         """
         validators = self._port.engine.validators()
         others = [node_id for node_id in validators if node_id != self._links.node_id]
-        heard = sum(self._links.heard.get(node_id, 0) > self._since for node_id in others)
+        heard = sum(self._links.heard.get(node_id, 0) > self._first_request_at for node_id in others)
         return heard < min(len(others), max(1, (len(validators) - 1) // 3))

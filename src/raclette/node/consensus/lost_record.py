@@ -1,8 +1,16 @@
 """Whether a node's database has every vote of its key. A node without that voting record does not sign (TERM-50).
 
-The host marks a database when it creates or restores it, and draws the randomness, since the node's own would repeat.
-All rows are in `meta`, so backups omit them and snapshots keep them. A database without them has a whole record, until
-a renewal gives its seat to another one (TERM-55).
+A validator that has forgotten its votes, as after a restore from a backup, could contradict them. A database can be:
+
+- *lost*: marked with a *salt*, a random string drawn after the loss. The node is silent until a *renewal*: a new *term*
+  (period of one validator set) whose definition lists its *code*, which is the salt and the start of its node id.
+- *replaced*: a renewal has given the key's *seat*, its place among the validators, to another database (TERM-55).
+- *new*: created empty. It notes its first signatures; any other signature of its key proves a loss (TERM-53).
+- *waived*: the operator has ordered it to sign anyway, by `raclette db sign-again`.
+
+The host, which runs the deterministic node, marks a database when it creates or restores it. It also draws the random
+bytes, since the node's own would repeat. All marks are rows of the table `meta`, so backups omit them and snapshots
+keep them. A database without them has a whole record. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterable, Iterator
@@ -40,7 +48,10 @@ NEW_SIGNATURES_MAX = 256
 
 
 class Silence(NamedTuple):
-    """Why a database must not sign: it awaits a renewal with its `salt`, or another one has its seat."""
+    """Why a database must not sign: it awaits a renewal with its `salt`, or another database has its seat.
+
+    `any(silence)` is False if it may sign.
+    """
 
     salt: str = ""
     is_replaced: bool = False
@@ -81,7 +92,7 @@ def mark_lost(store: Store, random: bytes) -> None:
 
 
 def draw_code(store: Store, random: bytes, earlier: str = "") -> None:
-    """Mark the record as lost, with a salt that this process shows and restarts keep. The caller syncs.
+    """Mark the record as lost, with a salt that the node shows its operator and keeps on restart. The caller syncs.
 
     The code of an `earlier` salt stays valid.
     """
@@ -112,11 +123,12 @@ def _salts(store: Reader, key: bytes) -> set[str]:
 
 
 def _own_salts(store: Reader) -> set[str]:
+    """Return the salts with which a renewal lets this database sign again."""
     return _salts(store, SHOWN_KEY if is_drawn_by_node(store) else LOST_KEY)
 
 
 def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Silence:
-    """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); nothing if it may."""
+    """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); `Silence()` if it may."""
     salt = (store.get(Table.META, LOST_KEY) or b"").decode()
     own = _own_salts(store)
     held = own | _salts(store, WAIVED_KEY)
@@ -125,7 +137,8 @@ def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Sil
         codes = term.record.codes
         if any(replaces(code, node_id, held) for code in codes):
             is_replaced = True
-        # A code without a seat silences no successor, so it must not revive a replaced database.
+        # The short form `Code(salt)` names no seat and so silences no successor. It must not revive a replaced
+        # database, and counts only while the renewal is awaited.
         elif any(Code.of(one, node_id) in codes or (is_awaited and Code(one) in codes) for one in own):
             is_awaited = is_replaced = False
     return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
@@ -137,7 +150,11 @@ def replaces(code: Code, node_id: bytes, held: set[str]) -> bool:
 
 
 def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
-    """Yield the verified signatures of a frame that only engines make: commands sign the approvals of borders."""
+    """Yield the claims (author, digest, signature) in a verified network frame that only a consensus engine signs.
+
+    Approvals of a validator change are skipped, since operators' commands sign them too. So are a `Handover` and the
+    certificate of a *border*, a term's last block, which contain approvals.
+    """
     if isinstance(content, wire.ConsensusMessage) and not isinstance(content.message, Approvals | Handover):
         yield from content.message.claims()
     elif isinstance(content, wire.Headers):
@@ -157,7 +174,7 @@ def _block_in(event: Event) -> CarriesBlock | None:
 
 
 class VotingRecord:
-    """One node's state of its record, and the `Signer` that notes a new database's signatures.
+    """The state of one node's voting record, and a wrapper of its `Signer` that notes a new database's signatures.
 
     `silence` is that of the last call of `look`.
     """
@@ -196,7 +213,7 @@ class VotingRecord:
         return self._signer.sign(digest)
 
     def draw(self, alpha: bytes) -> bytes:
-        """Return the key's lot, which promises nothing."""
+        """Return the key's verifiable random draw (VRF) for the input `alpha`. It is no vote, so it is not noted."""
         return self._signer.draw(alpha)
 
     def notice_loss(self, claims: Iterable[Claim]) -> bool:
@@ -209,9 +226,9 @@ class VotingRecord:
         return True
 
     def start(self, seconds: int) -> None:
-        """Note the time, by the clock or a later final block, if this is the first start after a waiver."""
-        waived, at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
-        if waived is not None and at is None:
+        """Store `seconds` if this is the first start after a waiver: the later of clock and final block's timestamp."""
+        waived, waived_at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
+        if waived is not None and waived_at is None:
             self._store.write(Batch((Table.META, WAIVED_AT_KEY, b"%d" % seconds)))
 
     def notice_unknown_vote(self, event: Event, engine: Engine) -> bool:
@@ -219,13 +236,14 @@ class VotingRecord:
         message = _block_in(event)
         if message is None or any(self.silence) or not shows_unknown_vote(engine, message, self.public_key):
             return False
-        waived, at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
-        if waived is not None and (at is None or message.header.timestamp <= int(at)):
+        waived, waived_at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
+        if waived is not None and (waived_at is None or message.header.timestamp <= int(waived_at)):
             return False
         self._lose()
         return True
 
     def _lose(self) -> None:
+        """Mark the record as lost, and have the mark flushed to disk before any later effect."""
         # The time tells apart two copies of one database.
         draw_code(self._store, digest_of("raclette/record/salt", self.public_key, self._random, self._out.now))
         self._out.barrier()

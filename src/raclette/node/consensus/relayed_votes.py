@@ -1,4 +1,8 @@
-"""Deduplication of relayed validator messages, for nodes (`vote_relay`) and simulated engines (`sim.engines`)."""
+"""Deduplication of relayed validator messages, for nodes (`vote_relay`) and simulated engines (`sim.engines`).
+
+If two validators have no link, several others relay their messages, so one message can arrive many times. A *word* is a
+signed consensus message, represented here by its hash. The *engine* is this node's consensus state machine.
+"""
 
 from collections import OrderedDict
 from collections.abc import Hashable
@@ -6,8 +10,8 @@ from enum import Enum, auto
 
 from raclette.primitives.units import SECOND
 
-# A message is relayed again after this, since its author repeats it for peers that lack it. Honest paths differ by
-# less, so nothing circulates for ever.
+# A message counts as new again after this time (ns), since its author repeats it for peers that lack it. The delays of
+# honest relay paths differ by less, so no message circulates for ever.
 REPEAT_AFTER = 4 * SECOND
 # Messages remembered for that time, 32 bytes each: ten blocks a second of the largest committee...
 WORDS_MAX = 65_536
@@ -32,19 +36,20 @@ class RelayedHashes:
     def __init__(self) -> None:
         # hash -> time of first arrival and sender; oldest first.
         self._known: OrderedDict[Hashable, tuple[int, bytes]] = OrderedDict()
-        self._by: dict[bytes, int] = {}
+        # Peer -> number of entries in `_known` that it has sent.
+        self._count_by_peer: dict[bytes, int] = {}
 
     def add(self, now: int, peer: bytes, word: Hashable) -> RelayStatus:
         """Record and classify a message. If the table is full, it goes to our engine but is not relayed."""
         while self._known and next(iter(self._known.values()))[0] + REPEAT_AFTER <= now:
-            _, (_, by) = self._known.popitem(last=False)
-            self._by[by] -= 1
-            if not self._by[by]:
-                del self._by[by]
+            _, (_, sender) = self._known.popitem(last=False)
+            self._count_by_peer[sender] -= 1
+            if not self._count_by_peer[sender]:
+                del self._count_by_peer[sender]
         if word in self._known:
             return RelayStatus.ECHO
-        if len(self._known) >= WORDS_MAX or self._by.get(peer, 0) >= WORDS_PER_PEER_MAX:
+        if len(self._known) >= WORDS_MAX or self._count_by_peer.get(peer, 0) >= WORDS_PER_PEER_MAX:
             return RelayStatus.OURS
         self._known[word] = (now, peer)
-        self._by[peer] = self._by.get(peer, 0) + 1
+        self._count_by_peer[peer] = self._count_by_peer.get(peer, 0) + 1
         return RelayStatus.NEWS

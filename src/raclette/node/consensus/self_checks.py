@@ -1,6 +1,12 @@
 """The node's checks of its own engine: they judge all effects of an event before the first is carried out.
 
-spec/self-checks.md numbers the rules. The protocol's `PromiseReader` says what its records and messages promise.
+The engine is the consensus protocol's state machine. Its effects store *records*, send messages and move the chain. The
+checks stop the node before a bug in the engine makes it contradict itself. CHECK-n are rules of spec/self-checks.md.
+
+The protocol's `PromiseReader` extracts *promises* from records and messages. A *vote* binds one value to a *slot*, such
+as a block hash to a view and height. A *lock* is a *rank*, a tuple of numbers that must never fall. Promises bind only
+within their *scope*: b"" for the outermost engine, or the name of an inner engine that runs for one committee.
+A *term* is the period of one validator set; it begins above its `base` block.
 """
 
 from collections import defaultdict
@@ -32,14 +38,15 @@ TERM_SKIPPED = "CHECK-5, no term skipped"
 # CHECK-8: what stays in memory between events. Votes and scopes beyond it are read from the records when needed.
 VOTES_MAX = 128
 SCOPES_MAX = 4
-# No more than the votes that stay, so that a signature's vote is known even if its record has been overwritten.
+# Recent signatures that are remembered. `_shorten` leaves at least this many votes, so a signature's vote is known even
+# if its record has been overwritten.
 SIGNATURES_MAX = VOTES_MAX // 2
 
 _NO_PROMISES = PromiseReader(lambda key, value: (), lambda message: ())
 
 
 class WatchedSigner:
-    """The engine's signer. `recent` maps its latest signatures to whether no message has carried them yet."""
+    """A wrapper of the engine's signer. `recent` maps its latest signatures to True until their message is checked."""
 
     def __init__(self, signer: Signer) -> None:
         self._signer = signer
@@ -72,6 +79,7 @@ class SelfChecks:
         self._signer, self._chain, self._store = signer, chain, store
         self._scopes: dict[bytes, _Stored] = {}
         self._may_exceed_limits = False
+        # The engine if it supports changes of the validator set, and its terms as of the last check.
         self._outer = engine if isinstance(engine, TermsEngine) else None
         self._terms = None if self._outer is None else self._outer.terms
         if self._terms is not None:
@@ -142,6 +150,7 @@ class SelfChecks:
                 self._check_sent(promise.promises, promise.scope, message, final)
 
     def _check_unknown_vote(self, vote: VotePromise, scope: bytes, message: Message) -> None:
+        """Check a sent vote that matches none in memory against the stored records."""
         value = self._load(scope).votes[vote.kind].get(vote.slot)
         if value is None:
             self._fail(UNSTORED, f"no record has the {vote.kind} at {_shown(vote.slot)} of a {message.kind} message")
@@ -149,6 +158,7 @@ class SelfChecks:
             self._fail_vote(vote, value)
 
     def _check_other_rank(self, lock: LockPromise, rank: tuple[int, ...], message: Message) -> None:
+        """Check a sent lock that differs from the stored `rank`. A rank of zeros needs no record."""
         if lock.rank > rank and any(lock.rank):
             self._fail(UNSTORED, f"a {message.kind} message needs {lock.kind} {lock.rank}; stored is {rank or 'none'}")
         if lock.rank < rank and not lock.or_higher:
@@ -192,7 +202,10 @@ class SelfChecks:
     # --- blocks and terms -------------------------------------------------------------------------------------------
 
     def _check_adopted(self, block_hash: bytes, head: Header, final: Header) -> Header:
-        """Return the new head. The chain has dropped the blocks that conflict with a final one, so it must be known."""
+        """Check that the new head descends from the final block, and return its header.
+
+        An unknown block fails too, since the chain has dropped the blocks that conflict with a final one.
+        """
         header = self._chain.header(block_hash)
         if header is None or not (header.parent_hash == head.hash or self._chain.is_ancestor(final.hash, block_hash)):
             detail = f"is no known descendant of the final block {final.number}, 0x{final.hash.hex()}"
@@ -200,7 +213,7 @@ class SelfChecks:
         return header
 
     def _check_finalised(self, block_hash: bytes, head: Header, final: Header) -> Header:
-        """Return the last final block. A block on the head's branch conflicts with no final one."""
+        """Check that the block to finalise is on the head's branch, and return the highest final block after that."""
         if block_hash == head.hash:
             return head
         header = self._chain.header(block_hash)

@@ -1,5 +1,10 @@
 """The node's part in validator changes: submitted approvals and resets, their relay, and the start of a term.
 
+A *term* is the period of one validator set. Its *record* lists the validators and their *seats* (voting weights), and
+it begins above its `base`, the *border* block that ended the term before. A change needs *approvals*, signatures of the
+next record by current validators and by *newcomers*, who would join. A *reset* is a change that the operator orders
+without a vote. `TermsEngine` decides all this and keeps the term's approvals in its `book`; see spec/terms.md.
+
 An approval goes hop by hop to every node, over each link once per `REPEAT_DELAY`. A peer gets it when its status shows
 that it has reached the term, since it would drop it before. A timer gathers changes, so a validator that keeps changing
 its approval causes at most one message per link and `RELAY_DELAY`.
@@ -21,6 +26,7 @@ from raclette.protocols.terms import Approvals, Border, Term, TermRecord, TermsE
 from raclette.protocols.terms.history import seats_of
 from raclette.protocols.terms.messages import Reset
 
+# The node routes timers of this owner to `TermHandler.fired`.
 OWNER = "approvals"
 RELAY_DELAY = 50 * MILLISECOND
 # A link can lose a message and stay up.
@@ -45,12 +51,14 @@ class TermHandler:
         self._term_started = term_started
         self.newcomers: tuple[bytes, ...] = ()
         self._term = engine.terms.current
-        self._seen = engine.book, 0
+        # The book and its change counter at the last call of `look`. A counter of 0 means that it never had approvals.
+        self._last_book = engine.book, 0
         # Peer -> the approvals that it was sent.
-        self._told: dict[bytes, list[Approvals]] = {}
-        self._is_scheduled = self._repeats = False
-        # The record that this node would approve as a newcomer, and since when.
-        self._asked = b"", 0
+        self._sent: dict[bytes, list[Approvals]] = {}
+        # Whether the timers "relay" and "repeat" are running.
+        self._relay_scheduled = self._repeat_scheduled = False
+        # The hash of the record that this node would approve as a newcomer, and since when it waits for links (ns).
+        self._link_wait = b"", 0
 
     def submit(self, approvals: Approvals, verifier: Verifier) -> None:
         """Queue a client's approvals for the engine. Raises Refused."""
@@ -67,28 +75,28 @@ class TermHandler:
 
     def has_links(self, record: TermRecord) -> bool:
         """Return whether this newcomer is linked to a quorum of the record's seats, or has waited long enough."""
-        if self._asked[0] != record.hash:
-            self._asked = record.hash, self._out.now
+        if self._link_wait[0] != record.hash:
+            self._link_wait = record.hash, self._out.now
         committee = self.engine.terms.current.committee_of(record)
         linked = seats_of(committee, {self._links.node_id, *self._links})
-        return linked >= committee.quorum or self._out.now >= self._asked[1] + LINK_PATIENCE
+        return linked >= committee.quorum or self._out.now >= self._link_wait[1] + LINK_PATIENCE
 
     def knows_rules(self) -> bool:
         """Return whether this release can follow the current term."""
         return not self.engine.terms.current.problem
 
     def started(self) -> None:
-        """Report a term that this release cannot follow."""
+        """Log a notice if this release cannot follow the current term. Call when the node or a term starts."""
         if self._term.problem:
             mark("rules-unknown")
             self._out.note("rules-unknown", term=self._term.number, advice=self._term.problem)
 
     def look(self) -> None:
-        """React to a new term or changed approvals. Call at the end of a turn."""
+        """React to a new term or changed approvals. Call after the node has handled an event."""
         book = self.engine.book
-        if book is self._seen[0] and book.version == self._seen[1]:
+        if book is self._last_book[0] and book.version == self._last_book[1]:
             return
-        self._seen = book, book.version
+        self._last_book = book, book.version
         self.newcomers = self.engine.newcomers()
         self.schedule()
         term = book.term
@@ -100,27 +108,27 @@ class TermHandler:
 
     def schedule(self) -> None:
         """Schedule the relay if there are approvals. Call also after a peer's status."""
-        if self.engine.book.version and not self._is_scheduled:
-            self._is_scheduled = True
+        if self.engine.book.version and not self._relay_scheduled:
+            self._relay_scheduled = True
             self._out.set_timer(OWNER, "relay", RELAY_DELAY)
 
     def fired(self, name: str) -> None:
         """Send each peer of this term the approvals that it was not sent lately."""
         if name == "repeat":
-            self._repeats = False
+            self._repeat_scheduled = False
             mark("approvals-repeated")
-            self._told.clear()
+            self._sent.clear()
         else:
-            self._is_scheduled = False
+            self._relay_scheduled = False
         self.newcomers = self.engine.newcomers()
-        offers, peers = self.engine.offers(self._out.now), self.peers()
-        for offer in offers:
-            owed = tuple(peer for peer in peers if offer not in self._told.get(peer, ()))
-            if owed:
-                self._out.transmit(owed, Lane.CONSENSUS, self._blocks.frame(offer, public=False), offer.kind)
-        self._told.update(dict.fromkeys(peers, offers))
-        if offers and not self._repeats:
-            self._repeats = True
+        messages, peers = self.engine.offers(self._out.now), self.peers()
+        for message in messages:
+            receivers = tuple(peer for peer in peers if message not in self._sent.get(peer, ()))
+            if receivers:
+                self._out.transmit(receivers, Lane.CONSENSUS, self._blocks.frame(message, public=False), message.kind)
+        self._sent.update(dict.fromkeys(peers, messages))
+        if messages and not self._repeat_scheduled:
+            self._repeat_scheduled = True
             self._out.set_timer(OWNER, "repeat", REPEAT_DELAY)
 
     def peers(self) -> tuple[bytes, ...]:
@@ -129,12 +137,12 @@ class TermHandler:
 
     def is_in_term(self, peer: bytes) -> bool:
         """Return whether the peer is linked, and its status shows that it has reached the current term."""
-        said = self._links.status(peer)
-        return said is not None and said.finalized >= self._term.base.number
+        status = self._links.status(peer)
+        return status is not None and status.finalized >= self._term.base.number
 
     def gone(self, peer: bytes) -> None:
-        """Forget what a peer was sent, and has sent."""
-        self._told.pop(peer, None)
+        """Forget a disconnected peer: which approvals it was sent, and whether it seemed to be in a later term."""
+        self._sent.pop(peer, None)
         self.engine.peers_ahead.discard(peer)
 
     def peers_ahead(self, final: int) -> frozenset[bytes]:
@@ -143,5 +151,5 @@ class TermHandler:
         if self.engine.heard_term <= self._term.number:
             return frozenset()
         return frozenset(
-            peer for peer in links if peer in ahead or ((said := links.status(peer)) and said.finalized > final)
+            peer for peer in links if peer in ahead or ((status := links.status(peer)) and status.finalized > final)
         )

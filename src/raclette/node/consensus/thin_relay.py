@@ -1,4 +1,12 @@
-"""Thin relay: among many linked validators, each passes a validator's news on to a few (`spec/repetition.md`)."""
+"""Thin relay: among many linked validators, each forwards another validator's news to a few peers instead of all.
+
+The publisher of a transaction or certificate has already sent it to every validator, so flooding it would waste n^2
+messages. A node forwards it only to the leaders whose proposals its consensus engine awaits, and to its *followers*:
+linked non-validators, and the validators 1, 4, 16, ... places after it in the ring of node ids.
+
+A node still floods if it and its linked validators number at most `flood_max`, if those lack links with each other, or
+if the protocol names no awaited leaders. REP-n are rules of spec/repetition.md.
+"""
 
 from collections.abc import Collection
 

@@ -4,6 +4,11 @@ Votes for the same statement differ only at their end, in author number and sign
 recognised by their prefix and put aside. The vote that completes a quorum is verified with them, and the engine gets
 them all at once. Later votes are never read, unless their author equivocates: then the engine gets both.
 
+The *engine* is the consensus state machine; its `ballot(message)` describes a vote as a `VoteInfo`. The vote's *place*
+is what is being decided, such as (phase, view, height), and its *statement* is the choice, such as a block hash.
+`acts_at` lists the counts of equal votes at which the engine acts. The *gate* decodes and verifies frames, and
+`Gathered` is the event that delivers several votes. `OWN_BYTES` is the length of a frame's author number and signature.
+
 Nothing is deferred while validators lack links, since relayed votes must be verified.
 """
 
@@ -29,25 +34,25 @@ from raclette.protocols.committee import OWN_BYTES
 
 # Votes deferred for less than this are not released at an engine timeout: they could still be in transit.
 WAIT = 100 * MILLISECOND
-# Most live places (see `engine.vote_counting`) that one author may open: more than an honest one does.
+# Most tracked places that one author may *open* by casting their first vote: more than an honest author does.
 PLACES_MAX = 512
 # Remembered places with a vote that went uncounted because of that limit: more than are voted on at once.
 UNCOUNTED_MAX = 64
 
 
 class _Box:
-    """Votes for one statement at one place: the authors that the engine has `heard`, and the deferred frames."""
+    """A ballot box: the votes for one statement at one place."""
 
     __slots__ = ("ballot", "heard", "kind", "place", "since", "waiting")
 
     def __init__(self, ballot: VoteInfo, since: int, place: "dict[bytes, _Box]") -> None:
-        self.ballot = ballot
-        self.since = since
-        # The possible statements at this place, including this one.
+        self.ballot = ballot  # describes the first vote
+        self.since = since  # when that vote was counted (ns)
+        # All boxes of this place by their statement, including this one.
         self.place = place
-        self.kind = ""
-        self.heard: set[bytes] = set()
-        self.waiting: dict[bytes, bytes] = {}
+        self.kind = ""  # the votes' message kind; empty until a plain vote has been counted
+        self.heard: set[bytes] = set()  # authors whose votes the engine has
+        self.waiting: dict[bytes, bytes] = {}  # peer -> its deferred, unverified frame
 
     def contradicts(self, author: bytes) -> bool:
         """Return whether the author has voted for another statement at this place."""
@@ -63,6 +68,7 @@ class _Box:
     def is_useless(self, final: int) -> bool:
         """Return whether the deferred votes are obsolete once block `final` is final."""
         ballot = self.ballot
+        # `spent_from` is the height that applies once the engine has reached its last threshold.
         return final >= (ballot.spent_from if len(self.heard) >= ballot.acts_at[-1] else ballot.useless_from)
 
 
@@ -85,7 +91,7 @@ class Votes:
         self._engine, self._enqueue, self._chain, self._out, self._links = engine, enqueue, chain, out, links
         self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
         self._gate, self._verifier = gate, verifier
-        # By the prefix of their votes.
+        # By the frame prefix that their votes share.
         self._boxes: dict[bytes, _Box] = {}
         # Boxes that received a vote since the engine's last timer.
         self._recent: list[_Box] = []
@@ -93,10 +99,11 @@ class Votes:
         self._places: dict[Hashable, dict[bytes, _Box]] = {}
         # How many places each author has opened.
         self._opened: Counter[bytes] = Counter()
-        # Places where an author's vote was not counted for lack of room. None is deferred there, or counts were short.
+        # Author -> places at which its vote was not counted because of `PLACES_MAX`. No vote is deferred at those
+        # places, since their count would be too low and could miss a quorum.
         self._uncounted: dict[bytes, deque[Hashable]] = {}
-        # The last final block when useless places were forgotten.
-        self._cleared = 0
+        # The final height at which obsolete places were last dropped.
+        self._pruned_at_height = 0
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
@@ -105,15 +112,15 @@ class Votes:
             return ""
         if self._vote_relay.reports and not self._vote_relay.is_idle:
             return ""
-        known = box.waiting.get(peer)
-        if known is None:
+        earlier_frame = box.waiting.get(peer)
+        if earlier_frame is None:
             if len(box.heard) + len(box.waiting) + 1 in box.ballot.acts_at or box.contradicts(peer):
                 return ""
             if not box.waiting:
                 self._recent.append(box)
             box.waiting[peer] = frame
             self._links.heard[peer] = self._out.now
-        elif known != frame:
+        elif earlier_frame != frame:
             return ""
         return box.kind
 
@@ -122,7 +129,8 @@ class Votes:
         ballot = self._engine.ballot(event.message)
         votes = () if ballot is None else self._count(ballot, event.message)
         if ballot is not None and ballot.alone:
-            self._tell(votes)
+            # The message is more than a vote, so it stays an event of its own.
+            self._deliver(votes)
         elif votes:
             return Gathered(event.now, (*votes, event.message))
         return event
@@ -132,7 +140,7 @@ class Votes:
         ballot = self._engine.ballot(message)
         if ballot is not None:
             self._gate.trust(message.claims())
-            self._tell(self._count(ballot, message, frame))
+            self._deliver(self._count(ballot, message, frame))
 
     def release(self) -> None:
         """Deliver useful votes that have waited for long. Call before an engine timer fires."""
@@ -142,11 +150,11 @@ class Votes:
             if box.waiting and not box.is_useless(final):
                 if box.since + WAIT <= now:
                     mark("deferred-votes-released")
-                    self._tell(self._read(box, tuple(box.waiting)))
+                    self._deliver(self._verify_deferred(box, tuple(box.waiting)))
                 else:
                     self._recent.append(box)
 
-    def _tell(self, votes: tuple[Message, ...]) -> None:
+    def _deliver(self, votes: tuple[Message, ...]) -> None:
         if votes:
             self._enqueue(Gathered(self._out.now, votes))
 
@@ -160,27 +168,29 @@ class Votes:
         for statement, other in place.items():
             if statement != ballot.statement and (author in other.heard or author in other.waiting):
                 mark("deferred-vote-contradicted")
-                return self._read(other, (author,))
+                # The author equivocates. Release its other vote, so that the engine sees both.
+                return self._verify_deferred(other, (author,))
         box = place.get(ballot.statement)
         if box is None:
             box = place[ballot.statement] = _Box(ballot, self._out.now, place)
         if not box.kind and not ballot.alone:
+            # Learn the prefix by which `put_aside` recognises further votes for this statement.
             box.kind = message.kind
             frame = frame or self._blocks.frame(message, public=False)
             if frame.endswith(message.claims()[0].signature):
                 self._boxes[frame[:-OWN_BYTES]] = box
         box.heard.add(author)
         box.waiting.pop(author, None)
-        return self._read(box, tuple(box.waiting)) if box.waiting and box.is_due() else ()
+        return self._verify_deferred(box, tuple(box.waiting)) if box.waiting and box.is_due() else ()
 
     def _may_open(self, author: bytes, place: Hashable) -> bool:
         """Return whether the author may open another place; forget obsolete ones if it is at its limit."""
         if self._uncounted and any(place in places for places in self._uncounted.values()):
             return False
         final = self._chain.finalized.number
-        if self._opened[author] >= PLACES_MAX and final > self._cleared:
-            self._cleared = final
-            self._boxes = {start: box for start, box in self._boxes.items() if box.ballot.useless_from > final}
+        if self._opened[author] >= PLACES_MAX and final > self._pruned_at_height:
+            self._pruned_at_height = final
+            self._boxes = {prefix: box for prefix, box in self._boxes.items() if box.ballot.useless_from > final}
             self._recent = [box for box in self._recent if box.ballot.useless_from > final]
             self._places = {
                 place: boxes
@@ -194,17 +204,17 @@ class Votes:
         self._opened[author] += 1
         return True
 
-    def _read(self, box: _Box, peers: tuple[bytes, ...]) -> tuple[Message, ...]:
+    def _verify_deferred(self, box: _Box, peers: tuple[bytes, ...]) -> tuple[Message, ...]:
         """Verify and return these peers' deferred votes; penalise the senders of invalid ones."""
         votes = []
         for peer in peers:
             frame = box.waiting.pop(peer, b"")
             try:
-                said = self._gate.open(frame, self._verifier).content if frame else None
+                content = self._gate.open(frame, self._verifier).content if frame else None
             except PeerFault as fault:
                 self._penalties.fault(peer, fault.reason, fault.detail)
                 continue
-            if isinstance(said, ConsensusMessage):
-                box.heard.update([claim.author for claim in said.message.claims()])
-                votes.append(said.message)
+            if isinstance(content, ConsensusMessage):
+                box.heard.update([claim.author for claim in content.message.claims()])
+                votes.append(content.message)
         return tuple(votes)
