@@ -1,4 +1,8 @@
-"""Headers-first block synchronisation: messages, client and server."""
+"""Headers-first block synchronisation, by which a node downloads the blocks that it has missed.
+
+`Sync` is the client: it checks a peer's headers, requests their bodies, and returns effects for the node to carry out.
+`serve_headers` and `serve_bodies` answer other nodes' requests.
+"""
 
 from raclette.node.sync.effects import Ask, Import, Penalise, SyncEffect
 from raclette.node.sync.limits import SyncLimits

@@ -1,13 +1,19 @@
 """Scheduling of sync's header downloads: which peers to follow, and how far.
 
-One *main download* follows a peer that claims a better head. *Fetches* follow a block (and its ancestors) that the
-engine needs, and move to another peer on failure. `HeaderCheck` validates the headers.
+One *main download* follows a peer that *claims* a better head in its unverified status message. *Fetches* follow a
+block (and its ancestors) that the consensus engine needs, and move to another peer on failure. `machine.Sync` calls
+this scheduler. `HeaderCheck` validates the answers: a download *holds* headers until their branch is heavier than ours
+or proven by a certificate (a quorum's signatures), and then *releases* them into the queue of bodies to request.
+A branch too long to hold is *folded* into one hash per *span* of headers; a second pass checks against these `marks`.
 
-A main download on a long branch that is still lighter than ours yields to other peers after `turn_headers` and resumes
-later. Fetches start at our head, so far behind they would repeat the main download; they are deferred then.
+A main download yields to other peers after its *turn* (`turn_headers` or `turn_time`), and resumes later. Fetches start
+at our head, so far behind they would repeat the main download; they are deferred (*put off*) then.
 
-A main download that ends with an answer that brings nothing is followed by a back-off. So is a long run of such answers
-where headers need no work: a peer that invents them gets about one request a second (TERM-37).
+An answer is *barren* if it releases no header and brings no missing certificate. A peer is backed off (it *rests*) if
+its main download ends with one, or after a long run of them where headers need no proof of work. So a peer that invents
+headers gets about one request a second (TERM-37). A *doubted* claim was not fulfilled, and is ignored for a while.
+
+A *border* is the last block of one validator set. TERM-n are rules of spec/terms.md. Times are in nanoseconds.
 """
 
 from collections import Counter
@@ -28,12 +34,13 @@ from raclette.node.sync.serve import make_locator
 from raclette.primitives.marks import mark
 from raclette.primitives.randomness import Random
 
+# The timer after which one deferred fetch starts in any case.
 PUT_OFF = "put-off"
 _DOUBTED = attrgetter("doubted")
 
 
 class DownloadScheduler:
-    """The active downloads. Up to height `bare`, an earlier engine may have left blocks without certificates."""
+    """The active, suspended and deferred header downloads of one node."""
 
     def __init__(
         self,
@@ -45,16 +52,18 @@ class DownloadScheduler:
         queue: BlockQueue,
         requests: Requests,
     ) -> None:
+        # Up to this height, the engine's previous run may have left blocks without their certificates.
         self.bare = 0
         self.main: HeaderDownload | None = None
+        # Active fetches by the hash of their target.
         self.fetches: dict[bytes, HeaderDownload] = {}
-        # Deferred blocks, with the peer that named each.
+        # Deferred fetches: block hash -> the peer that named the block.
         self.put_off: dict[bytes, bytes] = {}
         # Main downloads between their turns, by peer.
         self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that had the last turn.
         self._last = b""
-        self._pausing = False
+        self._put_off_timer_runs = False
         self._chain = chain
         self._engine = engine
         self._ends_term = optional_members(engine).ends_term
@@ -82,41 +91,43 @@ class DownloadScheduler:
             return
         if len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
             self._forget_known()
-        shares = Counter(download.owner for download in self.fetches.values()) + Counter(self.put_off.values())
-        if shares[peer] >= self._limits.fetches_per_peer:
+        fetch_counts = Counter(download.owner for download in self.fetches.values()) + Counter(self.put_off.values())
+        if fetch_counts[peer] >= self._limits.fetches_per_peer:
             return
-        if shares.total() >= self._limits.fetches_max and not self._make_room(peer, shares):
+        if fetch_counts.total() >= self._limits.fetches_max and not self._make_room(peer, fetch_counts):
             return
         if self._has_room() and not self._is_resting(now, peer):
             self._begin(now, peer, block_hash)
         else:
-            self._later(peer, block_hash)
+            self._defer(peer, block_hash)
 
-    def _make_room(self, peer: bytes, shares: Counter[bytes]) -> bool:
-        """Drop a deferred fetch of a peer that has more than `peer`, non-validators first; return whether one had."""
+    def _make_room(self, peer: bytes, fetch_counts: Counter[bytes]) -> bool:
+        """Drop a deferred fetch of a peer that has more than `peer`, non-validators first; return False if none."""
         validators = self._engine.validators()
 
         def rank(owner: bytes) -> tuple[bool, int]:
-            return owner not in validators, shares[owner] + (owner == peer)
+            return owner not in validators, fetch_counts[owner] + (owner == peer)
 
-        leaving = max(reversed(self.put_off), key=lambda block_hash: rank(self.put_off[block_hash]), default=None)
-        if leaving is None or rank(self.put_off[leaving]) <= rank(peer):
+        evicted = max(reversed(self.put_off), key=lambda block_hash: rank(self.put_off[block_hash]), default=None)
+        if evicted is None or rank(self.put_off[evicted]) <= rank(peer):
             return False
-        del self.put_off[leaving]
+        del self.put_off[evicted]
         return True
 
     def _is_coming(self, block_hash: bytes) -> bool:
+        """Return whether the block is already stored or queued."""
         return self._chain.header(block_hash) is not None or block_hash in self._queue
 
     def _is_resting(self, now: int, peer: bytes) -> bool:
-        known = self._requests.peers.get(peer)
-        return known is not None and known.rest_until > now
+        sync_peer = self._requests.peers.get(peer)
+        return sync_peer is not None and sync_peer.rest_until > now
 
     def _has_room(self) -> bool:
+        """Return whether another fetch may start now."""
         gap = self._limits.fetch_gap
         downloads = [self.main] if self.main is not None else []
-        far = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
-        return not far and len(self.fetches) < self._limits.fetches_at_once
+        lags = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
+        return not lags and len(self.fetches) < self._limits.fetches_at_once
 
     def _begin(self, now: int, peer: bytes, block_hash: bytes) -> None:
         download = self.fetches[block_hash] = HeaderDownload(peer, block_hash, owner=peer)
@@ -125,21 +136,24 @@ class DownloadScheduler:
         else:
             self._try_other(now, download)
 
-    def _later(self, peer: bytes, block_hash: bytes) -> None:
+    def _defer(self, peer: bytes, block_hash: bytes) -> None:
         self.put_off[block_hash] = peer
-        if not self._pausing:
-            self._pausing = True
+        if not self._put_off_timer_runs:
+            self._put_off_timer_runs = True
             self._requests.out.append(SetTimer(PUT_OFF, self._limits.fetch_pause))
 
     def _forget_known(self) -> None:
-        for block_hash in [known for known in self.put_off if self._is_coming(known)]:
+        for block_hash in [target for target in self.put_off if self._is_coming(target)]:
             del self.put_off[block_hash]
 
     def take_up(self, now: int, *, paused: bool = False) -> None:
-        """Start deferred fetches if there is room and their peer is not backed off; after a pause, at least one."""
+        """Start deferred fetches if there is room and their peer is not backed off.
+
+        `paused` means that the timer `PUT_OFF` has fired; the first fetch then starts regardless of both conditions.
+        """
         if paused:
-            self._pausing = False
-        for block_hash, peer in self._in_turn() if self.put_off else ():
+            self._put_off_timer_runs = False
+        for block_hash, peer in self._deferred_by_priority() if self.put_off else ():
             if not paused and not self._has_room():
                 break
             if self._is_coming(block_hash):
@@ -148,11 +162,11 @@ class DownloadScheduler:
                 del self.put_off[block_hash]
                 self._begin(now, peer, block_hash)
                 paused = False
-        if self.put_off and not self._pausing:
-            self._pausing = True
+        if self.put_off and not self._put_off_timer_runs:
+            self._put_off_timer_runs = True
             self._requests.out.append(SetTimer(PUT_OFF, self._limits.fetch_pause))
 
-    def _in_turn(self) -> list[tuple[bytes, bytes]]:
+    def _deferred_by_priority(self) -> list[tuple[bytes, bytes]]:
         """Return the deferred fetches, those of validators first."""
         validators = self._engine.validators()
         return sorted(self.put_off.items(), key=lambda fetch: fetch[1] not in validators)
@@ -168,26 +182,27 @@ class DownloadScheduler:
     # Answers
 
     def go_on(self, now: int, download: HeaderDownload, useful: int, *, quickly: bool) -> None:
-        """Continue or end a download after an answer with `useful` headers."""
+        """Continue or end a download after an answer with `useful` headers; `quickly` if within `limits.slow`."""
         if download.target:
             self._after_fetch(now, download, useful)
         else:
             self._after_main(now, download, useful, quickly)
 
     def _after_main(self, now: int, download: HeaderDownload, useful: int, quickly: bool) -> None:
-        known = self._requests.peers[download.peer]
+        """Continue or suspend the main download if the peer has more; otherwise end it and judge the peer's claim."""
+        sync_peer = self._requests.peers[download.peer]
         tip = download.tip
         if useful:
-            known.delivered()
+            sync_peer.delivered()
         if useful and not download.ended and tip is not None and not self._is_at_head(download, tip):
             if self._engine.needs_certificate and download.barren >= self._limits.barren_max:
-                known.pause(now, download.barren, self._limits)
+                sync_peer.pause(now, download.barren, self._limits)
                 mark("barren-run-paused")
                 download.barren = 0
                 self._wait(now, download)
-            elif self._is_over(now, download) and download.released:
+            elif self._is_turn_over(now, download) and download.released:
                 self.main, self._last = None, download.peer  # the next one goes on from what is in the queue
-            elif self._is_over(now, download):
+            elif self._is_turn_over(now, download):
                 self._wait(now, download)
             elif quickly or not download.released:
                 self._continue(now, download)
@@ -195,49 +210,49 @@ class DownloadScheduler:
                 self.main = None  # its headers are queued; any peer may continue from there
             return
         self.main = None
-        if download.barren and self.is_better(known):
-            # Headers cost nothing to make, unless they need work.
-            known.pause(now, download.barren if self._engine.needs_certificate else 1, self._limits)
+        if download.barren and self.is_better(sync_peer):
+            # With certificates, headers cost no work to invent, so each barren answer lengthens the pause.
+            sync_peer.pause(now, download.barren if self._engine.needs_certificate else 1, self._limits)
             mark("claim-fell-short")
-            known.fell_short(now, self._limits)
+            sync_peer.fell_short(now, self._limits)
         if useful and self._engine.needs_certificate:
             return  # an honest peer's last blocks may get their certificates later, without another status
         if not download.ended and (tip is None or not download.released):
             mark("claim-unproven")
             # It claimed more than it showed.
             self._requests.out.append(Penalise(download.peer, "claim-unproven"))
-            known.failed(now, self._limits)
+            sync_peer.failed(now, self._limits)
         if not useful or not download.released:
-            if self._chain.header(known.head_hash) is None:
-                known.doubt_claim(now, self._limits)
+            if self._chain.header(sync_peer.head_hash) is None:
+                sync_peer.doubt_claim(now, self._limits)
             else:
-                known.forget_claim()  # we have it by now
+                sync_peer.forget_claim()  # we have it by now
 
     def _is_at_head(self, download: HeaderDownload, tip: Header) -> bool:
         """Return whether the download has reached what its peer claims. With certificates, that is a height."""
-        known = self._requests.peers[download.peer]
-        return tip.hash == known.head_hash or (self._engine.needs_certificate and tip.number >= known.height)
+        sync_peer = self._requests.peers[download.peer]
+        return tip.hash == sync_peer.head_hash or (self._engine.needs_certificate and tip.number >= sync_peer.height)
 
-    def _is_over(self, now: int, download: HeaderDownload) -> bool:
+    def _is_turn_over(self, now: int, download: HeaderDownload) -> bool:
         """Return whether the main download has used up its turn and another peer claims a better head."""
         has_many = not download.released and download.taken - download.turn >= self._limits.turn_headers
         if not has_many and now - download.turn_since < self._limits.turn_time:
             return False
-        return any(peer != download.peer for peer in self._better(now))
+        return any(peer != download.peer for peer in self._better_peers(now))
 
-    def _better(self, now: int) -> list[bytes]:
+    def _better_peers(self, now: int) -> list[bytes]:
         """Return the available peers that claim a better head and have our next block; slow ones only if no other."""
         peers = self._requests.peers
-        found = [peer for peer, known in peers.items() if max(known.rest_until, known.follow_from) <= now]
-        found = [peer for peer in found if self.is_better(peers[peer])]
-        found = [peer for peer in found if peers[peer].first <= self._chain.head.number + 1]
-        return [peer for peer in found if peers[peer].slow_until <= now] or found
+        ready = [peer for peer, state in peers.items() if max(state.rest_until, state.follow_from) <= now]
+        better = [peer for peer in ready if self.is_better(peers[peer])]
+        usable = [peer for peer in better if peers[peer].first <= self._chain.head.number + 1]
+        return [peer for peer in usable if peers[peer].slow_until <= now] or usable
 
     def able(self, now: int, download: HeaderDownload) -> list[bytes]:
         """Return the peers that could take over the download."""
         if not download.target:
-            return self._better(now) if download is self.main else []
-        return [p for p, known in self._requests.peers.items() if p not in download.tried and known.rest_until <= now]
+            return self._better_peers(now) if download is self.main else []
+        return [p for p, state in self._requests.peers.items() if p not in download.tried and state.rest_until <= now]
 
     def _wait(self, now: int, download: HeaderDownload) -> None:
         """Suspend the main download, keeping its weights, so that another gets a turn."""
@@ -251,20 +266,22 @@ class DownloadScheduler:
     def limit_waiting(self, now: int) -> None:
         """Shrink or drop a waiting download if more than `waiting_max` hold headers."""
         if len(holding := self.holding()) > self._limits.waiting_max:
-            least = min(holding, key=lambda one: (bool(one.marks), one.gain))
-            if self._engine.needs_certificate and not least.marks:
+            # Prefer a download in its first pass, and of those the one whose branch weighs least so far.
+            weakest = min(holding, key=lambda one: (bool(one.marks), one.gain))
+            if self._engine.needs_certificate and not weakest.marks:
                 # Unproven headers are free, so invented runs must not displace a true one.
-                least.fold(self._limits.headers_max // 2, keep=1)
+                weakest.fold(self._limits.headers_max // 2, keep=1)
             else:
-                del self.waiting[least.peer]
+                del self.waiting[weakest.peer]
                 # Its next download begins anew, and so does the count of its barren answers (TERM-37).
-                self._requests.peers[least.peer].pause(now, 1, self._limits)
+                self._requests.peers[weakest.peer].pause(now, 1, self._limits)
 
     def holding(self) -> list[HeaderDownload]:
         """Return the waiting downloads that hold more than their last header."""
         return [download for download in self.waiting.values() if len(download.held) > 1]
 
     def _after_fetch(self, now: int, download: HeaderDownload, useful: int) -> None:
+        """End, continue or reassign a fetch. A branch that forks far below our head is left to the main download."""
         if self._is_coming(download.target) or (download.ended and download.deep):
             self.fetches.pop(download.target, None)
         elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
@@ -302,7 +319,7 @@ class DownloadScheduler:
         download.tried[download.peer] = None
         download.restart()
         download.ended = download.lost = False
-        others = [p for p, known in self._requests.peers.items() if p not in download.tried and known.rest_until <= now]
+        others = [p for p, state in self._requests.peers.items() if p not in download.tried and state.rest_until <= now]
         if not others or len(download.tried) >= self._limits.fetch_peers_max:
             self.fetches.pop(download.target, None)
             return
@@ -321,17 +338,19 @@ class DownloadScheduler:
         first = self._queue.locator() if download.tip is None else (download.tip.hash,)
         locator = make_locator(self._chain, *first)
         if self._lacks_proof and download.tip is None and not download.target:
+            # Start at the final block, so that the answer has the missing certificates of the stored blocks above it.
             locator = (self._chain.finalized.hash,)
         download.paused = False
         download.request = number = self._requests.open(now, download.peer, download, (), locator)
         count = min(self._requests.peers[download.peer].headers, self._limits.headers_per_request)
         if download.target and not download.taken:
-            # Near our head that is enough; far from it, the main download has the same way to go.
+            # That is enough for a target near our head. A distant one needs the same headers as the main download.
             count = min(count, self._limits.fetch_gap)
         self._requests.out.append(Ask(download.peer, GetHeaders(number, locator, count, download.target)))
 
     @property
     def _lacks_proof(self) -> bool:
+        """Whether stored blocks above the final one may still lack their certificates."""
         return self.bare > self._chain.finalized.number
 
     def is_better(self, known: SyncPeer) -> bool:
@@ -344,9 +363,12 @@ class DownloadScheduler:
             claims_more = known.weight > self._total_weight()
         return claims_more and bool(known.head_hash) and not self._is_coming(known.head_hash)
 
-    def _is_at_border(self, known: SyncPeer) -> bool:
-        """Return whether the peer's head is a border that is not final here; its old instance is gone (TERM-35)."""
-        if self._ends_term is None or (header := self._chain.header(known.head_hash)) is None:
+    def _is_at_border(self, sync_peer: SyncPeer) -> bool:
+        """Return whether the peer's head is a border that we store, but that is not final here.
+
+        Sync must fetch its certificate, since the peer no longer runs the old validators' consensus (TERM-35).
+        """
+        if self._ends_term is None or (header := self._chain.header(sync_peer.head_hash)) is None:
             return False
         return header.number > self._chain.finalized.number and self._ends_term(header)
 
@@ -365,7 +387,7 @@ class DownloadScheduler:
         if self.main is not None or len(self._queue) > self._limits.headers_max // 2:
             return
         # A random better peer, not the best: a high claim is free. The price is an occasional extra round.
-        better = self._better(now)
+        better = self._better_peers(now)
         if better:
             peer = self._random.choice([p for p in better if p != self._last] or better)
             self._last = b""

@@ -1,4 +1,7 @@
-"""Effects that sync returns to the node. Timer effects are those of the engine contract."""
+"""Effects of block synchronisation: actions that `Sync`, which does no input or output, asks the node to carry out.
+
+The timer effects are the same as those of consensus engines.
+"""
 
 from typing import NamedTuple, TypeAlias
 
@@ -18,7 +21,8 @@ class Import(NamedTuple):
     """A block to import: header checked, body matching, parent in the chain or imported just before.
 
     `peer` supplied the header and is accountable for it. Answer with `Sync.imported` or `Sync.failed`.
-    A block that `is_proven` is decided even if it has no certificate.
+    `certificate` is a quorum's proof of finality, or empty. A block that `is_proven` is decided even without one, for
+    example as an ancestor of a certified block.
     """
 
     block: Block
@@ -28,7 +32,7 @@ class Import(NamedTuple):
 
 
 class Penalise(NamedTuple):
-    """`peer` broke a rule of sync; `reason` is a slug of `scores.PENALTIES`."""
+    """A report that `peer` broke a rule of sync or stalled; `reason` is a key of `node.peers.scores.PENALTIES`."""
 
     peer: bytes
     reason: str

@@ -1,8 +1,14 @@
 """Validation of the header chain that sync downloads from one peer.
 
-With fork choice by weight (proof of work), a download *holds* its headers until their branch outweighs ours above the
-fork, so a light branch costs header checks but never a body. Engines with certificates need no weighing. Where they
-have terms, a download holds headers without certificates until a certified one follows, whose hash proves them.
+A download *holds* headers until their bodies are worth requesting, and then *releases* them into the `BlockQueue`. The
+*main download* follows a peer's head; a *fetch* follows one `target` block that the consensus engine needs.
+
+With fork choice by weight (proof of work), headers are held until their branch outweighs ours above the fork, so a
+light branch costs header checks but never a body. Engines with *certificates* (a quorum's proof of finality) need no
+weighing. Where they have terms, headers without certificates are held until a certified descendant proves them.
+
+A *term* is the period of one validator set. It ends with a *border* block, above which that set makes only empty
+*fillers*, or by a *reset*, the operator's order to end it at an ordinary block. TERM-n are rules of spec/terms.md.
 
 A branch too long to hold is downloaded twice, as in Bitcoin Core since version 24 (pull request 25717, "Implement
 anti-DoS headers sync"). The first pass sums the weight and notes the hash of every `headers_max / 2`th header. If the
@@ -33,8 +39,8 @@ def time_for(engine: Engine, header: Header, certificate: bytes, now: int) -> in
 
 def is_deep_fork(engine: Engine, fork: int, head: int) -> bool:
     """Return whether a branch that forks at block `fork` must outweigh ours before its blocks are fetched."""
-    most = optional_members(engine).light_fork_max
-    return most is not None and fork + most < head
+    max_depth = optional_members(engine).light_fork_max
+    return max_depth is not None and fork + max_depth < head
 
 
 def _check_number(header: Header, parent: Header) -> None:
@@ -48,38 +54,39 @@ class HeaderDownload:
 
     peer: bytes
     target: bytes = b""
-    request: int | None = None
-    tip: Header | None = None
-    held: list[tuple[Header, bytes]] = field(default_factory=list)
+    request: int | None = None  # the number of the open request
+    tip: Header | None = None  # the next answer should continue after this header
+    held: list[tuple[Header, bytes]] = field(default_factory=list)  # (header, certificate or b""), oldest first
     # The block that the held headers (and those noted before them) follow, and `gain` there.
     fork: Header | None = None
     fork_gain: int = 0
-    # First pass: hashes that end the spans of headers that were weighed and dropped. Second pass: those still to come.
+    # First pass: the last hash of each span of headers that was weighed and dropped.
     noted: list[bytes] = field(default_factory=list)
+    # Second pass: the last hash of each span that is still to come.
     marks: deque[bytes] = field(default_factory=deque)
     # The certificate of the last of `marks`: the peer may omit it in the second pass.
     certificate: bytes = b""
-    # What their branch weighs above the fork, and ours from there up to block `weighed`.
+    # The weight of the peer's branch above the common ancestor, and of ours from there up to height `weighed`.
     gain: int = 0
     own_gain: int = 0
     weighed: int = 0
-    released: bool = False
-    paused: bool = False
+    released: bool = False  # the branch so far has qualified for the queue
+    paused: bool = False  # the next request waits for room in the queue
     # The peer stopped being useful: the end of a term, or a header that cannot be judged yet.
     ended: bool = False
     # Its branch leaves ours below what is final here.
     lost: bool = False
-    # A wanted block's branch leaves ours so far below the head that it must outweigh it: the main download's work.
+    # The branch forks so far below our head that even a fetch must outweigh ours (`is_deep_fork`).
     deep: bool = False
-    tried: dict[bytes, None] = field(default_factory=dict)
-    # Headers put into the queue by the last answer, and headers taken in all.
+    tried: dict[bytes, None] = field(default_factory=dict)  # peers that failed to complete this fetch
+    # Headers put into the queue by the last answer.
     queued: list[Header] = field(default_factory=list)
     # Blocks that we have, with the certificates that we lacked.
     proven: list[tuple[Header, bytes]] = field(default_factory=list)
-    taken: int = 0
+    taken: int = 0  # headers accepted in all answers
     # Answers in a row that have brought no header for the queue, no certificate, and no second pass.
     barren: int = 0
-    # Headers taken when this peer's turn began, and the time.
+    # `taken` and the time (ns) when this peer's turn as the main download began.
     turn: int = 0
     turn_since: int = 0
     # The peer that named the target, for `fetches_per_peer`.
@@ -111,6 +118,7 @@ class HeaderCheck:
         self._engine = engine
         self._queue = queue
         self._limits = limits
+        # Hash of an invalid block -> until when (ns) its header is refused.
         self._bad: OrderedDict[bytes, int] = OrderedDict()
         self._ends_term = optional_members(engine).ends_term
         # The hash of the last block that an answer has proven to end a term.
@@ -125,10 +133,11 @@ class HeaderCheck:
     def accept(self, now: int, download: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
         """Validate the answer to a request with `locator`; return the number of useful headers.
 
-        Returns 0 if they make no progress. Raises PeerFault, and then queues none.
+        The locator is the list of our block hashes after which the peer could begin. Returns 0 if the headers make no
+        progress. Raises PeerFault, and then queues none.
         """
         download.queued = []
-        before, is_new, elsewhere = download.tip, False, False
+        old_tip, has_news, has_restarted = download.tip, False, False
         held = {header.hash: header for header, _ in download.held}
 
         def lookup(block_hash: bytes) -> Header | None:
@@ -145,51 +154,51 @@ class HeaderCheck:
                 break
             if parent is None or header.parent_hash != parent.hash:
                 raise InvalidHeader("headers-unlinked", f"block {header.number}")
-            if previous is None and (before is None or parent.hash != before.hash):
-                # Headers that are shown twice must not weigh twice.
+            if previous is None and (old_tip is None or parent.hash != old_tip.hash):
+                # The answer does not continue a tip, so weighing begins anew. No header may be weighed twice.
                 if parent.hash in held:
                     raise InvalidHeader("headers-unlinked", f"block {header.number} was already sent")
-                elsewhere = before is not None
+                has_restarted = old_tip is not None
                 download.restart()
                 held.clear()
                 self._weigh_from(download, parent)
-            known = self._chain.header(header.hash) is not None
-            if not known and header.hash not in self._queue:
+            is_stored = self._chain.header(header.hash) is not None
+            if not is_stored and header.hash not in self._queue:
                 if not self._admits(now, download, header, certificate, parent, lookup):
                     download.ended = True
                     break
                 self._hold(download, header, certificate, parent)
                 held[header.hash] = header
-                is_new = True
-            is_last = self._is_last_of_term(header)
+                has_news = True
+            ends_term = self._is_last_of_term(header)
             if self._is_proof(header, certificate):
                 proof = header
                 self._queue.certify(header.hash, certificate)
-                self.border = header.hash if is_last else self.border
-            if known and certificate and self._is_bare(header):
+                self.border = header.hash if ends_term else self.border
+            if is_stored and certificate and self._lacks_certificate(header):
                 self._engine.check_certificate(header, certificate)
                 download.proven.append((header, certificate))
-                is_new = True
-            elif known and is_last and header is proof:
+                has_news = True
+            elif is_stored and ends_term and header is proof:
                 download.proven.append((header, certificate))
-                is_new = True
-            if known and self._is_canonical(header):
-                self._meet(download, header)
+                has_news = True
+            if is_stored and self._is_canonical(header):
+                self._set_common_ancestor(download, header)
             else:
                 download.gain += self._engine.weight(header)
             previous = header
             download.tip = header
             useful += 1
-            if is_last and (header is proof or not download.target):  # a fetch may want the fillers above a border
+            if ends_term and (header is proof or not download.target):  # a fetch may want the fillers above a border
                 download.ended = True
                 break
         download.taken += useful
-        goes_on = before is None or download.tip is None or download.tip.number > before.number
+        has_advanced = old_tip is None or download.tip is None or download.tip.number > old_tip.number
         download.barren += 1
         self._release(download, proof)
         if download.queued or download.proven:
             download.barren = 0
-        return useful if goes_on or (is_new and not elsewhere) else 0
+        return useful if has_advanced or (has_news and not has_restarted) else 0
 
     def _admits(
         self, now: int, download: HeaderDownload, header: Header, certificate: bytes, parent: Header, lookup: Lookup
@@ -201,7 +210,8 @@ class HeaderCheck:
             download.lost = True  # we requested this branch, and it has lost since: not the peer's fault
             return False
         if self._engine.needs_certificate and not (certificate or download.target):
-            # TERM-34: it may be of a term that began with an unknown reset. Once it is proven, a quorum has judged it.
+            # TERM-34: do not let the engine judge this header, since its term may have begun with a reset that we do
+            # not know. It is released only once it is proven, and then a quorum has judged it.
             _check_number(header, parent)
             return self._ends_term is not None and not is_below_final and not self._is_last_of_term(parent)
         try:
@@ -219,15 +229,16 @@ class HeaderCheck:
         """Return whether the header proves its ancestors: by its certificate, or as the block of a reset (TERM-36)."""
         if self._ends_term is None:
             return False
+        # A border has a special nonce, so a block that ends a term with the ordinary nonce is that of a reset.
         return bool(certificate) or (header.nonce == ZERO_NONCE and self._ends_term(header))
 
     def _is_last_of_term(self, header: Header) -> bool:
         return self._ends_term is not None and header.number > self._chain.finalized.number and self._ends_term(header)
 
-    def _is_bare(self, header: Header) -> bool:
+    def _lacks_certificate(self, header: Header) -> bool:
         """Return whether the block needs a certificate and has none here."""
-        bare = self._engine.needs_certificate and header.number > self._chain.finalized.number
-        return bare and not self._chain.certificate(header.hash)
+        is_needed = self._engine.needs_certificate and header.number > self._chain.finalized.number
+        return is_needed and not self._chain.certificate(header.hash)
 
     def _check(self, now: int, header: Header, certificate: bytes, parent: Header, lookup: Lookup) -> None:
         if now < self._bad.get(header.hash, 0):
@@ -241,20 +252,21 @@ class HeaderCheck:
 
     def _release(self, download: HeaderDownload, proof: Header | None) -> None:
         """Put into the queue what may be fetched now. `proof` is the answer's last header that proves its ancestors."""
-        self._match(download)
+        self._queue_matching_spans(download)
         if download.marks:
             return
         if self._ends_term is not None and not download.target:
             count = 0 if proof is None else sum(header.number <= proof.number for header, _ in download.held)
             download.released = count == len(download.held) and not download.noted
         else:
-            download.released = download.released or self._is_free(download) or self._is_heavier(download)
+            download.released = download.released or self._needs_no_weight(download) or self._is_heavier(download)
             count = len(download.held) if download.released else 0
         if count and download.noted:
             self._repeat(download, count)
         elif count:
             self._enqueue(download, count)
         elif download.target and download.held:
+            # A fetch does not wait for more weight; such a branch is left to the main download.
             download.ended, download.held = True, []
         elif len(download.held) >= self._limits.headers_max:
             span = self._limits.headers_max // 2
@@ -263,7 +275,7 @@ class HeaderCheck:
         if proof is not None:
             self._queue.prove(proof.hash)
 
-    def _is_free(self, download: HeaderDownload) -> bool:
+    def _needs_no_weight(self, download: HeaderDownload) -> bool:
         """Return whether the download's blocks may be fetched regardless of weight."""
         return self._engine.needs_certificate or (bool(download.target) and not download.deep)
 
@@ -291,18 +303,18 @@ class HeaderCheck:
         download.noted, download.held, download.released, download.ended = [], [], False, False
         download.tip, download.gain, download.barren = download.fork, download.fork_gain, 0
 
-    def _match(self, download: HeaderDownload) -> None:
+    def _queue_matching_spans(self, download: HeaderDownload) -> None:
         """Queue the spans that end as noted (second pass). If the peer has changed its branch, weigh it anew."""
         while download.marks:
             hashes = [header.hash for header, _ in download.held]
             if download.marks[0] not in hashes:
                 break
-            noted = download.marks.popleft()
-            self._enqueue(download, hashes.index(noted) + 1)
+            span_end = download.marks.popleft()
+            self._enqueue(download, hashes.index(span_end) + 1)
             download.released = not download.marks
             if self._ends_term is not None:
-                self._queue.certify(noted, b"" if download.marks else download.certificate)
-                self._queue.prove(noted)
+                self._queue.certify(span_end, b"" if download.marks else download.certificate)
+                self._queue.prove(span_end)
         if len(download.held) > self._limits.headers_max // 2:
             mark("second-pass-differs")
             download.marks.clear()
@@ -320,16 +332,19 @@ class HeaderCheck:
         while base is not None and not self._is_canonical(base):
             gain += self._engine.weight(base)
             base = self._queue.header(base.parent_hash) or self._chain.header(base.parent_hash)
-        self._meet(download, base or self._chain.genesis)
+        self._set_common_ancestor(download, base or self._chain.genesis)
         download.gain = gain
 
-    def _meet(self, download: HeaderDownload, header: Header) -> None:
+    def _set_common_ancestor(self, download: HeaderDownload, header: Header) -> None:
         """Reset the weights at a block that both branches have."""
         download.gain, download.own_gain, download.weighed = 0, 0, header.number
         download.deep = is_deep_fork(self._engine, header.number, self._chain.head.number)
 
     def _is_heavier(self, download: HeaderDownload) -> bool:
-        """Return whether the headers outweigh our branch. Reads no more of ours than needed: deep forks are cheap."""
+        """Return whether the headers outweigh our branch.
+
+        Reads no more of our branch than needed, since a deep fork costs an attacker little.
+        """
         while download.own_gain < download.gain and download.weighed < self._chain.head.number:
             download.weighed += 1
             ours = self._chain.canonical(download.weighed)

@@ -1,4 +1,12 @@
-"""Limits of block synchronisation, with units and reasons."""
+"""Limits of block synchronisation, with units and reasons.
+
+Sync downloads headers first, then their bodies, and imports the blocks in order. The *main download* follows one peer
+that claims a better head; a *fetch* gets one block that the consensus *engine* needs, with its ancestors. Headers are
+held back until their branch outweighs ours or a *certificate* (a quorum's signatures) proves it. Of a branch too long
+to hold, sync notes one hash per *span* of headers, and downloads it again once it qualifies.
+
+A peer *rests* while it is backed off. The *gate* is the stage of the node that decodes and verifies incoming frames.
+"""
 
 from dataclasses import dataclass
 
@@ -15,7 +23,7 @@ class SyncLimits:
     deadline: Nanoseconds = 4 * SECOND
     # Deadlines are counted in ticks of this length, small enough that one more or less does not matter.
     tick: Nanoseconds = SECOND // 2
-    # Most deadlines given to a peer that has shown that it answers after more than one.
+    # Largest multiple of `deadline` that is granted to a peer whose answers have come late.
     patience_max: int = 8
     # Ticks after which another peer is asked as well, if there is one that answers faster: imports go in order, so one
     # body that is missing holds up all behind it.
@@ -36,13 +44,13 @@ class SyncLimits:
     # Headers and bodies in one request of ours; at most what peers accept.
     headers_per_request: int = HEADERS_PER_REQUEST_MAX
     bodies_per_request: int = BODIES_PER_REQUEST_MAX
-    # Most headers in a certificate that this node derives for an ancestor of a certified block.
+    # Most headers that this node puts into an ancestor's certificate, to link it to a certified descendant.
     descendants_max: int = DESCENDANTS_MAX
     # Checked headers whose blocks are not imported yet, at which downloads pause. About 2 KiB each. A download may hold
     # back as many again, plus one answer, and then queue them at once.
     headers_max: int = 4_096
-    # Spans (each of half as many headers) of a branch that is weighed before it is fetched: 130 million headers, twenty
-    # years of blocks every five seconds, for 100 bytes a span.
+    # Most spans, of `headers_max / 2` headers each, that are noted for one branch. That is 130 million headers, twenty
+    # years of blocks every five seconds, and takes 100 bytes of memory per span.
     notes_max: int = 65_536
     # Headers that a peer may show in a row while its branch weighs less than ours; then another one that claims more
     # has its turn. A light branch may have any length.
@@ -79,13 +87,13 @@ class SyncLimits:
     # permanent.
     bad_max: int = 1_024
     bad_age: Nanoseconds = 1 * MINUTE
-    # Blocks imported per turn: 50 ms of work, and on a slow processor still less than a vote can wait.
+    # Blocks imported before other events get a turn: 50 ms of work, and on a slow processor less than a vote can wait.
     imports_at_once: int = 8
     # So many bytes of transactions are as much work as one more block: some seventy transfers.
     bytes_like_a_block: int = 8 * KIBIBYTE
     # Times that all peers are asked for a body before its block is given up.
     rounds_max: int = 3
-    # Without effect, and accepted for earlier programs and replay files: engines keep blocks with unknown parents.
+    # The remaining fields have no effect. They are accepted so that older programs and replay files still load.
     orphans_max: int = 256
     orphan_bytes_max: int = 32 * MEBIBYTE
     orphans_per_peer: int = 32

@@ -8,7 +8,13 @@ Slowness is not penalised: batches shrink, deadlines grow, and a block is not re
 come. Claims only select the peer to ask. A silent peer is backed off, an invalid answer costs score and the download.
 Gossiped blocks are imported meanwhile, so a false claim costs a deadline, never progress.
 
-Every method takes `now` (ns) and returns effects in order.
+A *claim* is the head that a peer announces in its unverified status. A block is *decided* or *proven* if it or a
+descendant has a *certificate*, a quorum's signatures. A *border* is the last block of one validator set, and a *reset*
+is the operator's replacement of that set. The *engine* is the consensus protocol, and the *gate* verifies incoming
+frames. TERM-n are rules of spec/terms.md, and REP-n of spec/repetition.md.
+
+`node.sync_handler` drives this machine. Each method that handles an event takes `now` (ns), and returns effects in
+order. It ends with `_turn`, which starts whatever the event has made possible.
 """
 
 from collections.abc import Callable, Container, Sequence
@@ -30,9 +36,11 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.marks import mark
 from raclette.primitives.randomness import Random
 
+# Timers: for the end of a wait or back-off, and for the next batch of imports.
 RETRY = "retry"
 GO_ON = "go-on"
-# A node that lacks more blocks waits for no body that arrives outside sync: reassembly holds so many of one leader.
+# A node that lacks more blocks than this waits for no body that arrives outside sync, as a compact block. The
+# reassembly of compact blocks holds only this many for each peer.
 AWAITED_MAX = 16
 
 
@@ -67,21 +75,22 @@ class Sync:
             chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
         )
         self._retry_at: int | None = None
-        # Work left in this turn (`BlockQueue.work_of`), and the parents above which more blocks are ready.
-        self._room = self.limits.imports_at_once
+        # Import work allowed before `GO_ON` must fire (`BlockQueue.work_of`), and the parents to continue from then.
+        self._import_budget = self.limits.imports_at_once
         self._ready: dict[bytes, None] = {}
-        self._starting: int | None = None
+        # Our height when the current catch-up began, for `progress`.
+        self._start_height: int | None = None
         # The head and the final height at the last turn, if that found nothing to do.
         self._idle_at: tuple[bytes, int] | None = None
         # The height of the highest stored block whose certificate a peer has sent.
-        self._proven = 0
+        self._proven_height = 0
         # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
         self.useful_answers = 0
         # The hashes of the last invalid block and of its queued descendants.
         self.invalid_branch: Container[bytes] = ()
 
     def start(self, now: int, bare: int) -> Effects:
-        """Note that an engine has started. Up to height `bare`, the last one may have left blocks uncertified."""
+        """Note that the engine has started. Its previous run may have left blocks up to height `bare` uncertified."""
         self._downloads.bare = bare
         return self._turn(now)
 
@@ -94,7 +103,7 @@ class Sync:
             return None
         claimed = self._peers[main.peer].height if main is not None and main.released else 0
         highest = max(self._queue.highest(), claimed, current)
-        starting = current if self._starting is None else self._starting
+        starting = current if self._start_height is None else self._start_height
         return None if highest <= current else SyncProgress(starting, current, highest)
 
     def highest(self) -> int:
@@ -111,36 +120,37 @@ class Sync:
         Evidence is a certificate or work, or the claim of a peer that is delivering the headers towards it.
         """
         proven = self._queue.highest_decided() if self._engine.needs_certificate else self._queue.highest()
-        following, is_better = self._chain.head.number + 1, self._downloads.is_better
-        sources = (one for one in self._peers.values() if one.delivering and one.may_have(following) and is_better(one))
+        needed, is_better = self._chain.head.number + 1, self._downloads.is_better
+        sources = (one for one in self._peers.values() if one.delivering and one.may_have(needed) and is_better(one))
         return max([proven, *(source.delivering for source in sources)])
 
     def is_unrefuted(self, peer: bytes) -> bool:
         """Return whether the peer claims a better head, and no answer of it has fallen short since its last headers."""
-        known = self._peers.get(peer)
-        return known is not None and not known.is_refuted and self._downloads.is_better(known)
+        sync_peer = self._peers.get(peer)
+        return sync_peer is not None and not sync_peer.is_refuted and self._downloads.is_better(sync_peer)
 
     def may_be_shown_more(self) -> bool:
         """Return whether a peer claims a better head and has not failed to deliver it."""
-        untried = (known for known in self._peers.values() if not (known.failures or known.fruitless))
+        untried = (sync_peer for sync_peer in self._peers.values() if not (sync_peer.failures or sync_peer.fruitless))
         return any(map(self._downloads.is_better, untried))
 
     def is_behind(self, validators: Container[bytes] = ()) -> bool:
         """Return whether checked headers or most peers' claims show that this node lacks blocks.
 
-        A single claim is not enough. With two or more `validators` linked only they count, since other keys are free.
+        A single claim is not enough. With two or more `validators` linked, only their claims count, since an attacker
+        can make any number of other node ids.
         """
         if len(self._queue):
             return True
-        voters = [known for peer, known in self._peers.items() if peer in validators]
-        asked = voters if len(voters) > 1 else list(self._peers.values())
-        claims = sum(map(self._downloads.is_better, asked))
-        return claims > 1 and 2 * claims > len(asked)
+        voters = [sync_peer for peer, sync_peer in self._peers.items() if peer in validators]
+        counted = voters if len(voters) > 1 else list(self._peers.values())
+        claims = sum(map(self._downloads.is_better, counted))
+        return claims > 1 and 2 * claims > len(counted)
 
     def is_owed(self, peer: bytes) -> bool:
         """Return whether the peer has an unanswered request."""
-        known = self._peers.get(peer)
-        return known is not None and known.owed > 0
+        sync_peer = self._peers.get(peer)
+        return sync_peer is not None and sync_peer.owed > 0
 
     def awaits(self, block_hash: bytes) -> bool:
         """Return whether a child of this block is being fetched, so that the block must be kept."""
@@ -184,12 +194,12 @@ class Sync:
         self, now: int, peer: bytes, head_hash: bytes, height: int, weight: int, final: int = 0, first: int = 0
     ) -> Effects:
         """Record a peer's unverified claim of its head, its final height and its first block."""
-        known = self._peers.get(peer)
-        if known is None:
+        sync_peer = self._peers.get(peer)
+        if sync_peer is None:
             return ()
-        known.says((head_hash, height, weight, final))
-        known.first = first
-        return self._turn(now, known)
+        sync_peer.says((head_hash, height, weight, final))
+        sync_peer.first = first
+        return self._turn(now, sync_peer)
 
     def retry(self, now: int) -> Effects:
         """Begin anew after a reset, since a proof may reach above it (TERM-36).
@@ -197,10 +207,10 @@ class Sync:
         Ends the back-offs as a changed status would, and restores the doubted claims.
         """
         self._queue.clear()
-        for peer, known in self._peers.items():
+        for peer, sync_peer in self._peers.items():
             self._downloads.abandon(now, peer)
-            known.delivered()
-            known.doubted_until, known.follow_from = now, known.paused_until
+            sync_peer.delivered()
+            sync_peer.doubted_until, sync_peer.follow_from = now, sync_peer.paused_until
         return self._turn(now)
 
     # Block requests
@@ -214,7 +224,7 @@ class Sync:
 
     def headers(self, now: int, peer: bytes, answer: Headers) -> Effects:
         """Handle an answer with headers."""
-        if not self._requests.is_owed(peer):
+        if not self._requests.is_owed(peer):  # also counts the answer, or penalises an unrequested one
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
         if request is None or request.download is None:
@@ -252,10 +262,13 @@ class Sync:
         return self._turn(now)
 
     def _note_proven(self, now: int, peer: bytes, first: int, last: int) -> None:
-        """Note certificates of stored blocks at these heights; pause the peer if the engine declined some before."""
-        if first <= self._proven:
+        """Note that the peer sent certificates for our stored blocks from height `first` to `last`.
+
+        If such heights were proven before, the engine has declined their certificates, so the peer is paused.
+        """
+        if first <= self._proven_height:
             self._peers[peer].hold(now, self.limits)
-        self._proven = max(self._proven, last)
+        self._proven_height = max(self._proven_height, last)
 
     def _download_of(self, request: Request, download: HeaderDownload) -> HeaderDownload:
         """Return the download for an answer. A late answer gets a new one, which becomes the main one if none runs."""
@@ -263,10 +276,10 @@ class Sync:
             download.request = None
             return download
         mark("late-headers")
-        again = HeaderDownload(request.peer, download.target, owner=download.owner)
+        restarted = HeaderDownload(request.peer, download.target, owner=download.owner)
         if not download.target and self._downloads.main is None:
-            self._downloads.main = again
-        return again
+            self._downloads.main = restarted
+        return restarted
 
     def bodies(self, now: int, peer: bytes, answer: Bodies) -> Effects:
         """Handle an answer with bodies."""
@@ -275,18 +288,18 @@ class Sync:
         request = self._requests.answered(answer.request, peer, bodies=True)
         if request is None:
             return self._turn(now)
-        asked = dict.fromkeys(request.hashes)
-        known = self._peers[peer]
-        good, is_useful = 0, False
+        missing = dict.fromkeys(request.hashes)
+        sync_peer = self._peers[peer]
+        delivered, is_useful = 0, False
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
-            if block_hash not in asked:
+            if block_hash not in missing:
                 mark("unasked-body")
                 self._punish(now, peer, "unasked-body")
                 break
-            del asked[block_hash]
+            del missing[block_hash]
             if wanted is None or wanted.state not in (State.WAITING, State.ASKED):
-                good += 1
+                delivered += 1
                 continue  # it came by another way meanwhile
             if self._root(body) != wanted.header.transactions_root:
                 mark("wrong-body")
@@ -294,20 +307,20 @@ class Sync:
                 self._punish(now, peer, "wrong-body")
                 break
             self._queue.fill(block_hash, body)
-            good += 1
+            delivered += 1
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine.needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
         if not request.late:
             # The rest did not fit; or, if the answer was empty, the peer lacks it and is not asked for a while.
-            self._queue.put_back(tuple(asked), None if good else peer)
-        if good:
-            known.delivered()
-            known.gave_bodies(good, whole=not asked)
-        elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, asked) if wanted is not None):
+            self._queue.put_back(tuple(missing), None if delivered else peer)
+        if delivered:
+            sync_peer.delivered()
+            sync_peer.gave_bodies(delivered, whole=not missing)
+        elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
-            known.failed(now, self.limits)
+            sync_peer.failed(now, self.limits)
         return self._turn(now)
 
     # Results of imports
@@ -347,7 +360,7 @@ class Sync:
         elif name == PUT_OFF:
             self._downloads.take_up(now, paused=True)
         elif name == GO_ON:
-            self._room = self.limits.imports_at_once
+            self._import_budget = self.limits.imports_at_once
             ready, self._ready = self._ready, {}
             for parent_hash in ready:
                 self._import_ready(parent_hash)
@@ -363,15 +376,18 @@ class Sync:
 
     # End of the turn: use free capacity
 
-    def _turn(self, now: int, greeter: SyncPeer | None = None) -> Effects:
-        """Start what can be started. A `greeter` is the only peer whose claim has changed since the last turn."""
-        place = self._chain.head.hash, self._chain.finalized.number
-        if self._downloads.is_idle(greeter if place == self._idle_at else None):
-            self._starting, self._idle_at = None, place
+    def _turn(self, now: int, changed_peer: SyncPeer | None = None) -> Effects:
+        """Start all possible downloads and requests, and return the effects collected for this event.
+
+        If given, `changed_peer` is the only peer whose claim has changed, which spares an idle node a scan of all.
+        """
+        position = self._chain.head.hash, self._chain.finalized.number
+        if self._downloads.is_idle(changed_peer if position == self._idle_at else None):
+            self._start_height, self._idle_at = None, position
             return self._requests.take_effects()
         self._idle_at = None
-        for known in self._peers.values():
-            known.reconsider(now)
+        for sync_peer in self._peers.values():
+            sync_peer.reconsider(now)
         self._downloads.resume(now)
         # TERM-35: headers above a border can be checked only after its import.
         if self._check.border not in self._queue:
@@ -379,10 +395,10 @@ class Sync:
         self._downloads.take_up(now)
         self._ask_bodies(now)
         self._wake(now)
-        if self._downloads.main is not None and self._starting is None:
-            self._starting = self._chain.head.number
+        if self._downloads.main is not None and self._start_height is None:
+            self._start_height = self._chain.head.number
         elif self._downloads.main is None and not len(self._queue):
-            self._starting = None
+            self._start_height = None
         return self._requests.take_effects()
 
     def _ask_bodies(self, now: int) -> None:
@@ -404,7 +420,7 @@ class Sync:
             self._out.append(Ask(peer, GetBodies(number, hashes)))
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
-        """Return whether to wait for a body that arrives outside sync. Liars can feign that, so it is bounded."""
+        """Return whether to wait for a body that arrives outside sync. The wait is bounded: a peer can feign that."""
         if len(self._queue) > AWAITED_MAX or not self._is_arriving(wanted.header.hash):
             return False
         if wanted.awaited_since is None:
@@ -416,20 +432,20 @@ class Sync:
 
     def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy peer that may have the body; a slow one only if no other is left."""
-        able = self._able(now, wanted)
+        able = self._body_sources(now, wanted)
         quick = [peer for peer in able if self._peers[peer].slow_until <= now]
         if wanted.refused and wanted.source in quick:
             quick = [wanted.source]  # REP-6: otherwise each peer in turn could delay it by an empty answer
         free = [peer for peer in quick or able if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: self._peers[peer].requests, default=None)
 
-    def _able(self, now: int, wanted: Wanted) -> list[bytes]:
+    def _body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""
         return [
             peer
-            for peer, known in self._peers.items()
-            if (peer == wanted.source or known.may_have(wanted.header.number))
-            and known.rest_until <= now
+            for peer, state in self._peers.items()
+            if (peer == wanted.source or state.may_have(wanted.header.number))
+            and state.rest_until <= now
             and peer not in wanted.refused
         ]
 
@@ -444,7 +460,7 @@ class Sync:
             able = self._downloads.able(now, request.download)
         else:
             front = next((wanted for one in request.hashes if (wanted := self._queue.get(one)) is not None), None)
-            able = [] if front is None else self._able(now, front)
+            able = [] if front is None else self._body_sources(now, front)
         return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in able)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
@@ -452,14 +468,14 @@ class Sync:
 
         A round does not wait for the back-off of a peer that need not have the body, or that keeps failing (REP-6).
         """
-        others = [p for p, known in self._peers.items() if p == wanted.source or known.may_have(wanted.header.number)]
+        holders = [p for p, state in self._peers.items() if p == wanted.source or state.may_have(wanted.header.number)]
         failures_max = 2 * self.limits.rounds_max
-        awaited = (p for p in others if p not in wanted.refused and self._peers[p].failures < failures_max)
-        if self._able(now, wanted) or any(self._must_have(p, wanted) for p in awaited):
+        awaited = (p for p in holders if p not in wanted.refused and self._peers[p].failures < failures_max)
+        if self._body_sources(now, wanted) or any(self._must_have(p, wanted) for p in awaited):
             return False  # some are only busy or resting
         wanted.refused.clear()
         wanted.rounds += 1
-        if others and wanted.rounds < self.limits.rounds_max:
+        if holders and wanted.rounds < self.limits.rounds_max:
             return True
         mark("bodies-given-up")
         self._queue.remove_branch(wanted.header.hash)
@@ -472,13 +488,14 @@ class Sync:
     def _wake(self, now: int) -> None:
         """Set a timer for the next end of a relevant back-off or of a doubted claim."""
         peers, downloads = self._peers.values(), self._downloads
-        times = [known.doubted_until for known in peers if known.doubted is not None]
+        times = [state.doubted_until for state in peers if state.doubted is not None]
         if self._queue.is_open() or (downloads.main is None and any(map(downloads.is_better, peers))):
-            times += [at for known in peers for at in (known.rest_until, known.follow_from) if at > now]
+            times += [at for state in peers for at in (state.rest_until, state.follow_from) if at > now]
         if times:
             self._retry(now, min(times))
 
     def _retry(self, now: int, at: int) -> None:
+        """Make the timer `RETRY` fire no later than `at`."""
         if self._retry_at is None or at < self._retry_at:
             self._retry_at = at
             self._out.append(SetTimer(RETRY, at - now))
@@ -492,10 +509,10 @@ class Sync:
             return
         if parent is not None and parent.state is not State.IMPORTING:
             return
-        for wanted in self._queue.take_ready(parent_hash, self._room):
-            self._room -= self._queue.work_of(wanted)
+        for wanted in self._queue.take_ready(parent_hash, self._import_budget):
+            self._import_budget -= self._queue.work_of(wanted)
             self._out.append(Import(as_block(wanted), wanted.certificate, wanted.source, wanted.proven))
-        if self._room <= 0:
+        if self._import_budget <= 0:
             if not self._ready:
                 self._out.append(SetTimer(GO_ON, 0))
             mark("imports-paused")
@@ -503,10 +520,10 @@ class Sync:
 
     def _punish(self, now: int, peer: bytes, reason: str) -> None:
         """Penalise the peer for an invalid answer, back off and end its downloads."""
-        known = self._peers.get(peer)
+        sync_peer = self._peers.get(peer)
         self._out.append(Penalise(peer, reason))
-        if known is not None:
-            known.failed(now, self.limits)
-            known.forget_claim()
-            known.refute()
+        if sync_peer is not None:
+            sync_peer.failed(now, self.limits)
+            sync_peer.forget_claim()
+            sync_peer.refute()
             self._downloads.abandon(now, peer)

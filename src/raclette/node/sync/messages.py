@@ -1,11 +1,15 @@
-"""Request and response messages of block synchronisation, and their limits."""
+"""Request and response messages of block synchronisation, and their limits.
+
+A node that lacks blocks requests their headers first, and then their bodies. `request` is a number that the client
+chooses and the answer repeats. A *certificate* is a quorum's proof that a block is final.
+"""
 
 from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.primitives.units import MEBIBYTE
 
-# Headers in one answer: about 600 bytes each, 300 KiB; two round trips fill the download queue.
+# Headers in one answer: about 600 bytes each, 300 KiB in all.
 HEADERS_PER_REQUEST_MAX = 512
 # Bodies in one answer. Small blocks travel many at once; for large ones the byte limit below decides.
 BODIES_PER_REQUEST_MAX = 32
@@ -44,7 +48,7 @@ class GetBodies(NamedTuple):
 
 
 class Bodies(NamedTuple):
-    """(block hash, raw transactions) of those that the server has and that fitted."""
+    """Pairs of (block hash, raw transactions) for the requested blocks that the server has, as many as fit."""
 
     request: int
     items: tuple[tuple[bytes, tuple[bytes, ...]], ...]

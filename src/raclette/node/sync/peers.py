@@ -1,4 +1,10 @@
-"""Sync's state for each peer: its claimed head, open requests, batch sizes and back-off."""
+"""Block synchronisation's state for each peer: its claimed head, open requests, batch sizes and back-off.
+
+A *claim* is the head that a peer announces in its status message. The *main download* follows the headers of one peer
+that claims a better head than ours. A claim that the peer fails to back with blocks is *doubted*: ignored for a while.
+There are two back-offs: `rest_until` applies to all new work, and `follow_from` only to main downloads.
+The *engine* is the consensus protocol, which accepts or declines the blocks. Times are in nanoseconds.
+"""
 
 from typing import TypeAlias
 
@@ -7,10 +13,10 @@ from raclette.node.sync.messages import BODIES_PER_REQUEST_MAX, HEADERS_PER_REQU
 
 # First guess of how many bodies fit into an answer.
 BATCH_FIRST = 8
-# Headers asked for at first, and at least: opening one costs about half a millisecond, for its certificate.
+# The initial and the smallest batch of headers. Verifying one header's certificate takes about half a millisecond.
 HEADERS_FIRST = 128
 HEADERS_MIN = 16
-# Stalls in a row after which a peer that was only slow counts as silent.
+# A slow peer counts as silent after more than this many failures in a row.
 STALLS_PATIENT = 2
 
 # What a status claims: head hash, height, weight, final height.
@@ -54,33 +60,33 @@ class SyncPeer:
         self.height = 0
         self.weight = 0
         self.final = 0
-        # It has pruned the blocks below this number.
+        # The peer has pruned the blocks below this number.
         self.first = 0
-        # The claim of its last status, and the main downloads that have not fulfilled it.
+        # The claim of its last status, and the number of main downloads that have not fulfilled it.
         self.said: Claim | None = None
         self.fruitless = 0
         # No main download follows it before `follow_from`. Another claim shortens that to `paused_until`.
         self.follow_from = self.paused_until = 0
-        # A claim that does not count until then.
+        # A suspended claim, and when it counts again.
         self.doubted: Claim | None = None
         self.doubted_until = 0
         # Whether an answer has fallen short of a claim. Only new headers end that, not another claim.
         self.is_refuted = False
         # The height that it claimed at its last answer, if that was a batch of new headers.
         self.shown_for = 0
-        self.requests = 0
+        self.requests = 0  # open requests
         # Answers that it may still send: one for each request, however late.
         self.owed = owed
-        self.failures = 0
-        self.rest_until = 0
+        self.failures = 0  # consecutive timeouts and bad answers
+        self.rest_until = 0  # end of the general back-off
         # Until then it is asked only if no faster peer can be.
         self.slow_until = 0
-        # End of a back-off that deliveries do not shorten.
+        # A useful answer shortens `rest_until`, but not below this time; see `hold`.
         self.held_until = 0
         # Bodies and headers asked for at once: more while answers come whole and in time, fewer when they do not.
         self.batch = BATCH_FIRST
         self.headers = HEADERS_FIRST
-        # Deadlines that an answer may take: more than one for a peer that has shown that it does answer, slowly.
+        # Multiple of the normal deadline that an answer may take: above 1 for a peer that has answered late.
         self.patience = 1
 
     @property
@@ -121,7 +127,7 @@ class SyncPeer:
         self.claims(*claim)
 
     def claims(self, head_hash: bytes, height: int, weight: int, final: int) -> None:
-        """Let this claim count."""
+        """Make this the peer's effective claim, and discard any suspended one."""
         self.head_hash, self.height, self.weight, self.final = head_hash, height, weight, final
         self.doubted = None
 
@@ -142,7 +148,7 @@ class SyncPeer:
             self.claims(*self.doubted)
 
     def failed(self, now: int, limits: SyncLimits) -> None:
-        """Leave it alone, twice as long with each failure in a row."""
+        """Back off from the peer, twice as long with each consecutive failure."""
         self.rest_until = now + _back_off(self.failures, limits)
         self.failures += 1
 

@@ -2,6 +2,10 @@
 
 A wanted block is *waiting* (to be requested), *asked* (from one peer), *here* (body matches the header) or *importing*
 (handed to the node). It leaves when the node has it, or with all its descendants when it fails.
+
+The *window* bounds memory: it limits the number and bytes of bodies that are requested or stored, but not yet imported.
+A block is *decided* if it has a certificate (a quorum's proof of finality), or is `proven` by a descendant.
+`machine.Sync` owns the queue and sends the requests. TERM-n are rules of spec/terms.md.
 """
 
 from collections import deque
@@ -23,7 +27,7 @@ class State(Enum):
 
 
 class Wanted:
-    """A block to download. `source` sent the header, `refused` peers failed this round, `counted`: in the window."""
+    """A block whose header has been checked, and that is not imported yet."""
 
     __slots__ = (
         "awaited_since",
@@ -42,16 +46,17 @@ class Wanted:
     def __init__(self, header: Header, certificate: bytes, source: bytes) -> None:
         self.header = header
         self.certificate = certificate
-        self.source = source
-        self.body: tuple[bytes, ...] = ()
-        self.size = 0
+        self.source = source  # the peer that sent the header
+        self.body: tuple[bytes, ...] = ()  # raw transactions
+        self.size = 0  # bytes of the body
+        # A round asks each suitable peer once. These peers have failed to deliver the body in the current one.
         self.refused: dict[bytes, None] = {}
-        self.rounds = 0
+        self.rounds = 0  # failed rounds
         self.state = State.WAITING
-        self.counted = False
+        self.counted = False  # whether the block counts in the window
         # Whether it is, or lies below, a block that proves its ancestors (TERM-36).
         self.proven = False
-        # Since when its body is not requested because it arrives outside sync.
+        # Since when (ns) the request is held back because the body is arriving outside sync, as a compact block.
         self.awaited_since: int | None = None
 
 
@@ -61,12 +66,13 @@ class BlockQueue:
     def __init__(self, limits: SyncLimits) -> None:
         self._limits = limits
         self._wanted: dict[bytes, Wanted] = {}
-        self._children: dict[bytes, list[bytes]] = {}
+        self._children: dict[bytes, list[bytes]] = {}  # parent's hash -> hashes of its wanted children
+        # Hashes in the order of requesting. Entries that are no longer waiting are dropped when they reach the front.
         self._todo: deque[bytes] = deque()
-        self._ahead = 0
-        self._asked = 0
-        self._bytes = 0
-        # Those that a certificate has shown to be decided.
+        self._ahead = 0  # blocks in the window
+        self._asked = 0  # blocks in the state ASKED
+        self._bytes = 0  # total size of the stored bodies
+        # The number of wanted blocks that are decided.
         self.decided = 0
 
     def __len__(self) -> int:
@@ -101,7 +107,7 @@ class BlockQueue:
         return max((one.header.number for one in self._wanted.values() if one.certificate or one.proven), default=0)
 
     def locator(self) -> tuple[bytes, ...]:
-        """Return a locator of the wanted blocks, newest first, so that a new download repeats nothing."""
+        """Return hashes of wanted blocks, newest first at doubling distances, after which a download can continue."""
         hashes = list(reversed(self._wanted))
         return tuple(hashes[(1 << step) - 1] for step in range(len(hashes).bit_length()))
 
@@ -133,9 +139,9 @@ class BlockQueue:
     def is_open(self) -> bool:
         """Return whether a body is to be requested and the window has room."""
         self._skip_done()
-        # The front one is always asked for when nothing else is under way: what is here may be waiting for it.
-        room = self._ahead < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
-        return bool(self._todo) and (room or self._asked == 0)
+        # With no request open, even a full window allows one: the stored blocks may all be waiting for that body.
+        has_room = self._ahead < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
+        return bool(self._todo) and (has_room or self._asked == 0)
 
     def first_waiting(self) -> Wanted | None:
         """Return the next block whose body is to be requested."""
@@ -152,27 +158,27 @@ class BlockQueue:
     def ask(self, peer: bytes, count: int) -> tuple[bytes, ...]:
         """Mark as asked, and return, up to `count` hashes from the front that `peer` has not refused."""
         hashes: list[bytes] = []
-        passed: list[bytes] = []
+        skipped: list[bytes] = []
         count = max(1, min(count, self._limits.bodies_ahead_max - self._ahead))
-        while self._todo and len(hashes) < count and len(passed) < count:
+        while self._todo and len(hashes) < count and len(skipped) < count:
             block_hash = self._todo.popleft()
             wanted = self._wanted.get(block_hash)
             if wanted is None or wanted.state is not State.WAITING:
                 continue
             if peer in wanted.refused:
-                passed.append(block_hash)
+                skipped.append(block_hash)
                 continue
             wanted.state = State.ASKED
             wanted.counted = True
             hashes.append(block_hash)
-        self._todo.extendleft(reversed(passed))
+        self._todo.extendleft(reversed(skipped))
         self._ahead += len(hashes)
         self._asked += len(hashes)
         return tuple(hashes)
 
     def put_back(self, hashes: Sequence[bytes], refused_by: bytes | None = None) -> None:
         """Requeue requested bodies that did not arrive; ignore other hashes."""
-        back: list[bytes] = []
+        requeued: list[bytes] = []
         for block_hash in hashes:
             wanted = self._wanted.get(block_hash)
             if wanted is not None and wanted.state is State.ASKED:
@@ -180,10 +186,10 @@ class BlockQueue:
                 wanted.counted = False
                 if refused_by is not None:
                     wanted.refused[refused_by] = None
-                back.append(block_hash)
-        self._ahead -= len(back)
-        self._asked -= len(back)
-        self._todo.extendleft(reversed(back))
+                requeued.append(block_hash)
+        self._ahead -= len(requeued)
+        self._asked -= len(requeued)
+        self._todo.extendleft(reversed(requeued))
 
     def fill(self, block_hash: bytes, body: tuple[bytes, ...]) -> None:
         """Store a body that matches its header."""
@@ -202,7 +208,7 @@ class BlockQueue:
 
     def take_ready(self, parent_hash: bytes, room: int) -> list[Wanted]:
         """Mark as importing, and return in order, the blocks above a known parent until their work fills `room`."""
-        out: list[Wanted] = []
+        ready: list[Wanted] = []
         parents = deque([parent_hash])
         while parents:
             for child in self._children.get(parents.popleft(), ()):
@@ -210,9 +216,9 @@ class BlockQueue:
                 if wanted.state is State.HERE and room > 0:
                     room -= self.work_of(wanted)
                     wanted.state = State.IMPORTING
-                    out.append(wanted)
+                    ready.append(wanted)
                     parents.append(child)
-        return out
+        return ready
 
     def remove(self, block_hash: bytes) -> Wanted | None:
         """Remove a block that was imported or given up."""
@@ -236,15 +242,15 @@ class BlockQueue:
 
     def remove_branch(self, block_hash: bytes) -> list[Wanted]:
         """Give up this block and all its descendants."""
-        out: list[Wanted] = []
+        removed: list[Wanted] = []
         pending = [block_hash]
         while pending:
             current = pending.pop()
             pending.extend(self._children.get(current, ()))
             wanted = self.remove(current)
             if wanted is not None:
-                out.append(wanted)
-        return out
+                removed.append(wanted)
+        return removed
 
 
 def as_block(wanted: Wanted) -> Block:

@@ -1,11 +1,15 @@
-"""Open sync requests and their deadlines.
+"""Open requests of block synchronisation, for headers or bodies, and their deadlines.
 
 Each request entitles the peer to one answer, however late; others are penalised, since decoding costs far more than
 sending. Late answers are still used.
 
-Deadlines count ticks, not clock time: a suspension of any length is one tick, and none passes for a peer whose frames
-are queued at our gate (`unheard`). So our own load never makes a peer late; a silent one is noticed later. Nor does one
-pass while the peer's link is busy with a transfer (`moving`), but a faster peer may then overtake it after a while.
+Deadlines count timer *ticks*, not clock time, so a suspension of this process is one tick however long it lasts.
+Within limits, no tick counts against a peer that is:
+
+- `unheard`: its frames still wait for decoding and verification here. So our own load does not make a peer late.
+- `moving`: its link is busy with a transfer.
+
+A request is *overtaken* if it is given to a faster peer before its deadline. `machine.Sync` sends the requests.
 """
 
 from collections import OrderedDict
@@ -23,47 +27,46 @@ from raclette.primitives.slow_links import time_to_carry
 
 Effects: TypeAlias = tuple[SyncEffect, ...]
 
+# The timer whose firing is one tick.
 LISTEN = "listen"
 # Expired requests whose answers would still be recognised.
 LATE_MAX = 256
 # Most former peers whose outstanding answers are remembered.
 GONE_MAX = 1_024
-# How long a busy link postpones a deadline: the slowest one carries two answers of the largest blocks.
+# The longest time (ns) for which a busy link postpones a deadline: what the slowest link needs for the largest frame.
 MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
 
 
 @dataclass(slots=True)
 class Request:
-    """An open request for a download's headers (after `locator`) or for bodies (`hashes`).
-
-    `ticks` remain of its deadline, `unheard` of the extension for queued frames; `waited` have passed. `late`: other
-    peers were asked, after a timeout or because they are faster (`overtaken`).
-    """
+    """A request for a download's headers (after a block of `locator`) or, without a download, for bodies (`hashes`)."""
 
     peer: bytes
     download: HeaderDownload | None
     hashes: tuple[bytes, ...]
     locator: tuple[bytes, ...]
-    asked: int
-    patience: int
-    ticks: int
-    unheard: int
-    waited: int = 0
-    late: bool = False
+    asked: int  # when it was sent (ns)
+    patience: int  # the multiple of the normal deadline that it was given
+    ticks: int  # ticks left until the deadline
+    unheard: int  # ticks that may still be ignored while the peer is unheard or moving
+    waited: int = 0  # ticks that have passed and were not ignored
+    late: bool = False  # it has expired or was overtaken
     overtaken: bool = False
 
 
 class Requests:
-    """The linked `peers`, what they are asked, and the effects of this turn in `out`."""
+    """The linked `peers` and their requests. `out` collects the effects that sync returns for the current event."""
 
     def __init__(self, limits: SyncLimits) -> None:
         self.peers: dict[bytes, SyncPeer] = {}
         self.out: list[SyncEffect] = []
         self._limits = limits
+        # Open and late requests by their number.
         self._open: dict[int, Request] = {}
         self._late: OrderedDict[int, Request] = OrderedDict()
+        # Disconnected peer -> number of answers that it may still send.
         self._gone: OrderedDict[bytes, int] = OrderedDict()
-        self._next = 1
+        self._next_number = 1
         self._listening = False
 
     def __len__(self) -> int:
@@ -89,28 +92,28 @@ class Requests:
         locator: tuple[bytes, ...] = (),
     ) -> int:
         """Register a request and return its number; the caller sends it."""
-        number = self._next
-        self._next += 1
-        known = self.peers[peer]
+        number = self._next_number
+        self._next_number += 1
+        state = self.peers[peer]
         ticks = self._limits.deadline // self._limits.tick
-        # One more, for the tick that is under way.
+        # The deadline gets one extra tick, since the current one is already partly over.
         self._open[number] = Request(
-            peer, download, hashes, locator, now, known.patience, known.patience * ticks + 1, self._limits.unheard_ticks
+            peer, download, hashes, locator, now, state.patience, state.patience * ticks + 1, self._limits.unheard_ticks
         )
-        known.requests += 1
-        known.owed += 1
-        self._listen()
+        state.requests += 1
+        state.owed += 1
+        self._schedule_tick()
         return number
 
-    def _listen(self) -> None:
+    def _schedule_tick(self) -> None:
         if self._open and not self._listening:
             self._listening = True
             self.out.append(SetTimer(LISTEN, self._limits.tick))
 
     def is_owed(self, peer: bytes) -> bool:
         """Count an answer; penalise the peer and return False if it owed none."""
-        known = self.peers.get(peer)
-        if known is not None and known.answers():
+        state = self.peers.get(peer)
+        if state is not None and state.answers():
             return True
         self.out.append(Penalise(peer, "unasked-answer"))
         return False
@@ -133,9 +136,9 @@ class Requests:
     def close(self, number: int) -> None:
         """Close a request that is answered or no longer needed."""
         request = self._open.pop(number)
-        known = self.peers.get(request.peer)
-        if known is not None:
-            known.requests -= 1
+        state = self.peers.get(request.peer)
+        if state is not None:
+            state.requests -= 1
 
     def drop(self, download: HeaderDownload) -> None:
         """Close the download's open request, if any."""
@@ -160,7 +163,7 @@ class Requests:
                 self.close(number)
                 self._expire(now, number, request)
                 expired.append(request)
-        self._listen()
+        self._schedule_tick()
         return expired
 
     def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> list[Request]:
@@ -189,11 +192,11 @@ class Requests:
 
     def unlink(self, peer: bytes) -> list[Request] | None:
         """Remove a peer and return its open requests; None if it was not linked."""
-        known = self.peers.pop(peer, None)
-        if known is None:
+        state = self.peers.pop(peer, None)
+        if state is None:
             return None
-        if known.owed:
-            self._gone[peer] = known.owed
+        if state.owed:
+            self._gone[peer] = state.owed
             if len(self._gone) > GONE_MAX:
                 self._gone.popitem(last=False)
         for number in [number for number, request in self._late.items() if request.peer == peer]:

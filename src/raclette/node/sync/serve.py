@@ -1,4 +1,9 @@
-"""Server side of sync: answers requests for headers and bodies from the local chain, within size limits."""
+"""Server side of sync: answers requests for headers and bodies from the local chain, within size limits.
+
+A *locator* lists block hashes of the client's chain, newest first, so that the server can find their last common block.
+*Canonical* blocks are those on the branch of our head; others are on a *side branch*. Each header is sent with its
+*certificate*, the proof of its finality, which may be empty.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain as joined
@@ -19,12 +24,12 @@ from raclette.node.sync.messages import (
 )
 
 T = TypeVar("T")
-# (number, count) -> headers with their certificates.
+# (first block number, count) -> canonical headers with their certificates.
 ReadHeaders: TypeAlias = Callable[[int, int], Iterable[tuple[Header | EncodedHeader, bytes]]]
 
 # Blocks walked back from a target that is not on our branch. Longer side branches are asked for in parts, by locator.
 SIDE_BRANCH_MAX = 1_024
-# A block's hash and length on the wire.
+# Bytes allowed for each item's hash and length on the wire.
 ITEM_OVERHEAD = 48
 
 
@@ -46,30 +51,32 @@ def make_locator(chain: ChainView, *first: bytes) -> tuple[bytes, ...]:
 def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = None, first: int = 0) -> Headers:
     """Answer `ask`; empty if we lack the target, share no block with the client, or it needs one below `first`.
 
-    `read(number, count)` returns that part of our branch for an answer that is only encoded, since decoding takes
-    most of the time: `Chain.encoded_headers`."""
+    `first` is our lowest block that is not pruned. `read` replaces the reader of canonical headers: with
+    `Chain.encoded_headers` they stay encoded, which saves most of the time, but the answer can then only be sent.
+    """
     target = chain.header(ask.target) if ask.target else chain.head
     if target is None:
         return Headers(ask.request, ())
-    wanted = set(ask.locator[:LOCATOR_MAX])
-    side = _side_branch(chain, target, wanted)
+    client_hashes = set(ask.locator[:LOCATOR_MAX])
+    side = _side_branch(chain, target, client_hashes)
+    # The answer is the canonical blocks from `start` to `last` (by default none), and then the side branch.
     anchor = side[-1].parent_hash if side else target.hash
-    number, last = 0, -1
-    if anchor not in wanted:
+    start, last = 0, -1
+    if anchor not in client_hashes:
         # From the newest block that both have on our branch, up to where the side branch (if any) leaves it.
         base = chain.header(anchor)
         fork = None if base is None or not _is_canonical(chain, base) else _fork(chain, ask.locator, base.number)
         if base is None or fork is None or fork + 1 < first:
             return Headers(ask.request, ())
-        number, last = fork + 1, base.number
+        start, last = fork + 1, base.number
     count = min(ask.count, HEADERS_PER_REQUEST_MAX)
-    ours = (read or _decoded(chain))(number, min(count, last - number + 1))
-    theirs = ((header, chain.certificate(header.hash)) for header in reversed(side))
+    canonical = (read or _decoded(chain))(start, min(count, last - start + 1))
+    side_items = ((header, chain.certificate(header.hash)) for header in reversed(side))
     items: list[tuple[Header, bytes]] = []
-    room = ANSWER_BYTES_MAX
-    for header, certificate in islice(joined(ours, theirs), count):
-        room -= len(header.encoded) + len(certificate) + ITEM_OVERHEAD
-        if room < 0 and items:
+    bytes_left = ANSWER_BYTES_MAX
+    for header, certificate in islice(joined(canonical, side_items), count):
+        bytes_left -= len(header.encoded) + len(certificate) + ITEM_OVERHEAD
+        if bytes_left < 0 and items:
             break
         items.append((header, certificate))  # type: ignore[arg-type]  # encoded ones are enough to be sent
     return Headers(ask.request, tuple(items))
@@ -84,28 +91,28 @@ def _decoded(chain: ChainView) -> ReadHeaders:
 
 
 def _is_canonical(chain: ChainView, header: Header) -> bool:
-    ours = chain.canonical(header.number)
-    return ours is not None and ours.hash == header.hash
+    canonical = chain.canonical(header.number)
+    return canonical is not None and canonical.hash == header.hash
 
 
-def _side_branch(chain: ChainView, target: Header, wanted: set[bytes]) -> list[Header]:
-    """Return the headers from `target` back to (excluding) the first canonical or `wanted` block."""
+def _side_branch(chain: ChainView, target: Header, client_hashes: set[bytes]) -> list[Header]:
+    """Return the headers from `target` back to (excluding) the first block that is canonical or the client's."""
     side: list[Header] = []
     header: Header | None = target
     while header is not None and len(side) < SIDE_BRANCH_MAX:
-        if header.hash in wanted or _is_canonical(chain, header):
+        if header.hash in client_hashes or _is_canonical(chain, header):
             break
         side.append(header)
         header = chain.header(header.parent_hash)
     return side
 
 
-def _fork(chain: ChainView, locator: tuple[bytes, ...], most: int) -> int | None:
-    """Return the number of the newest canonical block of `locator`, at most `most`."""
+def _fork(chain: ChainView, locator: tuple[bytes, ...], max_number: int) -> int | None:
+    """Return the number of the newest canonical block of `locator`, capped at `max_number`; None if it has none."""
     for block_hash in locator[:LOCATOR_MAX]:
         header = chain.header(block_hash)
         if header is not None and _is_canonical(chain, header):
-            return min(header.number, most)
+            return min(header.number, max_number)
     return None
 
 
@@ -118,15 +125,15 @@ def serve_bodies(chain: ChainView, ask: GetBodies) -> Bodies:
 
 def encoded_bodies(read: Callable[[bytes], bytes | None], ask: GetBodies) -> list[tuple[bytes, bytes]]:
     """Answer `ask` with encoded bodies, by block hash: `read` returns one, or None for an unknown block."""
-    found = ((block_hash, read(block_hash)) for block_hash in ask.hashes[:BODIES_PER_REQUEST_MAX])
-    return list(_fitting((block_hash, body, len(body)) for block_hash, body in found if body is not None))
+    bodies = ((block_hash, read(block_hash)) for block_hash in ask.hashes[:BODIES_PER_REQUEST_MAX])
+    return list(_fitting((block_hash, body, len(body)) for block_hash, body in bodies if body is not None))
 
 
 def _fitting(items: Iterable[tuple[bytes, T, int]]) -> Iterator[tuple[bytes, T]]:
-    """Yield the first items that fit into an answer; at least one."""
-    room = ANSWER_BYTES_MAX
+    """Yield (hash, body) for the first (hash, body, size) items that fit into an answer; the first always fits."""
+    bytes_left = ANSWER_BYTES_MAX
     for block_hash, body, size in items:
-        if room < min(size + ITEM_OVERHEAD, ANSWER_BYTES_MAX):
+        if bytes_left < min(size + ITEM_OVERHEAD, ANSWER_BYTES_MAX):
             return
-        room -= size + ITEM_OVERHEAD
+        bytes_left -= size + ITEM_OVERHEAD
         yield block_hash, body
