@@ -11,6 +11,7 @@ def make_engine(setup: EngineSetup) -> Engine:
     return MysticetiEngine(setup)
 
 
+# What the node, the simulator and the documentation need to know of this protocol; `Declaration` explains the fields.
 DECLARATION = Declaration(
     description="a DAG of all nodes' proposals decides after three hops; fewer than a third may fail or lie",
     fixed_committee=True,

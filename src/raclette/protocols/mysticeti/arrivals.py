@@ -1,4 +1,9 @@
-"""Buffer for Mysticeti vertices whose parents have not arrived yet."""
+"""Buffer for Mysticeti vertices whose parents have not arrived yet.
+
+A *vertex* is one replica's proposal for a round. It refers to earlier vertices, its *parents*, each by a `Ref` (round,
+author, digest), and enters the `Graph` only after them. A vertex is *waiting* if it is in this buffer, and *missing* if
+it is referred to but has not been received. `vertex_requests` asks peers for the missing ones.
+"""
 
 from collections import Counter
 from collections.abc import Container, Iterator
@@ -16,25 +21,28 @@ class Arrivals:
     def __init__(self, graph: Graph) -> None:
         self._graph = graph
         self._waiting: dict[Ref, Vertex] = {}
-        # Waiting vertex -> replica that has shown it -> when `missing_below` looked through it last.
-        self._shown: dict[Ref, dict[int, int]] = {}
-        # Missing vertex -> vertices that wait for it.
+        # Waiting vertex -> sending replica -> when (ns) `missing_below` last searched the vertex for that sender.
+        self._searched_at: dict[Ref, dict[int, int]] = {}
+        # Parent that is not in the graph (missing, or itself waiting) -> ordered set of the vertices that wait for it.
         self._children: dict[Ref, dict[Ref, None]] = {}
 
     def __contains__(self, ref: Ref) -> bool:
         return ref in self._waiting
 
     def add(self, ref: Ref, vertex: Vertex) -> Iterator[tuple[Ref, Vertex]]:
-        """Add a vertex and yield all that are now complete, parents first. Insert each into the graph at once."""
+        """Add a vertex, and yield all whose parents are now in the graph, parents first.
+
+        The caller must insert each into the graph before it takes the next.
+        """
         ready = [(ref, vertex)]
         while ready:
             ref, vertex = ready.pop()
-            # A vertex that waited for two of these appears twice.
+            # A vertex can be listed once for each parent that this call has released.
             if ref in self._graph:
                 continue
             missing = self._graph.missing(vertex)
             if missing:
-                self._keep(ref, vertex, missing)
+                self._buffer(ref, vertex, missing)
                 continue
             self._remove(ref)
             yield ref, vertex
@@ -47,47 +55,50 @@ class Arrivals:
         Each waiting vertex is searched at most once per `pause` ns and teller.
         """
         missing: dict[Ref, None] = {}
-        open_ = [top] if top in self._waiting else []
-        while open_ and len(missing) < PARENTS_MAX:
-            ref = open_.pop()
+        stack = [top] if top in self._waiting else []
+        while stack and len(missing) < PARENTS_MAX:
+            ref = stack.pop()
             vertex = self._waiting.get(ref)
             if vertex is None:
                 missing[ref] = None
-            elif now - self._shown.setdefault(ref, {}).get(teller, now - pause) >= pause:
-                self._shown[ref][teller] = now
-                open_ += self._graph.missing(vertex)
+            elif now - self._searched_at.setdefault(ref, {}).get(teller, now - pause) >= pause:
+                self._searched_at[ref][teller] = now
+                stack += self._graph.missing(vertex)
         return list(missing)
 
     def is_needed(self, ref: Ref, chain: Container[Ref]) -> bool:
-        """Return whether a waiting vertex of another author leads to `ref`, or one that is in `chain`."""
+        """Return whether `ref` or a waiting descendant is in `chain`, or such a descendant has another author.
+
+        `chain` holds vertices that final blocks name. Either way, not only the author's own vertices need `ref`.
+        """
         seen = {ref}
-        open_ = [ref]
-        while open_:
-            one = open_.pop()
-            if one.author != ref.author or one in chain:
+        stack = [ref]
+        while stack:
+            current = stack.pop()
+            if current.author != ref.author or current in chain:
                 return True
-            above = [child for child in self._children.get(one, ()) if child not in seen]
-            seen.update(above)
-            open_ += above
+            children = [child for child in self._children.get(current, ()) if child not in seen]
+            seen.update(children)
+            stack += children
         return False
 
     def _remove(self, ref: Ref) -> Vertex | None:
-        self._shown.pop(ref, None)
+        self._searched_at.pop(ref, None)
         return self._waiting.pop(ref, None)
 
-    def _keep(self, ref: Ref, vertex: Vertex, missing: list[Ref]) -> None:
+    def _buffer(self, ref: Ref, vertex: Vertex, missing: list[Ref]) -> None:
         """Buffer a vertex and track at least one of its missing parents.
 
         The quota of unseen parents halves with each waiting vertex of the author: a Byzantine author can invent
         references, and all of them are scanned at each event.
         """
-        room = max(1, PARENTS_MAX >> sum(other.author == ref.author for other in self._waiting))
+        quota = max(1, PARENTS_MAX >> sum(other.author == ref.author for other in self._waiting))
         self._waiting[ref] = vertex
         for parent in missing:
-            is_shown = parent in self._waiting
-            if is_shown or room:
+            is_waiting = parent in self._waiting
+            if is_waiting or quota:
                 self._children.setdefault(parent, {})[ref] = None
-                room -= not is_shown
+                quota -= not is_waiting
         while len(self._waiting) > WAITING_MAX:
             self._discard(next(iter(self._waiting)))
 
@@ -103,13 +114,14 @@ class Arrivals:
         """Return the missing vertices, oldest first. Above the request limit, each waiting author gets a fair share."""
         missing = sorted((ref for ref in self._children if ref not in self._waiting), key=_age)
         if len(missing) > PARENTS_MAX:
-            shares: Counter[int] = Counter()
-            turns: dict[Ref, int] = {}
+            # Round robin: a vertex ranks by how many older ones were counted for the least served author that needs it.
+            served: Counter[int] = Counter()
+            priority: dict[Ref, int] = {}
             dependents = self._dependents()
             for ref in missing:
-                turns[ref] = min(shares[author] for author in dependents[ref])
-                shares.update(dependents[ref])
-            missing = sorted(sorted(missing, key=turns.__getitem__)[:PARENTS_MAX], key=_age)
+                priority[ref] = min(served[author] for author in dependents[ref])
+                served.update(dependents[ref])
+            missing = sorted(sorted(missing, key=priority.__getitem__)[:PARENTS_MAX], key=_age)
         return tuple(missing)
 
     def _dependents(self) -> dict[Ref, set[int]]:
@@ -126,7 +138,7 @@ class Arrivals:
         """Stop waiting for rounds up to `horizon`. Returns the unblocked vertices, which must be added again."""
         freed = [child for ref, children in self._children.items() if ref.round <= horizon for child in children]
         self._waiting = {ref: vertex for ref, vertex in self._waiting.items() if ref.round > horizon}
-        self._shown = {ref: tellers for ref, tellers in self._shown.items() if ref.round > horizon}
+        self._searched_at = {ref: tellers for ref, tellers in self._searched_at.items() if ref.round > horizon}
         self._children = {ref: children for ref, children in self._children.items() if ref.round > horizon}
         return [vertex for ref in dict.fromkeys(freed) if (vertex := self._remove(ref)) is not None]
 

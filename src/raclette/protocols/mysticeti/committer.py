@@ -1,8 +1,12 @@
 """Mysticeti commit rule: decides from the graph alone which leader vertices are committed or skipped.
 
-A leader's vertex of round r is *supported* by each vertex of r+1 that refers to it, and *certified* by each of r+2 that
-refers to a supporting quorum. Source: Babel et al., "Mysticeti: Reaching the Limits of Latency with Uncertified DAGs",
-2024, section 3.
+In each round every replica signs one *vertex*, which refers to earlier vertices. A round has a few leaders, each with
+one *slot*. A leader's vertex of round r, the *proposal*, is *supported* by each vertex of r+1 that refers to it, and
+*certified* by each of r+2 (a *witness*) that refers to a supporting quorum. If these two rounds leave a slot open, a
+later committed leader vertex, the *anchor*, decides it. Quorums count *seats*, the replicas' voting weights.
+
+MYS-n are rules of spec/mysticeti.md. Source: Babel et al., "Mysticeti: Reaching the Limits of Latency with Uncertified
+DAGs", 2024, section 3.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -12,7 +16,7 @@ from raclette.protocols.committee import Committee
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
 
-# MYS-20: rounds from a leader to the vertices that certify it, and to the first that may decide it afterwards.
+# MYS-20: the distance in rounds from a proposal to its witnesses, and to its earliest possible anchor.
 WAVE = 2
 ANCHOR = 3
 
@@ -37,7 +41,7 @@ class Committer:
         self._graph = graph
         self._committee = committee
         self._leaders = leaders
-        # (witness, proposal): neither ever changes.
+        # Cache of `_certifies` by (witness's digest, proposal's digest). Vertices never change, so it stays valid.
         self._certified: dict[tuple[bytes, bytes], bool] = {}
 
     def decide(self, after: Slot, top: int) -> list[tuple[Slot, Verdict]]:
@@ -49,7 +53,7 @@ class Committer:
             if Slot(round, rank) > after
         ]
         verdicts: dict[Slot, Verdict | None] = {}
-        # Later slots first: they decide the earlier ones that the graph next to them leaves open.
+        # Go backwards, since an open slot needs the verdicts of later slots to find its anchor.
         for slot in reversed(slots):
             verdicts[slot] = self._directly(slot) or self._by_anchor(slot, slots, verdicts)
         decided: list[tuple[Slot, Verdict]] = []
@@ -67,25 +71,25 @@ class Committer:
         for author in self._leaders(round):
             for proposal in proposals.get(author, ()):
                 votes = [voter for voter, refs in voters.items() if self._is_supported(proposal, refs)]
-                others = committee.weigh(voters) - committee.weigh(votes)
-                if not self._is_quorum(votes) and others <= committee.seats - committee.quorum:
+                seats_against = committee.weigh(voters) - committee.weigh(votes)
+                if not self._is_quorum(votes) and seats_against <= committee.seats - committee.quorum:
                     return True
         return False
 
-    def _is_supported(self, proposal: Ref, voter: Sequence[Ref]) -> bool:
-        return any(self._graph.link(ref, proposal.round, proposal.author) == proposal for ref in voter)
+    def _is_supported(self, proposal: Ref, voter_vertices: Sequence[Ref]) -> bool:
+        return any(self._graph.link(ref, proposal.round, proposal.author) == proposal for ref in voter_vertices)
 
     def _directly(self, slot: Slot) -> Verdict | None:
         """Commit if a quorum certifies the vertex (MYS-21); skip if a quorum omits the leader (MYS-22)."""
         graph, author = self._graph, self._leaders(slot.round)[slot.rank]
         if not self._is_quorum(graph.authors(slot.round + 1)):
             return None
-        blames = [
+        omitters = [
             voter
             for voter, refs in graph.authors(slot.round + 1).items()
             if any(graph.link(ref, slot.round, author) is None for ref in refs)
         ]
-        if self._is_quorum(blames):
+        if self._is_quorum(omitters):
             return Verdict(None)
         if not self._is_quorum(graph.authors(slot.round + WAVE)):
             return None
@@ -112,9 +116,10 @@ class Committer:
         return None
 
     def _seen_from(self, anchor: Ref, slot: Slot) -> Verdict:
+        """Commit the slot's proposal if an ancestor of `anchor` certifies it; otherwise skip the slot."""
         author = self._leaders(slot.round)[slot.rank]
-        below = self._graph.history(anchor, slot.round + WAVE)
-        witnesses = [ref for ref in below if ref.round == slot.round + WAVE]
+        ancestors = self._graph.history(anchor, slot.round + WAVE)
+        witnesses = [ref for ref in ancestors if ref.round == slot.round + WAVE]
         for proposal in self._graph.authors(slot.round).get(author, ()):
             if any(self._certifies(ref, proposal) for ref in witnesses):
                 return Verdict(proposal)

@@ -1,4 +1,9 @@
-"""Contents of a replica's next vertex: references, and the transactions that are its turn to propose."""
+"""Contents of a Mysticeti replica's next *vertex*, its proposal for a round: references and transactions.
+
+Every replica proposes in every round and knows all pending transactions. To avoid duplicates, each account is assigned
+to one replica at a time. `core` is the replica's engine: `core.loose` has the vertices to which none refers yet, and
+`core.cargo` those with transactions that are not ordered yet. MYS-n are rules of spec/mysticeti.md.
+"""
 
 from typing import TYPE_CHECKING
 
@@ -13,24 +18,27 @@ TURN = 8
 
 
 def parents(core: "MysticetiEngine", here: int) -> tuple[Ref, ...]:
-    """Return the references for a new vertex: round `here` and unreferenced older ones, one per author and round."""
-    first = {(here, ref.author): ref for ref in core.pace.timely(here)}
+    """Return the references for a vertex of round `here + 1`, at most one per author and round.
+
+    They are the usable vertices of round `here`, and older ones that nothing refers to.
+    """
+    by_round_and_author = {(here, ref.author): ref for ref in core.pace.timely(here)}
     for ref in core.loose:
-        if ref.round < here and len(first) < PARENTS_MAX:
-            first.setdefault((ref.round, ref.author), ref)
-    return tuple(first[place] for place in sorted(first))
+        if ref.round < here and len(by_round_and_author) < PARENTS_MAX:
+            by_round_and_author.setdefault((ref.round, ref.author), ref)
+    return tuple(by_round_and_author[key] for key in sorted(by_round_and_author))
 
 
 def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
     """Return the waiting transactions of the accounts assigned to this replica in `round` (MYS-12)."""
     size, turn = core.committee.size, round // TURN
     bodies = (vertex.block for vertex in core.cargo.values())
-    under_way = frozenset(one for body in bodies if body is not None for one in body.transaction_hashes)
+    in_graph = frozenset(tx_hash for body in bodies if body is not None for tx_hash in body.transaction_hashes)
 
     def is_ours(account: bytes) -> bool:
         return (int.from_bytes(sha256(account)[:8], "big") + turn) % size == core.me
 
-    return core.chain.waiting(under_way, is_ours)
+    return core.chain.waiting(in_graph, is_ours)
 
 
 def is_due(core: "MysticetiEngine") -> bool:

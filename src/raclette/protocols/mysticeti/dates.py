@@ -1,4 +1,11 @@
-"""Dates in Mysticeti: the time that a vertex's parents show, and whether a proposer entrusts work to it."""
+"""Block timestamps (*dates*) in Mysticeti, and the rule that keeps new transactions from getting an old one.
+
+Each replica signs one timestamped *vertex* per round, which refers to vertices of the round before, its *parents*. A
+block's date is the median of its leader vertex's parents, weighted by *seats* (voting weights). After a pause these are
+old, so a replica first proposes vertices without *work*: they have no transactions and ask for no block.
+
+MYS-n are rules of spec/mysticeti.md.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
@@ -10,14 +17,15 @@ from raclette.protocols.mysticeti.messages import Ref
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# MYS-39: greatest age of a recent date, beyond `patience_ms`. Dates are rounded down to seconds, and clocks differ.
+# MYS-39: a date is recent up to this age (ns) plus the leader timeout `patience_ms`. The margin is needed because dates
+# are rounded down to seconds, and clocks differ.
 RECENT = 2 * SECOND
 
 
 def median_date(graph: Graph, refs: Iterable[Ref], weights: Sequence[int]) -> int:
     """Return the lower median, by seats, of the timestamps of one or more vertices (MYS-33)."""
-    shown = sorted(graph.vertices[ref.digest].header.timestamp for ref in refs for _ in range(weights[ref.author]))
-    return shown[(len(shown) - 1) // 2]
+    dates = sorted(graph.vertices[ref.digest].header.timestamp for ref in refs for _ in range(weights[ref.author]))
+    return dates[(len(dates) - 1) // 2]
 
 
 class Dates:
@@ -32,14 +40,16 @@ class Dates:
         """Return whether our vertex of `round` may hold transactions or ask for a block. Call once per vertex."""
         core = self._core
         if round == 1:
-            # MYS-38: if our clock is ahead, the others would wait for its date, and no vertex can be signed again.
+            # MYS-38: without parents, the leader's own clock would date the block. If ours is ahead, the others would
+            # wait for that date, and we could not sign a corrected vertex.
             return False
         if self._is_recent(core.pace.timely(round - 1)):
             self._old_since = None
             return True
         if self._old_since is None:
             self._old_since = round
-        # MYS-39: once one of these vertices is ordered, the cause is no pause, but a wrong clock or slow rounds.
+        # MYS-39: if one of our empty vertices has been ordered and the date is still old, the cause is no pause, but a
+        # wrong clock or slow rounds. Those must not keep transactions out.
         return any(ref.author == core.me and ref.round >= self._old_since for ref in core.order.done or ())
 
     def _is_recent(self, parents: Sequence[Ref]) -> bool:

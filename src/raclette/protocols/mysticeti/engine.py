@@ -4,7 +4,18 @@ Source: Kushal Babel et al., "Mysticeti: Reaching the Limits of Latency with Unc
 replica signs one *vertex* per round, with transactions and references to the previous round. References act as votes,
 and a leader's vertex is committed after three hops. Its history is ordered, executed and becomes a block.
 
-spec/mysticeti.md numbers the rules that the code cites and justifies the deviations.
+That block is final at once. Replicas then *seal* it: a quorum of signed SEALs is its *certificate* for other nodes.
+A *slot* is one leader's position in a round, and *seats* are voting weights. Rounds up to the *horizon* are too old to
+be ordered. A *term* is the period of one validator set; its last block, the *border*, has a *mark* in its header.
+
+The base class `Replica`, of the protocol *kit*, calls `on_<message>` and then `advance`. It provides:
+
+- `say(word)` to sign, store and broadcast a *word* (a signed message), and `said(kind)`, our last word of a kind;
+- `heard(kind, round)`, the received words by author, and `tell(message, replica)` to send to one replica;
+- `me`, our replica number (None for an observer), and `teller`, the peer that sent the current message;
+- `over(name, key, ms)`, which runs a timer and returns whether `ms` have passed since its first call with this key.
+
+MYS-n are rules of spec/mysticeti.md, which also justifies the deviations. TERM-n are in spec/terms.md.
 """
 
 from collections import Counter
@@ -48,6 +59,7 @@ LAG_MAX = 256
 HANDED_MAX = 2_048
 # MYS-15: longest back-off before a vertex is resent to a replica, in units of `repeat_ms`: 8 s by default.
 REPEATS_MAX = 32
+# Key prefix of the stored vertices.
 VERTEX = b"vertex/"
 # Cache of decoded vertex records, shared by the replicas of a simulation that restore the same graph.
 READ_MAX = 4_096
@@ -65,9 +77,11 @@ class MysticetiEngine(Replica):
     def __init__(self, setup: EngineSetup) -> None:
         self.graph = Graph()
         self.arrivals = Arrivals(self.graph)
-        # Unreferenced vertices, and vertices with transactions that can still be ordered.
+        # The vertices to which no other refers yet, as an ordered set.
         self.loose: dict[Ref, None] = {}
+        # The vertices with transactions that are not ordered yet, and still can be.
         self.cargo: dict[Ref, Vertex] = {}
+        # Filled by `restore`, which the base class's constructor calls.
         self._stored: list[Vertex] = []
         # First seat -> leaders; there are as many leader orders as seats.
         self._leaders: dict[int, list[int]] = {}
@@ -81,10 +95,11 @@ class MysticetiEngine(Replica):
         self.pace = Pace(self)
         self.dates = Dates(self)
         self.intake = Intake(self)
-        # Highest sealed block that this replica has not reached.
+        # The quorum of SEALs for the highest block that this replica has not reached.
         self._ahead: Quorum[Seal] | None = None
-        # Per peer and vertex sent: earliest resend time and next back-off. `_recent_sends` counts recent sends.
+        # Peer -> vertex sent to it -> (earliest time of a resend, next back-off), in nanoseconds.
         self._handed: dict[int, dict[Ref, tuple[int, int]]] = {}
+        # Peer -> number of vertices sent to it since `_recent_since`.
         self._recent_sends: Counter[int] = Counter()
         self._recent_since = 0
         self.graph.forget(self.order.horizon)
@@ -142,8 +157,8 @@ class MysticetiEngine(Replica):
         """Validate a vertex and add it to the graph once its parents are present (MYS-13)."""
         ref = self._ref(vertex)
         first = self.heard(Vertex, vertex.round).get(ref.author, vertex)
-        is_second = first.claim.digest != vertex.claim.digest
-        if vertex.block is None or (is_second and not self.intake.takes_second(ref)):
+        equivocates = first.claim.digest != vertex.claim.digest
+        if vertex.block is None or (equivocates and not self.intake.takes_second(ref)):
             return
         fault = self._fault(vertex)
         if fault:
@@ -157,15 +172,15 @@ class MysticetiEngine(Replica):
 
     def _fault(self, vertex: Vertex) -> str:
         """Return why a vertex is malformed (MYS-14); empty if it is not."""
-        header, places = vertex.header, {(ref.round, ref.author) for ref in vertex.parents}
+        header, positions = vertex.header, {(ref.round, ref.author) for ref in vertex.parents}
         if header.extra_data != extra_data(vertex.sender, vertex.round) or header.number != vertex.round:
             return "header"
-        if len(places) < len(vertex.parents) or any(ref.round >= vertex.round for ref in vertex.parents):
+        if len(positions) < len(vertex.parents) or any(ref.round >= vertex.round for ref in vertex.parents):
             return "parents"
-        below = [author for round, author in places if round == vertex.round - 1]
+        previous_authors = [author for round, author in positions if round == vertex.round - 1]
         if vertex.round > 1 and (
-            any(author >= self.committee.size for author in below)
-            or self.committee.weigh(below) < self.committee.quorum
+            any(author >= self.committee.size for author in previous_authors)
+            or self.committee.weigh(previous_authors) < self.committee.quorum
         ):
             return "quorum"
         return ""
@@ -181,27 +196,32 @@ class MysticetiEngine(Replica):
         return Ref(vertex.round, self.committee.numbers[vertex.sender], vertex.claim.digest)
 
     def _admit(self, vertex: Vertex, *, again: bool = False) -> None:
+        """Add a vertex to the graph, with those that waited for it, or buffer it. `again`: it is already stored."""
         ref = self._ref(vertex)
         if ref in self.graph or ref in self.arrivals:
             return
-        for ready, whole in self.arrivals.add(ref, vertex):
-            self.graph.add(ready, whole)
-            self.intake.arrived(ready)
-            if ready.author == self.me:
-                self.heard_own = max(self.heard_own, ready.round)
+        for new_ref, new_vertex in self.arrivals.add(ref, vertex):
+            self.graph.add(new_ref, new_vertex)
+            self.intake.arrived(new_ref)
+            if new_ref.author == self.me:
+                self.heard_own = max(self.heard_own, new_ref.round)
             if not again:
                 # MYS-41: persist a vertex before referring to it.
-                body = b"" if whole.block is None else whole.block.encoded
-                self.persist(VERTEX + ready.digest, rlp.encode([self.codec.encode(whole), body]))
-            if ready.round <= self.graph.horizon:
+                body = b"" if new_vertex.block is None else new_vertex.block.encoded
+                self.persist(VERTEX + new_ref.digest, rlp.encode([self.codec.encode(new_vertex), body]))
+            if new_ref.round <= self.graph.horizon:
                 continue
-            self.loose[ready] = None
-            for parent in whole.parents:
+            self.loose[new_ref] = None
+            for parent in new_vertex.parents:
                 self.loose.pop(parent, None)
-            if whole.block is not None and whole.block.transactions and ready.round > self.order.expired_round:
-                self.cargo[ready] = whole
-            if self.committee.weigh(self.graph.authors(ready.round)) >= self.committee.quorum:
-                self.reached = max(self.reached, ready.round)
+            if (
+                new_vertex.block is not None
+                and new_vertex.block.transactions
+                and new_ref.round > self.order.expired_round
+            ):
+                self.cargo[new_ref] = new_vertex
+            if self.committee.weigh(self.graph.authors(new_ref.round)) >= self.committee.quorum:
+                self.reached = max(self.reached, new_ref.round)
                 # A round without vertices of a quorum decides nothing.
                 self._has_grown = True
 
@@ -216,23 +236,23 @@ class MysticetiEngine(Replica):
         repeat = repeat_interval(self.parameters.repeat_ms)
         if self.now - self._recent_since >= repeat:
             self._recent_sends, self._recent_since = Counter(), self.now
-        handed = self._handed.setdefault(peer, {})
-        longest = REPEATS_MAX * repeat
-        on_way = {ref for ref, (again, _) in handed.items() if self.now < again + longest}
+        sent = self._handed.setdefault(peer, {})
+        max_backoff = REPEATS_MAX * repeat
+        in_flight = {ref for ref, (resend_at, _) in sent.items() if self.now < resend_at + max_backoff}
         for wanted in want.refs:
-            # The whole graph may lie below each of them.
+            # Stop before the search: each requested vertex may have the whole graph as its ancestors.
             if self._recent_sends[peer] >= HANDED_MAX:
                 break
-            again, wait = handed.get(wanted, (self.now, repeat))
-            if self.now < again:
+            resend_at, backoff = sent.get(wanted, (self.now, repeat))
+            if self.now < resend_at:
                 continue
-            on_way.discard(wanted)
-            for ref in self.graph.history(wanted, min(want.since, wanted.round), on_way, peer):
+            in_flight.discard(wanted)
+            for ref in self.graph.history(wanted, min(want.since, wanted.round), in_flight, peer):
                 if self._recent_sends[peer] < HANDED_MAX:
                     self._recent_sends[peer] += 1
-                    after = wait if ref == wanted else repeat
-                    handed[ref] = self.now + after, min(2 * after, longest)
-                    on_way.add(ref)
+                    delay = backoff if ref == wanted else repeat
+                    sent[ref] = self.now + delay, min(2 * delay, max_backoff)
+                    in_flight.add(ref)
                     self.tell(self.graph.vertices[ref.digest], peer)
 
     def helps(self, round: int) -> list[Vertex]:
@@ -241,12 +261,14 @@ class MysticetiEngine(Replica):
         MYS-43: one vertex of the last round in its window, preferably ours; a whole round from every peer would
         saturate a slow link. MYS-44: its own last vertex, if it has lost its records and does not know it.
         """
-        heard = self.graph.authors(min(self.reached, round + WINDOW))
-        shown = heard.get(self.me if self.me is not None else -1) or next(iter(heard.values()), ())
+        by_author = self.graph.authors(min(self.reached, round + WINDOW))
+        sample = by_author.get(self.me if self.me is not None else -1) or next(iter(by_author.values()), ())
         peer = self.committee.numbers.get(self.teller, -1)
-        said = (self.graph.authors(late).get(peer) for late in (self.reached + 1, self.reached) if late > round)
-        forgotten = next(filter(None, said), [])
-        return [self.graph.vertices[ref.digest] for ref in (*shown[:1], *forgotten[:1])]
+        of_peer = (
+            self.graph.authors(recent).get(peer) for recent in (self.reached + 1, self.reached) if recent > round
+        )
+        forgotten = next(filter(None, of_peer), [])
+        return [self.graph.vertices[ref.digest] for ref in (*sample[:1], *forgotten[:1])]
 
     def ask_again(self) -> None:
         """Repeat requests and SEALs that may have been lost."""
@@ -254,9 +276,9 @@ class MysticetiEngine(Replica):
         self.intake.ask_next()
         # MYS-16: a crash may have preceded our SEALs or erased them everywhere, and all replicas wait for a quorum.
         if self._awaits_seals():
-            eighth = self.proven.number // MILESTONE * MILESTONE + MILESTONE
+            milestone = self.proven.number // MILESTONE * MILESTONE + MILESTONE
             last = self.final.number
-            for number in (eighth,) if eighth <= last else range(self.proven.number + 1, last + 1):
+            for number in (milestone,) if milestone <= last else range(self.proven.number + 1, last + 1):
                 header = self.final if number == last else self.chain.canonical(number)
                 if header is not None:
                     self._seal(header)
@@ -303,19 +325,19 @@ class MysticetiEngine(Replica):
 
     def _propose(self) -> None:
         """Propose one vertex per round, on a quorum of the previous round, if there is work (MYS-12, MYS-16)."""
-        spoke, here = self.spoke_last(), self.reached
+        last_proposed, quorum_round = self.spoke_last(), self.reached
         if not self.pace.is_busy():
             return
         # A replica that joins midway first waits for the graph.
-        if here < max(spoke, self.order.last.round) or self._awaits_seals():
+        if quorum_round < max(last_proposed, self.order.last.round) or self._awaits_seals():
             # A running timer makes the kit retransmit what others may have missed.
-            self.over("others", here, self.parameters.patience_ms)
+            self.over("others", quorum_round, self.parameters.patience_ms)
             return
-        # MYS-44: a missing vertex may be our own.
-        is_new = self.said(Vertex) is None and bool(self.intake.lacking())
-        if is_new and not self.over("records", 0, self.parameters.patience_ms):
+        # MYS-44: without a stored vertex of ours, a missing one may be ours from before a loss of the records.
+        may_lack_own = self.said(Vertex) is None and bool(self.intake.lacking())
+        if may_lack_own and not self.over("records", 0, self.parameters.patience_ms):
             return
-        round = self.pace.next_round(spoke)
+        round = self.pace.next_round(last_proposed)
         if not self.pace.allows(round):
             return
         takes_work = self.dates.admit_work(round)
@@ -376,12 +398,13 @@ class MysticetiEngine(Replica):
             header = self.chain.header(header.parent_hash)
         if not path:
             return
-        # Lowest first, so that a crash skips no block: after a restart, only those above the last certified one follow.
-        for above in reversed(range(min(len(path), self.descendants_max + 1))):
-            certificate = self.codec.finality.encode(DecodedCertificate(quorum, tuple(reversed(path[:above]))))
-            self.emit(Certify(path[above].hash, certificate))
+        # An ancestor's certificate is the quorum plus the headers up to the sealed block. Store the lowest first, so
+        # that a crash skips no block: after a restart, only blocks above the last certified one are certified.
+        for depth in reversed(range(min(len(path), self.descendants_max + 1))):
+            certificate = self.codec.finality.encode(DecodedCertificate(quorum, tuple(reversed(path[:depth]))))
+            self.emit(Certify(path[depth].hash, certificate))
         self.order.certify(path[0])
-        # At once: others may refer to what they alone have heard, and be done with it.
+        # Apply the new horizon at once: a waiting vertex may refer to an old one that its holders have discarded.
         self._forget()
         if self.announces(path[0], quorum):
             certificate = self.codec.finality.encode(DecodedCertificate(quorum, ()))
@@ -457,9 +480,9 @@ class MysticetiEngine(Replica):
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check that the header names a slot after its parent's and its leader (MYS-31). Raises InvalidHeader."""
         check_follows(header, parent)
-        slot, before = self.order.slot_of(header), self.order.slot_of(parent)
-        if slot <= before:
-            raise InvalidHeader("header-round", f"{slot} after {before}")
+        slot, parent_slot = self.order.slot_of(header), self.order.slot_of(parent)
+        if slot <= parent_slot:
+            raise InvalidHeader("header-round", f"{slot} after {parent_slot}")
         leaders = self.leaders(slot.round)
         author = self.committee.ids[leaders[slot.rank]] if slot.rank < len(leaders) else b""
         if header.extra_data != extra_data(author, place_of(slot)):
@@ -499,6 +522,6 @@ class MysticetiEngine(Replica):
 
     def status(self) -> dict[str, Any]:
         """Return the state for status output, without a leader, since all replicas propose."""
-        told = {"vertices": len(self.graph.vertices), "waiting": len(self.arrivals.wanted()), "cargo": len(self.cargo)}
+        sizes = {"vertices": len(self.graph.vertices), "waiting": len(self.arrivals.wanted()), "cargo": len(self.cargo)}
         common = {name: value for name, value in super().status().items() if name != "leader"}
-        return {**common, **told, "decided": self.order.last.round, "certified": self.proven.number}
+        return {**common, **sizes, "decided": self.order.last.round, "certified": self.proven.number}

@@ -1,4 +1,8 @@
-"""A replica's local DAG of Mysticeti vertices."""
+"""A replica's local DAG of Mysticeti vertices.
+
+A *vertex* is one replica's proposal for a round. It refers to earlier vertices, its *parents*, each by a `Ref`: round,
+author (a replica's number) and digest. Rounds up to the *horizon* are too old to be ordered, so they may be absent.
+"""
 
 from collections.abc import Container, Iterator
 from weakref import WeakValueDictionary
@@ -12,7 +16,7 @@ LATE_MAX = 3
 
 
 class Links(dict[tuple[int, int], Ref]):
-    """What a vertex refers to, by round and author."""
+    """A vertex's parents by (round, author). Unlike a plain dict, a subclass can be weakly referenced."""
 
 
 # By digest: all graphs of a process share them, for in a simulation of many replicas they take most of the memory.
@@ -20,13 +24,14 @@ _links: WeakValueDictionary[bytes, Links] = WeakValueDictionary()
 
 
 class Graph:
-    """Vertices whose parents are all present, or at or below `horizon`."""
+    """The vertices of which each parent is either present or in a round up to `horizon`."""
 
     def __init__(self) -> None:
         self.horizon = 0
+        # Both by the vertex's digest.
         self.vertices: dict[bytes, Vertex] = {}
         self.links: dict[bytes, Links] = {}
-        # round -> author -> its vertices there, in the order in which they came: an honest one has one.
+        # Round -> author -> its vertices in order of arrival. Only an author that equivocates has more than one.
         self.rounds: dict[int, dict[int, list[Ref]]] = {}
 
     def __contains__(self, ref: Ref) -> bool:
@@ -43,7 +48,7 @@ class Graph:
             self.vertices[ref.digest] = vertex
             links = _links.get(ref.digest)
             if links is None:
-                links = _links[ref.digest] = Links({(one.round, one.author): one for one in vertex.parents})
+                links = _links[ref.digest] = Links({(parent.round, parent.author): parent for parent in vertex.parents})
             self.links[ref.digest] = links
             self.rounds.setdefault(ref.round, {}).setdefault(ref.author, []).append(ref)
 
@@ -58,37 +63,37 @@ class Graph:
     def history(self, top: Ref, lowest: int, without: Container[Ref] = (), reader: int | None = None) -> list[Ref]:
         """Return `top` and its ancestors from round `lowest` on, sorted by round, author and digest.
 
-        The search stops at vertices in `without`. With `reader`, it includes older vertices that this replica seems to
-        lack.
+        The search stops at vertices in `without`. `reader` is the replica that requested the history, if any; vertices
+        below `lowest` are then included too if that replica seems to lack them.
         """
-        found: set[Ref] = set()
-        open_: list[Ref] = [top]
-        while open_:
-            ref = open_.pop()
-            if ref in found or ref in without or ref not in self:
+        visited: set[Ref] = set()
+        stack: list[Ref] = [top]
+        while stack:
+            ref = stack.pop()
+            if ref in visited or ref in without or ref not in self:
                 continue
             if ref.round < lowest and (reader is None or not self._is_unseen(ref, reader)):
                 continue
-            found.add(ref)
-            open_.extend(self.vertices[ref.digest].parents)
-        return sorted(found, key=lambda ref: (ref.round, ref.author, ref.digest))
+            visited.add(ref)
+            stack.extend(self.vertices[ref.digest].parents)
+        return sorted(visited, key=lambda ref: (ref.round, ref.author, ref.digest))
 
     def _is_unseen(self, ref: Ref, reader: int) -> bool:
         """Return whether `reader` has a vertex in the next round but no reference to `ref` within LATE_MAX rounds."""
-        above = [self.authors(ref.round + 1 + late).get(reader, ()) for late in range(LATE_MAX)]
-        seen = any(self.link(one, ref.round, ref.author) == ref for refs in above for one in refs)
-        return ref.author != reader and bool(above[0]) and not seen
+        by_reader = [self.authors(ref.round + 1 + delay).get(reader, ()) for delay in range(LATE_MAX)]
+        seen = any(self.link(child, ref.round, ref.author) == ref for refs in by_reader for child in refs)
+        return ref.author != reader and bool(by_reader[0]) and not seen
 
     def forget(self, horizon: int) -> list[Ref]:
         """Raise the horizon and return the vertices that were dropped."""
         self.horizon = max(self.horizon, horizon)
         last = self.horizon - SPARE
-        gone = [ref for round in sorted(self.rounds) if round <= last for ref in self._of(round)]
-        for ref in gone:
+        dropped = [ref for round in sorted(self.rounds) if round <= last for ref in self._refs_in(round)]
+        for ref in dropped:
             del self.vertices[ref.digest], self.links[ref.digest]
             self.rounds.pop(ref.round, None)
-        return gone
+        return dropped
 
-    def _of(self, round: int) -> Iterator[Ref]:
+    def _refs_in(self, round: int) -> Iterator[Ref]:
         for refs in self.rounds[round].values():
             yield from refs

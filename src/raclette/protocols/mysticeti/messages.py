@@ -1,16 +1,21 @@
-"""Mysticeti message types."""
+"""Messages of Mysticeti, in which all replicas' proposals (*vertices*) form a graph that determines the blocks.
+
+`@message` makes a class with an encoding from the fields; the number in `Annotated` is a maximum length. A `Note` is
+unsigned. A `Word` is signed and has a `round`; a `BlockWord` also carries a `header` and its transactions.
+MYS-n are rules of spec/mysticeti.md.
+"""
 
 from typing import Annotated
 
 from raclette.protocols.kit import BlockWord, Hash, Note, Word, message
 
-# A vertex refers to one of each replica in the round before, and now and then to some that came late.
+# Most references in a message. A vertex has one for each replica in the round before, and a few to late vertices.
 PARENTS_MAX = 512
 
 
 @message
 class Ref(Note):
-    """MYS-5: a vertex: its round, its author's number, and the digest that was signed."""
+    """MYS-5: a reference to a vertex: its round, its author's number, and the digest that was signed."""
 
     round: int
     author: int
@@ -32,7 +37,7 @@ class Vertex(BlockWord):
 class Seal(Word):
     """MYS-6: the block that the sender got by executing the graph. A quorum of SEALs is its certificate."""
 
-    once = False
+    once = False  # a replica may sign several in a round, since each of the round's leaders can yield a block
     number: int
     block_hash: Hash
 

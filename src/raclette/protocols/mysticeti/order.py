@@ -1,6 +1,12 @@
 """Conversion of the Mysticeti graph into blocks: each committed leader vertex and its unordered history form one.
 
-A replica that joins midway reconstructs from the last blocks which vertices are already ordered.
+A *vertex* is one replica's proposal for a round, and its *history* is the vertices that it refers to, transitively.
+`Committer` decides for each *slot* (a round and a leader's rank) whether that leader's vertex is committed. The block
+names the slot in `extra_data` and the vertex's digest in `mix_hash`, so a replica that joins midway can reconstruct
+which vertices are already ordered. A block is final at once, and *certified* when a quorum has signed (*sealed*) it.
+
+A *mark* is a `mix_hash` and nonce that make a block the last one of this validator set. *Seats* are voting weights, of
+which f may be Byzantine. MYS-n are rules of spec/mysticeti.md.
 """
 
 from collections.abc import Iterator
@@ -21,7 +27,7 @@ from raclette.protocols.mysticeti.messages import Ref
 
 # A header encodes its slot: the round, then the leader's rank in the last byte.
 RANK_BITS = 8
-# MYS-30: after so many rounds without a block comes one without transactions, so that what is certified keeps up.
+# MYS-30: after this many rounds without a block, an empty one is made, so that the last certified round keeps up.
 QUIET_MAX = 24
 
 
@@ -50,7 +56,7 @@ class Order:
         self._core = core
         self._graph = graph
         self._committer = committer
-        self._depth = depth
+        self._depth = depth  # how many rounds of its history a leader vertex orders
         self.done: set[Ref] | None = None
         self.missing: tuple[Ref, ...] = ()
         # Whether the last block built from the graph had no transactions.
@@ -74,7 +80,7 @@ class Order:
 
     @property
     def expired_round(self) -> int:
-        """MYS-30: the last round of which no later leader brings anything into order."""
+        """MYS-30: the highest round whose vertices are too old for any later leader to order."""
         return max(0, self.last.round - self._depth)
 
     # --- resuming from a certified block --------------------------------------------------------------------------
@@ -125,16 +131,17 @@ class Order:
         if self.done is None:
             raise InvariantBroken("cannot execute the graph before the ordered vertices are known")
         core, vertices = self._core, self._graph.vertices
-        new = self._graph.history(leader, max(1, leader.round - self._depth + 1), self.done)
-        self.done.update(new)
-        bodies = [(ref.author, vertices[ref.digest].block) for ref in new]
-        cargo = [(raw, author) for author, body in bodies if body is not None for raw in body.transactions]
+        unordered = self._graph.history(leader, max(1, leader.round - self._depth + 1), self.done)
+        self.done.update(unordered)
+        bodies = [(ref.author, vertices[ref.digest].block) for ref in unordered]
+        proposed = [(raw, author) for author, body in bodies if body is not None for raw in body.transactions]
         if self._has_ended():
             return None
         vertex, mark = vertices[leader.digest], self._mark(leader)
-        is_quiet = slot.round - self.slot_of(core.final).round < QUIET_MAX
-        if not cargo and not vertex.due and is_quiet and mark is None:
-            # A replica that reconstructs `done` from blocks treats these vertices as new, which is harmless.
+        has_recent_block = slot.round - self.slot_of(core.final).round < QUIET_MAX
+        if not proposed and not vertex.due and has_recent_block and mark is None:
+            # No block names this leader, so a replica that reconstructs `done` treats these vertices as unordered.
+            # That is harmless, since they have no transactions.
             return None
         draft = Draft(
             self._time(leader),
@@ -142,8 +149,8 @@ class Order:
             extra_data=extra_data(vertex.sender, place_of(slot)),
             mix_hash=leader.digest if mark is None else mark.mix_hash,
             nonce=ZERO_NONCE if mark is None else mark.nonce,
-            transactions=tuple(raw for raw, _ in cargo),
-            proposers=tuple(author for _, author in cargo),
+            transactions=tuple(raw for raw, _ in proposed),
+            proposers=tuple(author for _, author in proposed),
         )
         block = core.chain.build(core.final, draft)
         core.chain.check(block)
@@ -158,7 +165,7 @@ class Order:
         return final.nonce != ZERO_NONCE and final.number > self._core.start
 
     def _mark(self, leader: Ref) -> Mark | None:
-        """Return the lowest mark of more than f seats among the leader's parents of the round before (MYS-36)."""
+        """Return the lowest mark that over f seats carry among the leader's parents of the round before (MYS-36)."""
         graph, committee = self._graph, self._core.committee
         authors: dict[Mark, list[int]] = {}
         for ref in graph.vertices[leader.digest].parents:
@@ -175,5 +182,5 @@ class Order:
         since not all replicas may have them.
         """
         graph, vertices = self._graph, self._graph.vertices
-        below = [ref for ref in vertices[leader.digest].parents if ref.round == leader.round - 1 and ref in graph]
-        return max(self._core.final.timestamp, median_date(graph, below or [leader], self._core.committee.weights))
+        parents = [ref for ref in vertices[leader.digest].parents if ref.round == leader.round - 1 and ref in graph]
+        return max(self._core.final.timestamp, median_date(graph, parents or [leader], self._core.committee.weights))

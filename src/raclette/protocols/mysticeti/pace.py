@@ -1,7 +1,13 @@
 """Pacing for Mysticeti: when a replica proposes its next vertex, and in which round.
 
-A vertex sent too early certifies nothing, and a skipped round lacks the replica's vote. In both cases Byzantine
-replicas that are always first could keep every slot undecided.
+Each replica signs one *vertex* per round. Its references to the previous round are votes that decide each leader's
+*slot*, `WAVE` rounds later. A vertex sent too early lacks those references, and a skipped round lacks the replica's
+vote. In both cases Byzantine replicas that are always first could keep every slot undecided.
+
+`core` is the replica's engine. `core.reached` (`here`) is the highest round with vertices of a quorum, `core.cargo` the
+vertices with unordered transactions, and `core.proven` the last block that a quorum has signed (*sealed*).
+`core.over(name, key, ms)` runs a timer, and returns whether `ms` have passed since its first call with this key.
+MYS-n are rules of spec/mysticeti.md.
 """
 
 from collections import deque
@@ -17,26 +23,26 @@ if TYPE_CHECKING:
 
 # Rounds that one decision takes, plus one for the others to learn of it.
 BURST = 4
-# MYS-18: undecided rounds after each of which a replica waits longer. In good times there are three.
+# MYS-18: the leader timeout grows by `patience_ms` for every so many undecided rounds. Normally three are undecided.
 STALLED = 8
 
 
 class Pace:
-    """Pacing state of one replica. `spoke` holds the times of its latest vertices."""
+    """Pacing state of one replica. `spoke` holds the times (ns) at which it sent its latest vertices."""
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
         self.spoke: deque[int] = deque(maxlen=BURST)
-        # Vertices of which no transaction can be executed on the final block with this hash.
+        # (hash of a final block, the vertices of which no transaction can be executed on that block).
         self._futile: tuple[bytes, set[Ref]] = (b"", set())
 
     def is_busy(self) -> bool:
         """Return whether a vertex is needed (MYS-16): work waits, or others lag behind our last block."""
         core = self._core
-        is_ahead = core.proven.number < core.final.number and core.over(
+        seals_overdue = core.proven.number < core.final.number and core.over(
             "seals", core.proven.number, core.parameters.patience_ms
         )
-        return core.has_work(core.final) or self._has_cargo() or is_ahead
+        return core.has_work(core.final) or self._has_cargo() or seals_overdue
 
     def _has_cargo(self) -> bool:
         """Return whether the graph holds an executable transaction.
@@ -63,11 +69,15 @@ class Pace:
         return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
 
     def next_round(self, last_spoken: int) -> int:
-        """Return the current round, or an earlier one that needs our vertex as a vote or as leader (MYS-17)."""
+        """Return the current round, or an earlier one that needs our vertex as a vote or as leader (MYS-17).
+
+        `last_spoken` is the round of our last vertex.
+        """
         core = self._core
-        here, last = core.reached, core.order.last
-        is_done = last.rank + 1 >= len(core.leaders(last.round))
-        needed = last.round + is_done + WAVE
+        here, decided = core.reached, core.order.last
+        is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
+        # The round whose vertices can certify the first undecided slot.
+        needed = decided.round + is_round_decided + WAVE
         if core.me in core.leaders(here):
             needed = min(needed, here)
         return min(here + 1, max(last_spoken + 1, needed))
@@ -79,9 +89,9 @@ class Pace:
             return False
         if round <= here or not self._is_early(here):
             return True
-        is_over = core.over("leaders", here, self._patience_ms(here))
-        # MYS-19: if f > 0, the others will eventually form a quorum.
-        return is_over and not (core.committee.faults and self._is_misdated(here))
+        timed_out = core.over("leaders", here, self._patience_ms(here))
+        # MYS-19: if faults are tolerated, wait on for a quorum without the future-dated vertex.
+        return timed_out and not (core.committee.faults and self._is_misdated(here))
 
     def _is_paced(self, round: int) -> bool:
         """Return whether `pace_ms` allows another vertex; BURST rounds may follow each other at once.
@@ -91,15 +101,15 @@ class Pace:
         core = self._core
         if len(self.spoke) < BURST:
             return True
-        left = self.spoke[0] + core.parameters.pace_ms * MILLISECOND - core.now
-        return left <= 0 or core.over("pace", round, -(-left // MILLISECOND))
+        remaining_ns = self.spoke[0] + core.parameters.pace_ms * MILLISECOND - core.now
+        return remaining_ns <= 0 or core.over("pace", round, -(-remaining_ns // MILLISECOND))
 
     def _is_early(self, here: int) -> bool:
         """Return whether this round's leaders, or votes for the previous ones, are still awaited (MYS-18)."""
         core = self._core
-        heard = core.graph.authors(here)
+        authors = core.graph.authors(here)
         return here > 0 and (
-            any(leader not in heard for leader in core.leaders(here))
+            any(leader not in authors for leader in core.leaders(here))
             or core.committer.awaits_votes(here - 1)
             or self._is_misdated(here)
         )
@@ -109,7 +119,7 @@ class Pace:
 
         In round 1 the leader's clock alone dates the block, and later blocks cannot be dated earlier.
         """
-        return here == 1 and any(map(self._is_ahead, self.timely(here)))
+        return here == 1 and any(map(self._is_future_dated, self.timely(here)))
 
     def _patience_ms(self, here: int) -> int:
         """Return the leader timeout, which grows with the number of undecided rounds (MYS-18)."""
@@ -118,14 +128,17 @@ class Pace:
     def timely(self, here: int) -> list[Ref]:
         """Return each author's first vertex of a round; in round 1 without future-dated ones if a quorum remains."""
         committee = self._core.committee
-        said = [refs[0] for refs in self._core.graph.authors(here).values()]
+        first_refs = [refs[0] for refs in self._core.graph.authors(here).values()]
         if here > 1:
-            return said
-        timely = [ref for ref in said if not self._is_ahead(ref)]
-        return timely if committee.weigh([ref.author for ref in timely]) >= committee.quorum else said
+            return first_refs
+        timely = [ref for ref in first_refs if not self._is_future_dated(ref)]
+        return timely if committee.weigh([ref.author for ref in timely]) >= committee.quorum else first_refs
 
-    def _is_ahead(self, ref: Ref) -> bool:
-        """Return whether a round-1 vertex could date a block in the future. Only a leader's with work makes one."""
+    def _is_future_dated(self, ref: Ref) -> bool:
+        """Return whether a round-1 vertex could give a block a timestamp in the future.
+
+        Only a leader's vertex makes a block, and only if it has transactions or asks for a block (`due`).
+        """
         core = self._core
         vertex = core.graph.vertices[ref.digest]
         has_work = vertex.due or vertex.block is None or bool(vertex.block.transactions)

@@ -1,4 +1,8 @@
-"""Genesis parameters of Mysticeti, with units, defaults and ranges."""
+"""Genesis parameters of Mysticeti, with units, defaults and ranges.
+
+Every replica proposes one *vertex* per round. The leaders' vertices are decided in order, one per *slot*, at best after
+three *hops* (message delays). MYS-n are rules of spec/mysticeti.md.
+"""
 
 from pydantic import Field
 

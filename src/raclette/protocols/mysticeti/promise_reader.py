@@ -1,4 +1,9 @@
-"""The promises of a Mysticeti replica, for the node's self-checks: the kit's, and one SEAL for each block number."""
+"""The *promises* of a Mysticeti replica: what its stored records and signed messages bind it to.
+
+The node checks them, so that it never sends two different votes for one slot (spec/self-checks.md). The reader of the
+*kit*, the protocols' base classes, covers the signed messages (*words*) that are sent once per round. This module adds
+the SEAL, a replica's signature on a block that it has computed: one block hash for each block number.
+"""
 
 from collections.abc import Sequence
 
@@ -8,6 +13,7 @@ from raclette.protocols.kit.messaging import SAID
 from raclette.protocols.kit.promise_reader import first_fields
 from raclette.protocols.mysticeti.messages import Seal
 
+# The key of the record in which the kit stores this replica's last SEAL.
 _SEAL = SAID + Seal.kind.encode()
 
 
@@ -17,7 +23,7 @@ def with_seals(words: PromiseReader) -> PromiseReader:
     def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
         if key != _SEAL:
             return words.in_record(key, value)
-        _, number, block_hash = first_fields(value, 3)
+        _, number, block_hash = first_fields(value, 3)  # the first field is the round
         return (VotePromise(Seal.kind, (int.from_bytes(number),), block_hash),)
 
     def in_message(message: Message) -> Sequence[Promise]:

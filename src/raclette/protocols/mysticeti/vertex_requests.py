@@ -1,4 +1,12 @@
-"""Requests for the Mysticeti vertices that a replica lacks."""
+"""Requests for the Mysticeti vertices that a replica lacks.
+
+A *vertex* is one replica's proposal for a round, and is usable only with the earlier vertices that it refers to. A WANT
+message requests those. A *second* vertex is an equivocation: another one of the same author and round.
+
+`core` is the replica's engine. `core.teller` is the peer that sent the current message, and `core.tell` sends to one
+replica. `core.arrivals` buffers incomplete vertices, and `core.order.missing` lists absent ones that final blocks name.
+*Seats* are voting weights, of which f may be Byzantine. MYS-n are rules of spec/mysticeti.md.
+"""
 
 from typing import TYPE_CHECKING
 
@@ -20,22 +28,23 @@ class Intake:
         self._core = core
         # Missing vertex -> replica -> when it was asked last.
         self._asked: dict[Ref, dict[int, int]] = {}
-        self._seconds: set[Ref] = set()
+        # The accepted second vertices that count against `SECONDS_MAX`.
+        self._equivocations: set[Ref] = set()
 
     def takes_second(self, ref: Ref) -> bool:
         """Return whether a second vertex of one author and round is taken (MYS-13)."""
         core = self._core
-        if ref in self._seconds or core.arrivals.is_needed(ref, core.order.missing):
+        if ref in self._equivocations or core.arrivals.is_needed(ref, core.order.missing):
             return True
-        if sum(other.author == ref.author for other in self._seconds) >= SECONDS_MAX:
+        if sum(other.author == ref.author for other in self._equivocations) >= SECONDS_MAX:
             return False
         is_asked = ref in self._asked
         if is_asked:
-            self._seconds.add(ref)
+            self._equivocations.add(ref)
         return is_asked
 
     def lacking(self) -> tuple[Ref, ...]:
-        """Return the missing vertices that can exist, as many as a WANT names."""
+        """Return the missing vertices whose authors exist, as many as fit into a WANT."""
         core = self._core
         missing = (*core.order.missing, *core.arrivals.wanted())
         return tuple(ref for ref in missing if ref.author < core.committee.size)[:PARENTS_MAX]
@@ -49,8 +58,8 @@ class Intake:
         teller, repeat = core.committee.numbers.get(core.teller, top.author), repeat_interval(core.parameters.repeat_ms)
         refs = []
         for ref in core.arrivals.missing_below(top, teller, core.now, repeat) if teller != core.me else ():
-            lately = [one for one, asked in self._asked.get(ref, {}).items() if core.now - asked < repeat]
-            is_enough = teller in lately or core.committee.weigh(lately) > core.committee.faults
+            recent = [replica for replica, at in self._asked.get(ref, {}).items() if core.now - at < repeat]
+            is_enough = teller in recent or core.committee.weigh(recent) > core.committee.faults
             if ref.author < core.committee.size and not is_enough:
                 refs.append(ref)
         self._ask(tuple(refs), teller)
@@ -83,4 +92,4 @@ class Intake:
     def forget(self, horizon: int) -> None:
         """Drop what is known of rounds up to `horizon`."""
         self._asked = {ref: asked for ref, asked in self._asked.items() if ref.round > horizon}
-        self._seconds = {ref for ref in self._seconds if ref.round > horizon}
+        self._equivocations = {ref for ref in self._equivocations if ref.round > horizon}
