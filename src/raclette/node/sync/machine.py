@@ -224,7 +224,7 @@ class Sync:
 
     def headers(self, now: int, peer: bytes, answer: Headers) -> Effects:
         """Handle an answer with headers."""
-        if not self._requests.is_owed(peer):  # also counts the answer, or penalises an unrequested one
+        if not self._requests.count_answer(peer):
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
         if request is None or request.download is None:
@@ -283,7 +283,7 @@ class Sync:
 
     def bodies(self, now: int, peer: bytes, answer: Bodies) -> Effects:
         """Handle an answer with bodies."""
-        if not self._requests.is_owed(peer):
+        if not self._requests.count_answer(peer):
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=True)
         if request is None:

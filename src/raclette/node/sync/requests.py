@@ -110,7 +110,7 @@ class Requests:
             self._listening = True
             self.out.append(SetTimer(LISTEN, self._limits.tick))
 
-    def is_owed(self, peer: bytes) -> bool:
+    def count_answer(self, peer: bytes) -> bool:
         """Count an answer; penalise the peer and return False if it owed none."""
         state = self.peers.get(peer)
         if state is not None and state.answers():
