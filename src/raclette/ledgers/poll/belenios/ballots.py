@@ -1,4 +1,13 @@
-"""Elections, credentials and ballots of Belenios. A ciphertext is 64 bytes: the points alpha and beta."""
+"""Elections, credentials and ballots of the Belenios voting protocol: encryption, JSON formats and verification.
+
+A ballot encrypts m = 0 or 1 for each possible answer. An ElGamal ciphertext is 64 bytes: the points (alpha, beta) = (r
+* G, r * K + m * G), with the generator G, the election's key K and a random r. Zero-knowledge proofs show that the
+plaintexts form a valid vote.
+
+A *secret credential* is a voter's random text. It gives the *exponent* (`secret`) that signs the ballot, and the
+ballot's `credential` is the matching public key. `election`, `ballot` and `question_h` are JSON structures of the
+Belenios specification; see also spec/belenios.md.
+"""
 
 import json
 from collections.abc import Collection, Iterator, Sequence
@@ -55,7 +64,7 @@ class Question(NamedTuple):
 
     @property
     def size(self) -> int:
-        """Ciphertexts of an answer; the first says "blank" if that is allowed."""
+        """The number of ciphertexts: one for each answer, after a flag for a blank vote if that is allowed."""
         return len(self.answers) + self.blank
 
     def as_json(self) -> dict[str, Any]:
@@ -87,9 +96,9 @@ def election_text(title: str, description: str, key: bytes, questions: Sequence[
 @lru_cache(maxsize=64)
 def parameters_of(text: str) -> Parameters:
     """Parse the result of `election_text`. Raises Refused for an invalid key."""
-    found = json.loads(text)
-    key = check_point(point_of(found["public_key"]), "the election's key")
-    return Parameters(found["uuid"], fingerprint(text), key, tuple(map(Question.of, found["questions"])))
+    fields = json.loads(text)
+    key = check_point(point_of(fields["public_key"]), "the election's key")
+    return Parameters(fields["uuid"], fingerprint(text), key, tuple(map(Question.of, fields["questions"])))
 
 
 def new_credential(entropy: Entropy) -> str:
@@ -109,12 +118,12 @@ def credential_secret(uuid: str, credential: str) -> int:
 
 
 class Answer(NamedTuple):
-    """An encrypted answer: consecutive ciphertexts and proofs. `blank` is empty unless the question allows that."""
+    """A voter's encrypted response to one question. Each field concatenates ciphertexts or proofs."""
 
-    choices: bytes
-    individual: bytes
-    overall: bytes
-    blank: bytes
+    choices: bytes  # `Question.size` ciphertexts
+    individual: bytes  # proves for each ciphertext that it holds 0 or 1
+    overall: bytes  # proves that `least` to `most` answers are selected, or that the blank flag is 1
+    blank: bytes  # proves that the blank flag is 0, or that no answer is selected; empty if there is no flag
 
 
 class Ballot(NamedTuple):
@@ -132,7 +141,7 @@ class Ballot(NamedTuple):
 
 def ciphertexts_json(ciphertexts: bytes) -> list[dict[str, str]]:
     """Convert consecutive ciphertexts to JSON data."""
-    pairs = (cut(one, POINT_BYTES) for one in cut(ciphertexts, CIPHERTEXT_BYTES))
+    pairs = (cut(ciphertext, POINT_BYTES) for ciphertext in cut(ciphertexts, CIPHERTEXT_BYTES))
     return [{"alpha": text_of(alpha), "beta": text_of(beta)} for alpha, beta in pairs]
 
 
@@ -159,40 +168,46 @@ def ballot_text(election: Parameters, ballot: Ballot) -> str:
 
 def ballot_of(text: str) -> Ballot:
     """Reverse `ballot_text`, without checks. Raises LookupError, TypeError, ValueError, OverflowError."""
-    found = json.loads(text)
+    fields = json.loads(text)
     answers = tuple(
         Answer(
-            b"".join(point_of(one["alpha"]) + point_of(one["beta"]) for one in answer["choices"]),
+            b"".join(point_of(choice["alpha"]) + point_of(choice["beta"]) for choice in answer["choices"]),
             b"".join(proof_of(*pair) for pair in answer["individual_proofs"]),
             proof_of(*answer["overall_proof"]),
             proof_of(*answer.get("blank_proof", ())),
         )
-        for answer in found["answers"]
+        for answer in fields["answers"]
     )
-    return Ballot(point_of(found["credential"]), answers, proof_of(found["signature"]["proof"]))
+    return Ballot(point_of(fields["credential"]), answers, proof_of(fields["signature"]["proof"]))
 
 
 def _statements(start: str, question: Question, choices: bytes) -> Iterator[tuple[str, list[tuple[bytes, bytes]]]]:
-    """Yield prefix and cases of each proof of an answer: the individual ones, the overall one, the blank one."""
+    """Yield (prefix, cases) for each proof of an `Answer`, in the order of its fields.
 
-    def holding(alpha: bytes, beta: bytes, values: range) -> list[tuple[bytes, bytes]]:
+    A proof shows that one of its *cases*, which are ciphertexts, encrypts 0. The prefix begins the text that is hashed
+    for its challenge. It includes `start`, which ties the proof to the election's fingerprint and the credential.
+    """
+
+    def cases_for(alpha: bytes, beta: bytes, values: range) -> list[tuple[bytes, bytes]]:
+        """Return for each value a case that encrypts 0 exactly if (alpha, beta) encrypts that value."""
         return [(alpha, subtract(beta, small_multiple(value)) if value else beta) for value in values]
 
     points = cut(choices, POINT_BYTES)
     for alpha, beta in zip(points[::2], points[1::2], strict=True):
-        yield f"prove|{start}|{text_of(alpha)},{text_of(beta)}|", holding(alpha, beta, range(2))
-    whole = f"{start}|{','.join(map(text_of, points))}"
-    counted = points[2 * question.blank :]
-    alpha, beta = total(counted[::2]), total(counted[1::2])
-    allowed = holding(alpha, beta, range(question.least, question.most + 1))
+        yield f"prove|{start}|{text_of(alpha)},{text_of(beta)}|", cases_for(alpha, beta, range(2))
+    context = f"{start}|{','.join(map(text_of, points))}"
+    # Without the blank flag, the sum of the ciphertexts encrypts the number of selected answers.
+    answer_points = points[2 * question.blank :]
+    alpha, beta = total(answer_points[::2]), total(answer_points[1::2])
+    allowed = cases_for(alpha, beta, range(question.least, question.most + 1))
     if question.blank:
-        yield f"bproof1|{whole}|", [*holding(points[0], points[1], range(1, 2)), *allowed]
-        yield f"bproof0|{whole}|", [(points[0], points[1]), (alpha, beta)]
+        yield f"bproof1|{context}|", [*cases_for(points[0], points[1], range(1, 2)), *allowed]
+        yield f"bproof0|{context}|", [(points[0], points[1]), (alpha, beta)]
     else:
-        yield f"prove|{whole}|{text_of(alpha)},{text_of(beta)}|", allowed
+        yield f"prove|{context}|{text_of(alpha)},{text_of(beta)}|", allowed
 
 
-def _values(question: Question, selected: Collection[int]) -> list[int]:
+def _plaintexts(question: Question, selected: Collection[int]) -> list[int]:
     """Return the plaintexts of an answer. Raises Refused."""
     numbers = range(len(question.answers))
     if len(set(selected)) < len(selected) or not set(selected) <= set(numbers):
@@ -206,23 +221,24 @@ def _values(question: Question, selected: Collection[int]) -> list[int]:
     return [int(is_blank)] * question.blank + [int(number in selected) for number in numbers]
 
 
-def _answer(key: bytes, start: str, question: Question, values: Sequence[int], entropy: Entropy) -> Answer:
-    secrets = [random_scalar(entropy) for _ in values]
+def _encrypt_answer(key: bytes, start: str, question: Question, values: Sequence[int], entropy: Entropy) -> Answer:
+    nonces = [random_scalar(entropy) for _ in values]
     choices = b"".join(
-        base_times(secret) + add(times(secret, key), small_multiple(value))
-        for secret, value in zip(secrets, values, strict=True)
+        base_times(nonce) + add(times(nonce, key), small_multiple(value))
+        for nonce, value in zip(nonces, values, strict=True)
     )
-    counted = sum(values[question.blank :]) - question.least, sum(secrets[question.blank :])
-    witnesses = list(zip(values, secrets, strict=True))
+    # Each of the `_statements` needs a witness: (index of its true case, the r of that case's ciphertext).
+    sum_witness = sum(values[question.blank :]) - question.least, sum(nonces[question.blank :])
+    witnesses = list(zip(values, nonces, strict=True))
     if not question.blank:
-        witnesses += [counted]
-    elif values[0]:
-        witnesses += [(0, secrets[0]), (1, counted[1])]
-    else:
-        witnesses += [(counted[0] + 1, counted[1]), (0, secrets[0])]
+        witnesses += [sum_witness]
+    elif values[0]:  # a blank vote: the flag is 1 (overall proof), and the sum is 0 (blank proof)
+        witnesses += [(0, nonces[0]), (1, sum_witness[1])]
+    else:  # the sum is allowed (overall proof, whose case 0 is the flag's), and the flag is 0 (blank proof)
+        witnesses += [(sum_witness[0] + 1, sum_witness[1]), (0, nonces[0])]
     proofs = [
-        prove_one_of(prefix, key, cases, true, secret, entropy)
-        for (prefix, cases), (true, secret) in zip(_statements(start, question, choices), witnesses, strict=True)
+        prove_one_of(prefix, key, cases, index, nonce, entropy)
+        for (prefix, cases), (index, nonce) in zip(_statements(start, question, choices), witnesses, strict=True)
     ]
     size = question.size
     return Answer(choices, b"".join(proofs[:size]), proofs[size], b"".join(proofs[size + 1 :]))
@@ -235,7 +251,7 @@ def make_ballot(election: Parameters, secret: int, selected: Sequence[Collection
     credential = base_times(secret)
     start = f"{election.fingerprint}|{text_of(credential)}"
     answers = tuple(
-        _answer(election.key, start, question, _values(question, numbers), entropy)
+        _encrypt_answer(election.key, start, question, _plaintexts(question, numbers), entropy)
         for question, numbers in zip(election.questions, selected, strict=True)
     )
     return sign_ballot(election, Ballot(credential, answers, b""), secret, entropy)
@@ -252,13 +268,17 @@ def sign_ballot(election: Parameters, ballot: Ballot, secret: int, entropy: Entr
 
 def check_shape(election: Parameters, ballot: Ballot) -> None:
     """Raise Refused unless the ballot has the numbers of ciphertexts and proofs that the questions need."""
-    wanted = [
-        [CIPHERTEXT_BYTES * one.size]
-        + [PROOF_BYTES * count for count in (2 * one.size, one.most - one.least + 1 + one.blank, 2 * one.blank)]
-        for one in election.questions
+    # For each question, the sizes in bytes of the four fields of `Answer`. A proof has `PROOF_BYTES` for each case.
+    expected = [
+        [CIPHERTEXT_BYTES * question.size]
+        + [
+            PROOF_BYTES * count
+            for count in (2 * question.size, question.most - question.least + 1 + question.blank, 2 * question.blank)
+        ]
+        for question in election.questions
     ]
-    if (sizes := [list(map(len, answer)) for answer in ballot.answers]) != wanted:
-        raise invalid(f"the answers have {sizes!s:.200} bytes; accepted: {wanted!s:.200}")
+    if (sizes := [list(map(len, answer)) for answer in ballot.answers]) != expected:
+        raise invalid(f"the answers have {sizes!s:.200} bytes; accepted: {expected!s:.200}")
 
 
 def check_ballot(election: Parameters, ballot: Ballot) -> None:

@@ -1,7 +1,16 @@
-"""Key generation of Belenios. Messages are the specification's JSON texts; trustees are numbered from 1.
+"""The key ceremony of the Belenios voting protocol: distributed generation of an election's key by its trustees.
 
-If fewer than all trustees suffice, they run the "Pedersen" protocol: `cert`, `polynomial`, `voutput`. Otherwise each
-is a "Single" trustee and sends one `trustee_public_key`. A trustee's keys follow from its `seed`.
+Any `threshold` trustees can later decrypt. Trustees and rounds are numbered from 1. Each trustee derives a signing key
+and a channel key, which decrypts messages to it, from its secret `seed`. Messages are JSON texts, named as in the
+Belenios specification (see also spec/belenios.md). G is the group's generator.
+
+If all trustees are needed, each is a "Single" trustee and sends one `trustee_public_key`: a key with a proof of
+knowledge ("pok") of its secret. Otherwise they run the "Pedersen" protocol, in three rounds:
+
+1. `cert`: each trustee publishes a self-signed certificate with its two public keys.
+2. `polynomial`: each trustee, as a *dealer*, draws a secret polynomial f and encrypts the share f(j) for trustee j. It
+   commits to f by publishing each coefficient times G ("coefexps").
+3. `voutput`: each trustee adds up the shares that it received, and publishes the public key of that sum.
 """
 
 import re
@@ -100,12 +109,12 @@ def _channel_key(seed: str) -> int:
     return hash_to_scalar(f"dk|{seed}")
 
 
-def _signed(message: str, signature: bytes) -> dict[str, Any]:
+def _signed_json(message: str, signature: bytes) -> dict[str, Any]:
     return {"message": message, "signature": proof_json(signature)}
 
 
 def _sign(message: str, seed: str, entropy: Entropy) -> dict[str, Any]:
-    return _signed(message, sign_message(message, _signing_key(seed), entropy))
+    return _signed_json(message, sign_message(message, _signing_key(seed), entropy))
 
 
 def _cipher(shared: bytes, alpha: bytes) -> tuple[AESGCM, bytes]:
@@ -115,7 +124,10 @@ def _cipher(shared: bytes, alpha: bytes) -> tuple[AESGCM, bytes]:
 
 
 def send(seed: str, recipient: bytes, content: dict[str, Any], entropy: Entropy) -> str:
-    """Sign JSON data and encrypt it for the owner of an encryption key."""
+    """Return `content`, signed and encrypted for the public channel key `recipient`. Nothing is transmitted.
+
+    The AES key derives from a random point, whose ElGamal encryption is (alpha, beta).
+    """
     signed = _sign(compact({"recipient": text_of(recipient), "message": compact(content)}), seed, entropy)
     secret, shared = random_scalar(entropy), base_times(random_scalar(entropy))
     alpha, beta = base_times(secret), add(times(secret, recipient), shared)
@@ -125,10 +137,11 @@ def send(seed: str, recipient: bytes, content: dict[str, Any], entropy: Entropy)
 
 
 def _receive(seed: str, sender: bytes, text: str) -> Any:
-    found, key = orjson.loads(text), _channel_key(seed)
-    alpha, beta = (check_point(point_of(found[field]), field) for field in ("alpha", "beta"))
+    """Decrypt a result of `send`, verify its signature against the public key `sender`, and return its content."""
+    envelope, key = orjson.loads(text), _channel_key(seed)
+    alpha, beta = (check_point(point_of(envelope[field]), field) for field in ("alpha", "beta"))
     cipher, vector = _cipher(subtract(beta, times(key, alpha)), alpha)
-    signed = orjson.loads(cipher.decrypt(vector, bytes.fromhex(found["data"]), None))
+    signed = orjson.loads(cipher.decrypt(vector, bytes.fromhex(envelope["data"]), None))
     check_message(signed["message"], sender, proof_of(signed["signature"]), "its signature")
     inner = orjson.loads(signed["message"])
     if inner["recipient"] != text_of(base_times(key)):
@@ -137,31 +150,33 @@ def _receive(seed: str, sender: bytes, text: str) -> Any:
 
 
 def _certificate_keys(text: str) -> tuple[bytes, bytes]:
-    """Return the verification key and the encryption key."""
+    """Return a certificate's public signing key ("verification") and public channel key ("encryption")."""
     keys = orjson.loads(orjson.loads(text)["message"])
     return point_of(keys["verification"]), point_of(keys["encryption"])
 
 
-def _certified(ceremony: Ceremony, trustee: int, verification: bytes, encryption: bytes) -> str:
+def _certificate_text(ceremony: Ceremony, trustee: int, verification: bytes, encryption: bytes) -> str:
     context = {"group": GROUP, "size": ceremony.size, "threshold": ceremony.threshold, "index": trustee}
     return compact({"context": context, "verification": text_of(verification), "encryption": text_of(encryption)})
 
 
 def _coefficients(polynomial: Any) -> list[bytes]:
+    """Return the commitments, coefficient * G, of a parsed message of round 2, with the constant term first."""
     return [point_of(text) for text in orjson.loads(polynomial["coefexps"]["message"])["coefexps"]]
 
 
-def _dealt(ceremony: Ceremony, coefficients: Sequence[bytes]) -> tuple[str, str]:
-    """Return the two texts that a dealer signs."""
-    listed = {"coefexps": [text_of(point) for point in coefficients]}
-    return compact(listed), "certs_sig|" + compact({"certs": ceremony.parsed(1), **listed})
+def _dealer_texts(ceremony: Ceremony, coefficients: Sequence[bytes]) -> tuple[str, str]:
+    """Return the two texts that a dealer signs: its commitments alone, and together with all certificates."""
+    coefexps = {"coefexps": [text_of(point) for point in coefficients]}
+    return compact(coefexps), "certs_sig|" + compact({"certs": ceremony.parsed(1), **coefexps})
 
 
 def _evaluate(coefficients: Sequence[bytes], trustee: int) -> bytes:
+    """Return f(trustee) * G, from the commitments to the coefficients of a polynomial f."""
     return total(times(trustee**power, point) for power, point in enumerate(coefficients))
 
 
-def _public_key(key: bytes, proof: bytes, signature: bytes = b"") -> dict[str, Any]:
+def _key_json(key: bytes, proof: bytes, signature: bytes = b"") -> dict[str, Any]:
     signed = {"signature": proof_json(signature)} if signature else {}
     return {"pok": proof_json(proof), "public_key": text_of(key), **signed}
 
@@ -195,84 +210,96 @@ def decryption_key(ceremony: Ceremony, trustee: int, seed: str) -> int:
             if base_times(share) != _evaluate(_coefficients(polynomial), trustee):
                 raise invalid("it contradicts the published polynomial")
         except Refused as refused:
-            said = f"trustee {dealer} sent a false share ({refused}); the organiser must restart the ceremony"
-            raise Refused("false-share", said) from None
+            message = f"trustee {dealer} sent a false share ({refused}); the organiser must restart the ceremony"
+            raise Refused("false-share", message) from None
         key += share
     return key % ORDER
 
 
 def make_message(ceremony: Ceremony, trustee: int, seed: str, entropy: Entropy) -> str:
     """Return a trustee's message for the current round. Raises Refused as `decryption_key`."""
-    signing, own = _signing_key(seed), base_times(_channel_key(seed))
+    signing_key, own_key = _signing_key(seed), base_times(_channel_key(seed))
     if ceremony.is_shared and ceremony.round == 1:
-        return compact(_sign(_certified(ceremony, trustee, base_times(signing), own), seed, entropy))
+        return compact(_sign(_certificate_text(ceremony, trustee, base_times(signing_key), own_key), seed, entropy))
     if ceremony.round == 2:
-        secrets = [random_scalar(entropy) for _ in range(ceremony.threshold)]
+        coefficients = [random_scalar(entropy) for _ in range(ceremony.threshold)]
         shares = []
-        for place, certificate in enumerate(ceremony.messages[0], 1):
-            share = sum(secret * place**power for power, secret in enumerate(secrets)) % ORDER
+        for recipient, certificate in enumerate(ceremony.messages[0], 1):
+            share = sum(coefficient * recipient**power for power, coefficient in enumerate(coefficients)) % ORDER
             shares.append(send(seed, _certificate_keys(certificate)[1], {"secret": str(share)}, entropy))
-        kept = send(seed, own, {"polynomial": [str(secret) for secret in secrets]}, entropy)
-        listed, whole = (_sign(text, seed, entropy) for text in _dealt(ceremony, [*map(base_times, secrets)]))
-        return compact({"polynomial": kept, "secrets": shares, "coefexps": listed, "signature": whole["signature"]})
+        own_copy = send(seed, own_key, {"polynomial": [str(coefficient) for coefficient in coefficients]}, entropy)
+        coefexps, certs = (
+            _sign(text, seed, entropy) for text in _dealer_texts(ceremony, [*map(base_times, coefficients)])
+        )
+        return compact(
+            {"polynomial": own_copy, "secrets": shares, "coefexps": coefexps, "signature": certs["signature"]}
+        )
+    # Round 3, or the only round of a "Single" trustee.
     secret = decryption_key(ceremony, trustee, seed)
     key = base_times(secret)
     proof = prove_knowledge(_knowledge_prefix(key), secret, entropy)
     if not ceremony.is_shared:
-        return compact(_public_key(key, proof))
-    public = _public_key(key, proof, sign_message(text_of(key), signing, entropy))
-    return compact({"private_key": send(seed, own, {"decryption_key": str(secret)}, entropy), "public_key": public})
+        return compact(_key_json(key, proof))
+    public = _key_json(key, proof, sign_message(text_of(key), signing_key, entropy))
+    return compact({"private_key": send(seed, own_key, {"decryption_key": str(secret)}, entropy), "public_key": public})
 
 
-def _encrypted(text: str) -> str:
+def _check_encrypted(text: str) -> str:
+    """Return `text` if it has the form that `send` produces, else raise ValueError. Only its recipient can read it."""
     if not _ENCRYPTED.fullmatch(text):
         raise ValueError(text)
     return text
 
 
-def _check_single(ceremony: Ceremony, trustee: int, found: Any) -> Any:
-    key, proof = check_point(point_of(found["public_key"]), "the trustee's key"), proof_of(found["pok"])
+def _check_single(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    key, proof = check_point(point_of(parsed["public_key"]), "the trustee's key"), proof_of(parsed["pok"])
     check_knowledge(_knowledge_prefix(key), key, proof, "the proof of the trustee's key")
-    return _public_key(key, proof)
+    return _key_json(key, proof)
 
 
-def _check_certificate(ceremony: Ceremony, trustee: int, found: Any) -> Any:
-    keys = orjson.loads(found["message"])
+def _check_certificate(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    keys = orjson.loads(parsed["message"])
     verification, encryption = (
-        check_point(point_of(keys[one]), f"the {one} key") for one in ("verification", "encryption")
+        check_point(point_of(keys[role]), f"the {role} key") for role in ("verification", "encryption")
     )
-    message, signature = _certified(ceremony, trustee, verification, encryption), proof_of(found["signature"])
+    message, signature = _certificate_text(ceremony, trustee, verification, encryption), proof_of(parsed["signature"])
     check_message(message, verification, signature, f"the signature of certificate {trustee}")
-    return _signed(message, signature)
+    return _signed_json(message, signature)
 
 
-def _check_polynomial(ceremony: Ceremony, trustee: int, found: Any) -> Any:
-    coefficients, shares = _coefficients(found), found["secrets"]
+def _check_polynomial(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    coefficients, shares = _coefficients(parsed), parsed["secrets"]
     if (len(coefficients), len(shares)) != (ceremony.threshold, ceremony.size):
         accepted = f"{ceremony.threshold} and {ceremony.size}"
         raise invalid(f"there are {len(coefficients)} coefficients and {len(shares)} shares; accepted: {accepted}")
-    listed, whole = _dealt(ceremony, [check_point(point, "a coefficient") for point in coefficients])
-    first, second = proof_of(found["coefexps"]["signature"]), proof_of(found["signature"])
+    coefexps, whole = _dealer_texts(ceremony, [check_point(point, "a coefficient") for point in coefficients])
+    coefexps_signature, whole_signature = proof_of(parsed["coefexps"]["signature"]), proof_of(parsed["signature"])
     author = _certificate_keys(ceremony.messages[0][trustee - 1])[0]
-    check_message(listed, author, first, "the signature of the coefficients")
-    check_message(whole, author, second, "the signature of the certificates")
-    private = {"polynomial": _encrypted(found["polynomial"]), "secrets": [*map(_encrypted, shares)]}
-    return {**private, "coefexps": _signed(listed, first), "signature": proof_json(second)}
+    check_message(coefexps, author, coefexps_signature, "the signature of the coefficients")
+    check_message(whole, author, whole_signature, "the signature of the certificates")
+    encrypted = {"polynomial": _check_encrypted(parsed["polynomial"]), "secrets": [*map(_check_encrypted, shares)]}
+    return {
+        **encrypted,
+        "coefexps": _signed_json(coefexps, coefexps_signature),
+        "signature": proof_json(whole_signature),
+    }
 
 
-def _check_output(ceremony: Ceremony, trustee: int, found: Any) -> Any:
-    public = found["public_key"]
+def _check_output(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    public = parsed["public_key"]
     _check_single(ceremony, trustee, public)
     key, signature = point_of(public["public_key"]), proof_of(public["signature"])
+    # The trustee's share must lie on the sum of all dealers' polynomials.
     columns = zip(*map(_coefficients, ceremony.parsed(2)), strict=True)
     if key != _evaluate([total(column) for column in columns], trustee):
         raise invalid(f"the key of trustee {trustee} contradicts the published polynomials")
     author = _certificate_keys(ceremony.messages[0][trustee - 1])[0]
     check_message(text_of(key), author, signature, "the signature of the trustee's key")
-    private = _encrypted(found["private_key"])
-    return {"private_key": private, "public_key": _public_key(key, proof_of(public["pok"]), signature)}
+    encrypted = _check_encrypted(parsed["private_key"])
+    return {"private_key": encrypted, "public_key": _key_json(key, proof_of(public["pok"]), signature)}
 
 
+# The checks of rounds 1 to 3. Like `_check_single`, each returns the message, rebuilt from its checked values.
 _CHECKS: tuple[Callable[[Ceremony, int, Any], Any], ...] = (_check_certificate, _check_polynomial, _check_output)
 
 
@@ -289,14 +316,14 @@ def check_contribution(ceremony: Ceremony, round_: int, trustee: int, text: str)
 
 def verification_keys(ceremony: Ceremony) -> list[bytes]:
     """Return the public key of each trustee's share in a complete ceremony."""
-    keys = [one["public_key"] for one in ceremony.parsed(3)] if ceremony.is_shared else ceremony.parsed(1)
-    return [point_of(one["public_key"]) for one in keys]
+    keys = [output["public_key"] for output in ceremony.parsed(3)] if ceremony.is_shared else ceremony.parsed(1)
+    return [point_of(key["public_key"]) for key in keys]
 
 
 def election_key(ceremony: Ceremony) -> bytes:
     """Return the public key that a complete ceremony has made. Raises Refused if the parts cancel each other."""
     is_shared = ceremony.is_shared
-    parts = [_coefficients(one)[0] for one in ceremony.parsed(2)] if is_shared else verification_keys(ceremony)
+    parts = [_coefficients(message)[0] for message in ceremony.parsed(2)] if is_shared else verification_keys(ceremony)
     return check_point(total(parts), "the election's key")
 
 
@@ -307,8 +334,8 @@ def trustees_text(ceremony: Ceremony) -> str:
     parameters = {
         "threshold": ceremony.threshold,
         "certs": ceremony.parsed(1),
-        "coefexps": [one["coefexps"] for one in ceremony.parsed(2)],
-        "signatures": [one["signature"] for one in ceremony.parsed(2)],
-        "verification_keys": [one["public_key"] for one in ceremony.parsed(3)],
+        "coefexps": [message["coefexps"] for message in ceremony.parsed(2)],
+        "signatures": [message["signature"] for message in ceremony.parsed(2)],
+        "verification_keys": [message["public_key"] for message in ceremony.parsed(3)],
     }
     return compact([["Pedersen", parameters]])

@@ -1,6 +1,7 @@
-"""The prime-order subgroup of Ed25519, and the encodings and hashes of Belenios (SEC-1, SEC-2).
+"""The prime-order subgroup of Ed25519, and the encodings and hashes of the Belenios voting protocol.
 
-A point is libsodium's 32 bytes. The operations expect points that passed `check_point`, or results of operations.
+A point is libsodium's 32 bytes. The operations expect points that passed `check_point`, or results of operations. The
+rules SEC-1 and SEC-2 of spec/belenios.md define the formats.
 """
 
 import json
@@ -19,10 +20,10 @@ ORDER = 2**252 + 27742317777372353535851937790883648493
 POINT_BYTES = 32
 IDENTITY = (1).to_bytes(POINT_BYTES, "little")
 BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
-# Characters of a secret: 128 bits.
+# Base58 characters of a voter's or trustee's secret, which give 128 bits.
 SECRET_LETTERS = 22
 
-# Returns so many unpredictable bytes, as `os.urandom`.
+# A function that returns the given number of unpredictable bytes, like `os.urandom`.
 Entropy: TypeAlias = Callable[[int], bytes]
 
 
@@ -32,7 +33,7 @@ def invalid(detail: str) -> Refused:
 
 
 def check_point(point: bytes, what: str) -> bytes:
-    """Return a canonical point of the subgroup other than the identity. Raises Refused for all other bytes."""
+    """Return `point` if it is canonical, in the subgroup and not the identity. Else raise Refused, naming it `what`."""
     if len(point) != POINT_BYTES or not sodium.crypto_core_ed25519_is_valid_point(point):
         raise invalid(f"{what} is {text_of(point):.64}; accepted: a point of Ed25519 with prime order")
     return point
@@ -54,13 +55,14 @@ def base_times(scalar: int) -> bytes:
     return sodium.crypto_scalarmult_ed25519_base_noclamp(scalar.to_bytes(32, "little")) if scalar else IDENTITY
 
 
+# `base_times` with a cache, for the small plaintexts that recur in every ballot.
 small_multiple = lru_cache(maxsize=64)(base_times)
 add = sodium.crypto_core_ed25519_add
 subtract = sodium.crypto_core_ed25519_sub
 
 
 def total(points: Iterable[bytes]) -> bytes:
-    """Add points."""
+    """Return the sum of the points; the identity if there are none."""
     first, *others = [*points] or [IDENTITY]
     return reduce(add, others, first)
 
@@ -77,7 +79,7 @@ def point_of(text: str) -> bytes:
 
 def cut(data: bytes, size: int) -> list[bytes]:
     """Split bytes into parts of `size`."""
-    return [data[at : at + size] for at in range(0, len(data), size)]
+    return [data[offset : offset + size] for offset in range(0, len(data), size)]
 
 
 def hash_to_scalar(text: str) -> int:
@@ -96,11 +98,11 @@ def compact(value: Any) -> str:
 
 
 def random_scalar(entropy: Entropy) -> int:
-    """Draw a scalar from 64 bytes."""
+    """Draw a scalar. Reducing 64 bytes modulo the order leaves a negligible bias."""
     return int.from_bytes(entropy(64)) % ORDER
 
 
 def base58(data: bytes, letters: int = SECRET_LETTERS) -> str:
     """Return the lowest digits of a big-endian number in base 58, lowest first."""
     number = int.from_bytes(data)
-    return "".join(BASE58[number // 58**place % 58] for place in range(letters))
+    return "".join(BASE58[number // 58**power % 58] for power in range(letters))

@@ -1,6 +1,8 @@
-"""Zero-knowledge proofs of Belenios. A proof is 64 bytes: challenge and response, big-endian.
+"""Zero-knowledge proofs and signatures of the Belenios voting protocol, over Ed25519.
 
-`prefix` is the start of the hashed text, up to the commitments; it binds a proof to its statement.
+A proof is 64 bytes: challenge and response, big-endian. The challenge is the hash of `prefix` followed by the prover's
+commitments (Fiat-Shamir), so a proof is bound to whatever the caller puts in `prefix`. `what` names a proof in error
+messages. Below, G is the generator, and `base_times(x)` is x * G.
 """
 
 from collections.abc import Mapping, Sequence
@@ -47,11 +49,11 @@ def proof_json(proof: bytes) -> dict[str, str]:
 
 def proof_of(*found: Mapping[str, Any]) -> bytes:
     """Reverse `proof_json`, for consecutive proofs. Raises LookupError, TypeError, ValueError, OverflowError."""
-    return b"".join(int(one[field]).to_bytes(32) for one in found for field in ("challenge", "response"))
+    return b"".join(int(proof[field]).to_bytes(32) for proof in found for field in ("challenge", "response"))
 
 
 def prove_knowledge(prefix: str, secret: int, entropy: Entropy) -> bytes:
-    """Make a Schnorr proof of the logarithm `secret`."""
+    """Make a Schnorr proof that the prover knows `secret`, the discrete logarithm of the public key `secret` * G."""
     nonce = random_scalar(entropy)
     challenge = hash_to_scalar(prefix + text_of(base_times(nonce)))
     return pack(challenge, nonce - secret * challenge)
@@ -65,7 +67,7 @@ def check_knowledge(prefix: str, public: bytes, proof: bytes, what: str) -> None
 
 
 def sign_message(message: str, secret: int, entropy: Entropy) -> bytes:
-    """Return the signature of a `signed_msg`."""
+    """Return a Schnorr signature, as in the structure `signed_msg` of the Belenios specification."""
     return prove_knowledge(f"sigmsg|{message}|", secret, entropy)
 
 
@@ -75,6 +77,7 @@ def check_message(message: str, public: bytes, signature: bytes, what: str) -> N
 
 
 def _commitments(base: bytes, case: tuple[bytes, bytes], challenge: int, response: int) -> str:
+    """Return, as text to hash, the two commitments with which this challenge and response are valid for `case`."""
     first = add(base_times(response), times(challenge, case[0]))
     second = add(times(response, base), times(challenge, case[1]))
     return f"{text_of(first)},{text_of(second)}"
@@ -83,13 +86,19 @@ def _commitments(base: bytes, case: tuple[bytes, bytes], challenge: int, respons
 def prove_one_of(
     prefix: str, base: bytes, cases: Sequence[tuple[bytes, bytes]], true: int, secret: int, entropy: Entropy
 ) -> bytes:
-    """Prove that one of the pairs is `secret` times (generator, `base`), and hide that it is number `true`."""
-    drawn = [(random_scalar(entropy), random_scalar(entropy)) for _ in cases]
-    # The true case is computed as the others, so the work does not depend on the vote. Its nonce is r + secret * c.
-    texts = [_commitments(base, case, *pair) for case, pair in zip(cases, drawn, strict=True)]
-    shift = hash_to_scalar(prefix + ",".join(texts)) - sum(challenge for challenge, _ in drawn)
-    drawn[true] = drawn[true][0] + shift, drawn[true][1] - secret * shift
-    return b"".join(pack(*pair) for pair in drawn)
+    """Prove that one of the `cases` is (`secret` * G, `secret` * `base`), without revealing its index `true`.
+
+    This is a disjunctive Chaum-Pedersen proof. It has a (challenge, response) pair for each case, and the challenges
+    must add up to the hash of `prefix` and all commitments.
+    """
+    pairs = [(random_scalar(entropy), random_scalar(entropy)) for _ in cases]
+    # Simulate all cases with random pairs, including the true one, so that the work does not depend on the vote.
+    commitments = [_commitments(base, case, *pair) for case, pair in zip(cases, pairs, strict=True)]
+    # Shift the true case's challenge to reach the required sum. Its response compensates, so that its nonce, response +
+    # secret * challenge, and hence its commitments stay the same.
+    shift = hash_to_scalar(prefix + ",".join(commitments)) - sum(challenge for challenge, _ in pairs)
+    pairs[true] = pairs[true][0] + shift, pairs[true][1] - secret * shift
+    return b"".join(pack(*pair) for pair in pairs)
 
 
 def check_one_of(prefix: str, base: bytes, cases: Sequence[tuple[bytes, bytes]], proofs: bytes, what: str) -> None:
@@ -97,6 +106,6 @@ def check_one_of(prefix: str, base: bytes, cases: Sequence[tuple[bytes, bytes]],
     if len(proofs) != PROOF_BYTES * len(cases):
         raise invalid(f"{what} has {len(proofs)} bytes; accepted: {PROOF_BYTES * len(cases)}")
     pairs = [unpack(proof) for proof in cut(proofs, PROOF_BYTES)]
-    texts = [_commitments(base, case, *pair) for case, pair in zip(cases, pairs, strict=True)]
-    if hash_to_scalar(prefix + ",".join(texts)) != sum(challenge for challenge, _ in pairs) % ORDER:
+    commitments = [_commitments(base, case, *pair) for case, pair in zip(cases, pairs, strict=True)]
+    if hash_to_scalar(prefix + ",".join(commitments)) != sum(challenge for challenge, _ in pairs) % ORDER:
         raise invalid(f"{what} is false")

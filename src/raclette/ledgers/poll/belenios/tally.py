@@ -1,4 +1,12 @@
-"""The encrypted tally of Belenios, its partial decryptions and the result. Lists run through all questions."""
+"""The encrypted tally of the Belenios voting protocol, its partial decryptions, and the resulting counts.
+
+An ElGamal ciphertext of m is the two points (alpha, beta) = (r * G, r * K + m * G), with the generator G, the
+election's key K and a random r. Adding ciphertexts adds their plaintexts. `ciphertexts` is always their concatenation
+over all answers of all questions.
+
+Each *trustee* holds a share of the private key, and publishes a *factor*, share * alpha, for each ciphertext of the
+sum. Enough factors together give r * K, and so m * G. SEC-n are rules of spec/belenios.md.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import accumulate
@@ -43,20 +51,24 @@ def combine(first: bytes, second: bytes, operation: Callable[[bytes, bytes], byt
 
 
 def by_question(questions: Sequence[Question], items: Sequence[Item]) -> list[list[Item]]:
-    """Split a list with an item for each ciphertext."""
+    """Split a flat list, which has an item for each ciphertext, into one list for each question."""
     ends = accumulate(question.size for question in questions)
     return [list(items[end - question.size : end]) for question, end in zip(questions, ends, strict=True)]
 
 
 class Decryption(NamedTuple):
-    """A trustee's partial decryption: for each ciphertext a factor, the proof of Belenios, and a binding (SEC-18)."""
+    """A trustee's partial decryption. Each field concatenates one value for each ciphertext.
+
+    `proofs` are Belenios's proofs that the factors are correct. A *binding* is a second proof of the same statement,
+    whose challenge also hashes alpha and the factor (SEC-18).
+    """
 
     factors: bytes
     proofs: bytes
     bindings: bytes
 
     def as_json(self, questions: Sequence[Question]) -> dict[str, Any]:
-        """Return the `partial_decryption`, which has no bindings."""
+        """Return the structure `partial_decryption` of the Belenios specification, which has no bindings."""
         return {
             "decryption_factors": by_question(questions, [*map(text_of, cut(self.factors, POINT_BYTES))]),
             "decryption_proofs": by_question(questions, proofs_json(self.proofs)),
@@ -66,7 +78,7 @@ class Decryption(NamedTuple):
     def of(cls, found: Mapping[str, Any]) -> "Decryption":
         """Read a `partial_decryption` with the additional field `bindings`."""
         factors = b"".join(point_of(text) for row in found["decryption_factors"] for text in row)
-        proofs, bindings = (b"".join(proof_of(*row) for row in found[one]) for one in ("decryption_proofs", "bindings"))
+        proofs, bindings = (b"".join(proof_of(*row) for row in found[key]) for key in ("decryption_proofs", "bindings"))
         return cls(factors, proofs, bindings)
 
 
@@ -75,7 +87,10 @@ def _prefix(election: Parameters, key: bytes) -> str:
 
 
 def _binding_prefix(election: Parameters, key: bytes, alpha: bytes, factor: bytes) -> str:
-    """Name the whole statement. With `_prefix` alone, a trustee can choose a false factor after its challenge."""
+    """Return the start of the text that is hashed for a binding's challenge.
+
+    It includes alpha and the factor. With `_prefix` alone, a trustee could choose a false factor after its challenge.
+    """
     return f"raclette/{_prefix(election, key)}{text_of(alpha)},{text_of(factor)}|"
 
 
@@ -85,6 +100,7 @@ def decrypt(election: Parameters, ciphertexts: bytes, secret: int, entropy: Entr
     pairs = [(alpha, times(secret, alpha)) for alpha in cut(ciphertexts, POINT_BYTES)[::2]]
 
     def prove(prefix: str, alpha: bytes, factor: bytes) -> bytes:
+        # With a single case (index 0), this proves that `key` and `factor` were made with the same secret.
         return prove_one_of(prefix, alpha, [(key, factor)], 0, secret, entropy)
 
     return Decryption(
@@ -97,9 +113,9 @@ def decrypt(election: Parameters, ciphertexts: bytes, secret: int, entropy: Entr
 def check_decryption(election: Parameters, ciphertexts: bytes, key: bytes, decryption: Decryption) -> None:
     """Verify a partial decryption against the trustee's verification key. Raises Refused."""
     alphas, units = cut(ciphertexts, POINT_BYTES)[::2], (POINT_BYTES, PROOF_BYTES, PROOF_BYTES)
-    sizes, wanted = tuple(map(len, decryption)), tuple(unit * len(alphas) for unit in units)
-    if sizes != wanted:
-        raise invalid(f"factors, proofs and bindings have {sizes} bytes; accepted: {wanted}")
+    sizes, expected = tuple(map(len, decryption)), tuple(unit * len(alphas) for unit in units)
+    if sizes != expected:
+        raise invalid(f"factors, proofs and bindings have {sizes} bytes; accepted: {expected}")
     for number, (alpha, factor, proof, binding) in enumerate(zip(alphas, *map(cut, decryption, units), strict=True), 1):
         # Voters can make their random numbers cancel; the identity is then the true factor.
         if factor != IDENTITY:
@@ -110,19 +126,26 @@ def check_decryption(election: Parameters, ciphertexts: bytes, key: bytes, decry
 
 
 def plain_points(ciphertexts: bytes, factors: Mapping[int, bytes], *, is_shared: bool) -> list[bytes]:
-    """Return each count times the generator, from the verified factors of enough trustees, by their numbers."""
+    """Decrypt each ciphertext to count * G. `factors` maps the numbers of enough trustees to their verified factors.
+
+    If `is_shared`, the key is Shamir-shared, and each factor is multiplied by its trustee's Lagrange coefficient.
+    Otherwise the key is the plain sum of all shares, and each coefficient is 1.
+    """
 
     def coefficient(trustee: int) -> int:
         others = [other for other in factors if other != trustee] if is_shared else []
         return prod(other * pow(other - trustee, -1, ORDER) for other in others)
 
-    columns = [cut(weighted(own, coefficient(trustee)), POINT_BYTES) for trustee, own in factors.items()]
+    columns = [cut(weighted(points, coefficient(trustee)), POINT_BYTES) for trustee, points in factors.items()]
     betas = cut(ciphertexts, POINT_BYTES)[1::2]
     return [subtract(beta, total(parts)) for beta, *parts in zip(betas, *columns, strict=True)]
 
 
 def find_counts(points: Sequence[bytes], most: int) -> list[int]:
-    """Return the logarithms of the points, by baby steps and giant steps. Raises Refused for one above `most`."""
+    """Recover each count from count * G, by the baby-step giant-step algorithm.
+
+    `most` is the greatest possible count. The search ends with the giant step that covers it, and then raises Refused.
+    """
     stride = isqrt(most) + 1
     generator, giant = base_times(1), base_times(stride)
     table = {point: step for step, point in enumerate(accumulate([generator] * (stride - 1), add, initial=IDENTITY))}
