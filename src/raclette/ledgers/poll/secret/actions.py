@@ -1,4 +1,10 @@
-"""Actions of secret elections, their encoding, and the checks that need no state. `spec/belenios.md` lists them."""
+"""Actions of secret elections, their RLP encoding as transaction data, and the checks that need no state.
+
+An organiser announces an election. Its *trustees* generate the key in a *ceremony*, voters cast encrypted ballots, and
+any `threshold` trustees decrypt the sum. Each voter and trustee gets a *link*, a URL that holds the secret of an
+account; on the chain, a link is that account's address. Every action begins with the election's `name`.
+spec/belenios.md lists the actions and has the rules SEC-n.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, TypeAlias, assert_never, get_args
@@ -33,17 +39,17 @@ from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to
 
 
 class Announce(NamedTuple):
-    """A new election of the sender. `closes` is in seconds since 1970; `trustees` are names with their links."""
+    """A new election, whose organiser is the sender."""
 
     name: bytes
-    version: int
+    version: int  # of the election format of Belenios
     title: str
     description: str
     questions: tuple[Question, ...]
-    closes: int
-    minimum: int
+    closes: int  # the end of voting, in seconds since 1970
+    minimum: int  # voters that must vote for the election to be counted
     threshold: int
-    trustees: tuple[tuple[str, bytes], ...]
+    trustees: tuple[tuple[str, bytes], ...]  # (trustee's name, link)
 
 
 class Invite(NamedTuple):
@@ -75,7 +81,10 @@ class Close(NamedTuple):
 
 
 class Contribute(NamedTuple):
-    """A trustee's message in the ceremony. `account` sends all of the trustee's actions after round 1."""
+    """A trustee's message in the ceremony. `account` sends all of the trustee's actions after round 1.
+
+    `attempt`, `trustee` and `round` count from 1.
+    """
 
     name: bytes
     attempt: int
@@ -86,7 +95,11 @@ class Contribute(NamedTuple):
 
 
 class Cast(NamedTuple):
-    """A ballot, and its credential's signature of the transaction's account and `nonce`."""
+    """An encrypted ballot, sent by a voter's link.
+
+    `binding` is a signature by the voter's *credential*, the key that also signs the ballot. It ties the ballot to the
+    transaction's sender and `nonce`, so that it cannot be copied or replayed.
+    """
 
     name: bytes
     nonce: int
@@ -129,6 +142,7 @@ class Cancel(NamedTuple):
     name: bytes
 
 
+# The actions that need the genesis parameter `corrections`.
 Correction: TypeAlias = Remove | Extend | Cancel
 SecretAction: TypeAlias = (
     Announce | Invite | Replace | Restart | Close | Contribute | Cast | Decrypt | Publish | Correction
@@ -137,6 +151,7 @@ KINDS: tuple[type[SecretAction], ...] = get_args(SecretAction)
 # The number of `Announce`; the others follow in the order above.
 FIRST_KIND = 16
 
+# Converts a decoded RLP item to a value, or raises DecodeError.
 Reader: TypeAlias = Callable[[Item], Any]
 
 
@@ -194,7 +209,7 @@ def fields(make: Callable[..., Any] | None, *readers: Reader) -> Reader:
     def read_all(item: Item) -> Any:
         if len(items := as_list(item)) != len(readers):
             raise DecodeError("count", f"a list has {len(items)} fields; accepted: {len(readers)}")
-        values = tuple(read(one) for read, one in zip(readers, items, strict=True))
+        values = tuple(read(field) for read, field in zip(readers, items, strict=True))
         return values if make is None else make(*values)
 
     return read_all
@@ -206,6 +221,7 @@ _TRUSTEES = many(fields(None, text, _ADDRESS), TRUSTEES_MAX, "trustees")
 _ANSWER = fields(Answer, as_bytes, as_bytes, as_bytes, as_bytes)
 _BALLOT = fields(Ballot, _sized(POINT_BYTES), many(_ANSWER, QUESTIONS_MAX, "answers"), _PROOF)
 DECRYPTION = fields(Decryption, as_bytes, as_bytes, as_bytes)
+# One reader for each action, in the order of `KINDS`. The arguments after the class follow the order of its fields.
 _READERS = (
     fields(
         Announce, as_bytes, number, text, text, many(_QUESTION, QUESTIONS_MAX, "questions"), *[number] * 3, _TRUSTEES
@@ -284,12 +300,13 @@ def _check_announcement(action: Announce) -> None:
     if action.description:
         check_text(_utf8(action.description), DESCRIPTION_BYTES_MAX, "a description")
     _check_range("the number of questions", len(action.questions), 1, QUESTIONS_MAX)
-    for one in action.questions:
-        answers = tuple(map(_utf8, one.answers))
-        check_election(Election(action.name, _utf8(one.text), answers, 0, action.closes, 0, b"", is_timed=True))
-        _check_range(f"the most answers to {one.text!r}", one.most, 1, len(answers))
-        _check_range(f"the least answers to {one.text!r}", one.least, 0, one.most)
-    _check_range("the number of all answers", sum(one.size for one in action.questions), 2, CIPHERTEXTS_MAX)
+    for question in action.questions:
+        answers = tuple(map(_utf8, question.answers))
+        # The name, the question, its answers and the end follow the same rules as in an election with public votes.
+        check_election(Election(action.name, _utf8(question.text), answers, 0, action.closes, 0, b"", is_timed=True))
+        _check_range(f"the most answers to {question.text!r}", question.most, 1, len(answers))
+        _check_range(f"the least answers to {question.text!r}", question.least, 0, question.most)
+    _check_range("the number of all answers", sum(question.size for question in action.questions), 2, CIPHERTEXTS_MAX)
     _check_range("the minimum of ballots", action.minimum, 1, WEIGHT_MAX)
 
 

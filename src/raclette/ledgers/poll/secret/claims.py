@@ -1,6 +1,13 @@
-"""The slow checks of secret elections, as pure functions of bytes, and the cache of their results (SEC-23).
+"""The slow proof checks of secret elections, as pure functions, and the cache of their results (SEC-23).
 
-A cache entry is named by the hash of the function's name and all its arguments, so a hit equals a new computation.
+A *claim* (`ProofCheck`) is a deferred call of one of the `*_holds` functions, and to *settle* it is to get its result.
+These functions raise Refused for a false proof. Otherwise they return the bytes that execution needs, which may be
+empty. An `election` of type str is the election's JSON text in the Belenios voting protocol.
+
+A *credential* is the key with which a voter signs ballots. *Trustees* generate the election's key in a *ceremony*, and
+later send *factors*, their partial decryptions of the ballots' sum. SEC-n are rules of spec/belenios.md.
+
+A cache entry is keyed by the hash of the function's name and all its arguments, so a hit equals a new computation.
 Any thread may call `settle`: each step is one operation on a dictionary, atomic in CPython.
 """
 
@@ -20,6 +27,7 @@ from raclette.primitives.units import MEBIBYTE
 
 # Size of each of the cache's two generations: about 15,000 ballots with five choices.
 GENERATION_BYTES = 8 * MEBIBYTE
+# Bytes charged for each entry in addition to its result.
 _ENTRY_BYTES = 200
 
 
@@ -47,17 +55,20 @@ def contribution_holds(ceremony: Ceremony, action: Contribute) -> bytes:
     """Verify a trustee's message. Return the election's key if it completes the ceremony."""
     check_contribution(ceremony, action.round, action.trustee, action.message)
     after = ceremony.with_message(action.round, action.trustee, action.message)
-    return b"" if after.round else election_key(after)
+    return b"" if after.round else election_key(after)  # `round` is 0 once the ceremony is complete
 
 
 def decryption_holds(election: str, ciphertexts: bytes, key: bytes, action: Decrypt) -> bytes:
-    """Verify a partial decryption."""
+    """Verify a partial decryption of the summed `ciphertexts` against the trustee's verification `key`."""
     check_decryption(parameters_of(election), ciphertexts, key, action.decryption)
     return b""
 
 
 def result_holds(ciphertexts: bytes, factors: tuple[tuple[int, bytes], ...], is_shared: bool, action: Publish) -> bytes:
-    """Verify the counts against the factors of enough trustees."""
+    """Verify the counts against the factors of enough trustees.
+
+    `factors` has pairs of a trustee's number and its factors. `is_shared` means that fewer than all trustees suffice.
+    """
     check_counts(plain_points(ciphertexts, dict(factors), is_shared=is_shared), action.counts)
     return b""
 
@@ -70,12 +81,15 @@ class ProofCheck(NamedTuple):
 
     @property
     def digest(self) -> bytes:
-        """The name of the result."""
+        """The claim's key in the cache."""
         return sha256(rlp.encode(encodable((self.function.__name__, *self.arguments)))).digest()
 
 
 class Verdicts:
-    """Bounded cache of the results of claims: their bytes, or the message of their refusal."""
+    """Bounded cache of the results of claims: their bytes, or the message of their refusal.
+
+    New and reused results enter the young generation. When that is full, it replaces the old one.
+    """
 
     def __init__(self) -> None:
         self.clear()
@@ -95,24 +109,24 @@ class Verdicts:
     def settle(self, claim: ProofCheck) -> bytes | str:
         """Return a claim's result, or the message that says why it is false."""
         digest = claim.digest
-        if (found := self._young.get(digest)) is not None:
-            return found
-        if (found := self._old.get(digest)) is None:
+        if (verdict := self._young.get(digest)) is not None:
+            return verdict
+        if (verdict := self._old.get(digest)) is None:
             try:
-                found = claim.function(*claim.arguments)
+                verdict = claim.function(*claim.arguments)
             except Refused as refused:
-                found = str(refused)
+                verdict = str(refused)
         if self._bytes >= GENERATION_BYTES:
             self._old, self._young, self._bytes = self._young, {}, 0
-        self._young[digest] = found
-        self._bytes += _ENTRY_BYTES + len(found)
-        return found
+        self._young[digest] = verdict
+        self._bytes += _ENTRY_BYTES + len(verdict)
+        return verdict
 
     def require(self, claim: ProofCheck) -> bytes:
         """Return a claim's result. Raises Refused if it is false."""
-        if isinstance(found := self.settle(claim), str):
-            raise Refused("bad-proof", found)
-        return found
+        if isinstance(verdict := self.settle(claim), str):
+            raise Refused("bad-proof", verdict)
+        return verdict
 
 
 VERDICTS = Verdicts()

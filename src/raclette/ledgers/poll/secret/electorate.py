@@ -1,6 +1,11 @@
-"""An election's voters at its opening, when the key was made, and the corrections since. No rule uses this.
+"""Report on how the voters of a secret election have changed since voting opened. No consensus rule uses this.
 
-The state counts the links of each action, but only the transactions have their weights.
+The *opening* is the last "contribute" action, with which the trustees complete the election's key. A *correction* is
+here an invitation or removal of voters after it. A *link* is a voter's account; each has a voting weight.
+
+`status` is the response to the query `secret_election` (spec/belenios.md). Its "election" is None until the opening.
+`events` are entries of the election's log of actions. Each has a "kind", a "place" (its sequence number) and a "size"
+(the number of links that it concerns). The log has no weights, so `weigh` reads them from the transactions.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -43,21 +48,24 @@ def events_to_weigh(status: Mapping[str, Any], events: Events) -> list[dict[str,
 
 
 def weigh(events: Events, transactions: Iterable[bytes], chain_id: int) -> dict[int, int]:
-    """Return the weight that each of `events_to_weigh` has added or removed, by its place."""
-    links: dict[bytes, int] = {}
+    """Return the weight that each invitation has added and each removal has removed, by the event's place.
+
+    `events` come from `events_to_weigh`, and `transactions` are their signed transactions in the same order.
+    """
+    link_weights: dict[bytes, int] = {}
     weights = {}
     for event, raw in zip(events, transactions, strict=True):
         _, _, detail = decode_authored(raw, chain_id)
         action: SecretAction = decode_stored(detail.data)
         match action:
             case Invite(_, voters):
-                links.update(voters)
+                link_weights.update(voters)
                 weights[event["place"]] = sum(weight for _, weight in voters)
             case Replace(_, pairs):
                 for old, new in pairs:
-                    links[new] = links.pop(old)
+                    link_weights[new] = link_weights.pop(old)
             case Remove(_, accounts):
-                weights[event["place"]] = sum(links.pop(account) for account in accounts)
+                weights[event["place"]] = sum(link_weights.pop(account) for account in accounts)
             case Announce() | Restart() | Close() | Extend() | Cancel() | Contribute() | Cast() | Decrypt() | Publish():
                 pass
             case _:
@@ -66,17 +74,19 @@ def weigh(events: Events, transactions: Iterable[bytes], chain_id: int) -> dict[
 
 
 def electorate_of(status: Mapping[str, Any], events: Events, weights: Mapping[int, int]) -> dict[str, Any] | None:
-    """Return voters and weight of `opening`, `added`, `removed` and each of the `corrections`; None without a key.
+    """Return "voters" and "weight" for the opening, for all added and removed since, and for each correction.
 
-    `events` include the whole trace. A figure is None if it depends on a place that `weights` lacks.
+    Returns None before the opening. `events` must include all actions other than ballots. `weights` comes from `weigh`;
+    a weight that depends on a missing entry is None.
     """
     if not status["election"]:
         return None
     corrections = [
-        {"place": one["place"], "kind": one["kind"], "voters": one["size"], "weight": weights.get(one["place"])}
-        for one in _corrections(status, events)
+        {"place": event["place"], "kind": event["kind"], "voters": event["size"], "weight": weights.get(event["place"])}
+        for event in _corrections(status, events)
     ]
     added, removed = _total(corrections, "invite"), _total(corrections, "remove")
+    # The status has the current totals, so undo the corrections.
     opening = {
         unit: None if None in (added[unit], removed[unit]) else status[unit] - added[unit] + removed[unit]
         for unit in ("voters", "weight")
@@ -85,13 +95,19 @@ def electorate_of(status: Mapping[str, Any], events: Events, weights: Mapping[in
 
 
 def _total(corrections: Events, kind: str) -> dict[str, Any]:
-    chosen = [one for one in corrections if one["kind"] == kind]
-    weights = [one["weight"] for one in chosen]
-    return {"voters": sum(one["voters"] for one in chosen), "weight": None if None in weights else sum(weights)}
+    matching = [correction for correction in corrections if correction["kind"] == kind]
+    weights = [correction["weight"] for correction in matching]
+    return {
+        "voters": sum(correction["voters"] for correction in matching),
+        "weight": None if None in weights else sum(weights),
+    }
 
 
 def electorate_lines(status: Mapping[str, Any]) -> dict[str, str]:
-    """Describe a status's `electorate` by labels, as `webapp/static/booth/electorate.js` does."""
+    """Return label -> text for display, as `webapp/static/booth/electorate.js` does.
+
+    The caller must have added the result of `electorate_of` to `status`, as "electorate".
+    """
     if (electorate := status["electorate"]) is None:
         return {}
     parts = _LABELS if electorate["corrections"] else ["opening"]

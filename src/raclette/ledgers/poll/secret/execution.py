@@ -1,4 +1,10 @@
-"""State changes of the actions of secret elections."""
+"""Execution of the actions of secret elections. `rules` validates them, and `records` has the state's layout.
+
+The *committee* of trustees generates the election's key in a *ceremony*. Voters then cast encrypted ballots, and the
+trustees decrypt only the sum. A *link* is the account that the organiser gives a voter or trustee, and the *roll* lists
+the voters' current links by number. A *credential* is the key that signs a voter's ballots, and a *receipt* is a
+ballot's hash. SEC-n are rules of spec/belenios.md.
+"""
 
 from typing import assert_never
 
@@ -48,9 +54,11 @@ from raclette.primitives.hashing import keccak256
 
 def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, height: int, chain_id: int) -> None:
     """Apply an action that passed `secret_obstacle` in a block at `height`, and log it (SEC-16)."""
-    claim = examine(action, sender, state)
-    proven = b"" if claim is None else VERDICTS.require(claim)
-    name, data, records, size = action.name, encode_secret(action), Records(action.name, state), 0
+    # The check of the proofs, normally cached by now, also computes a ballot's weighted ciphertexts, or the election's
+    # key for the last message of the ceremony.
+    proof_check = examine(action, sender, state)
+    check_output = b"" if proof_check is None else VERDICTS.require(proof_check)
+    name, data, records, link_count = action.name, encode_secret(action), Records(action.name, state), 0
     progress = Progress(action.closes) if isinstance(action, Announce) else records.progress()
     match action:
         case Announce():
@@ -61,47 +69,49 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
                     write(state, name, ("message", round_, trustee), None)
             _appoint(name, records.committee().attempt + 1, threshold, trustees, state)
         case Invite(_, voters):
-            size = len(voters)
-            for place, (account, weight) in enumerate(voters, progress.voters):
-                _enrol(name, account, Voter(place, weight), state)
+            link_count = len(voters)
+            for number, (account, weight) in enumerate(voters, progress.voters):
+                _enrol(name, account, Voter(number, weight), state)
             progress = progress._replace(
-                voters=progress.voters + size,
+                voters=progress.voters + link_count,
                 weight=progress.weight + sum(weight for _, weight in voters),
-                late=progress.late + (size if progress.casts else 0),
+                late=progress.late + (link_count if progress.casts else 0),  # enrolled after the first ballot
             )
         case Replace(_, links):
-            size = len(links)
+            link_count = len(links)
             for old, new in links:
                 voter = _voter(old, records)
-                write(state, name, ("voter", old), voter._replace(weight=0))
+                write(state, name, ("voter", old), voter._replace(weight=0))  # a link without weight cannot vote
                 _enrol(name, new, voter, state)
-            progress = progress._replace(replaced=progress.replaced + size)
+            progress = progress._replace(replaced=progress.replaced + link_count)
         case Close():
             change_deadlines(state, remove=progress.closes)
             progress = progress._replace(closes=read_time(state))
         case Remove(_, accounts):
-            size = len(accounts)
+            link_count = len(accounts)
             for account in accounts:
                 progress = _remove(account, progress, records, state)
         case Extend(_, closes):
-            wait_until(closes, state, is_timed=True)
+            wait_until(closes, state, is_timed=True)  # records that an idle chain needs blocks until then
             change_deadlines(state, add=[closes], remove=progress.closes)
             progress = progress._replace(closes=closes, extended_to=closes)
         case Cancel():
             change_deadlines(state, remove=progress.closes)
             progress = progress._replace(closes=min(progress.closes, read_time(state)), cancelled=1)
         case Contribute():
-            _contribute(action, proven, records, state)
+            _contribute(action, check_output, records, state)
         case Cast():
-            progress = _cast(action, sender, data, proven, records, state)
+            progress = _cast(action, sender, data, check_output, records, state)
         case Decrypt(_, trustee, decryption):
             write(state, name, ("decryption", trustee), decryption)
         case Publish(_, counts):
             write(state, name, ("result",), counts)
         case _:
             assert_never(action)
+    # Ballots go to the log `CASTS`, and all other actions to `TRACE`. A log's name is also the field of `Progress` that
+    # holds its length.
     log, kind = CASTS if isinstance(action, Cast) else TRACE, FIRST_KIND + KINDS.index(type(action))
-    event = Event(progress.casts + progress.trace, height, read_time(state), sender, keccak256(data), kind, size)
+    event = Event(progress.casts + progress.trace, height, read_time(state), sender, keccak256(data), kind, link_count)
     write(state, name, (log, getattr(progress, log)), event)
     write(state, name, ("progress",), progress._replace(**{log: getattr(progress, log) + 1}))
 
@@ -111,6 +121,7 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
     write(state, action.name, ("terms",), (sender, uuid, data))
     write(state, action.name, ("sum",), empty_sum(action.questions))
     _appoint(action.name, 1, action.threshold, action.trustees, state)
+    # The list of all secret elections is stored under the empty name.
     count = count_elections(state)
     write(state, b"", ("name", count), action.name)
     write(state, b"", ("count",), count + 1)
@@ -121,6 +132,7 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
 def _appoint(
     name: bytes, attempt: int, threshold: int, trustees: tuple[tuple[str, bytes], ...], state: StateWriter
 ) -> None:
+    """Store the committee from (name, link) pairs. A trustee's account is its link until round 1 names another."""
     appointed = tuple(Trustee(label, link, link) for label, link in trustees)
     write(state, name, ("committee",), Committee(attempt, threshold, appointed))
 
@@ -133,8 +145,8 @@ def _enrol(name: bytes, account: bytes, voter: Voter, state: StateWriter) -> Non
 def _remove(account: bytes, progress: Progress, records: Records, state: StateWriter) -> Progress:
     """Remove a link (SEC-27). The last voter takes its number, so that the roll has no gap."""
     name, voter, remaining = records.name, _voter(account, records), progress.voters - 1
-    last = records.get("roll", remaining)
-    _enrol(name, last, _voter(last, records)._replace(number=voter.number), state)
+    last_link = records.get("roll", remaining)
+    _enrol(name, last_link, _voter(last_link, records)._replace(number=voter.number), state)
     write(state, name, ("roll", remaining), None)
     write(state, name, ("voter", account), voter._replace(weight=0, removed=1))
     return progress._replace(voters=remaining, weight=progress.weight - voter.weight, removed=progress.removed + 1)
@@ -147,6 +159,7 @@ def _voter(account: bytes, records: Records) -> Voter:
 
 
 def _contribute(action: Contribute, key: bytes, records: Records, state: StateWriter) -> None:
+    """Store a trustee's message and account. `key` is the election's key if the ceremony is now complete, or empty."""
     write(state, action.name, ("message", action.round, action.trustee), action.message)
     committee = records.committee()
     trustees = list(committee.trustees)
@@ -159,7 +172,10 @@ def _contribute(action: Contribute, key: bytes, records: Records, state: StateWr
 
 
 def _cast(action: Cast, sender: bytes, data: bytes, added: bytes, records: Records, state: StateWriter) -> Progress:
-    """SEC-15."""
+    """Add a ballot to the encrypted sum, in place of the voter's previous one (SEC-15).
+
+    `data` is the encoded action, and `added` its weighted ciphertexts. Returns the counters for the caller to store.
+    """
     name, voter, progress = action.name, _voter(sender, records), records.progress()
     ciphertexts = combine(records.get("sum"), added)
     if voter.ballots:

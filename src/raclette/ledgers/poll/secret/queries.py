@@ -1,4 +1,12 @@
-"""Read-only queries of secret elections; `spec/belenios.md` documents them. A page costs a few milliseconds."""
+"""Handlers of the read-only queries of secret elections; "Queries" in spec/belenios.md documents their JSON.
+
+*Trustees* generate the election's key in a *ceremony*, and later decrypt the sum of the encrypted ballots. A *link* is
+the account that the organiser gives a voter or trustee, and the *roll* lists the voters' current links. A *receipt* is
+a ballot's hash. Ballots are logged in `CASTS`, and all other actions in `TRACE`; an event's *place* is its sequence
+number across both logs.
+
+Long lists are returned in pages, each of which costs a few milliseconds. `asked_*` parse a client's argument.
+"""
 
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
@@ -19,27 +27,27 @@ from raclette.ledgers.poll.secret.records import CASTS, TRACE, Event, Records, c
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
 
-# Entries of a page, and the ciphertexts of a page of voters.
+# Maximum entries of a page. A page of voters is instead limited by the total ciphertexts of their ballots.
 PAGE_ENTRIES, PAGE_CIPHERTEXTS = 200, 250
-# Entries of a page of `secret_events`. The port of the pages reads up to a block for each.
+# Maximum entries of a page of `secret_events`. The RPC method `page_electionTransactions` reads up to a block for each.
 PAGE_EVENTS = 50
 
 
 def trustee_fingerprint(message: str) -> str:
-    """Return what a trustee reads aloud: the first 80 bits of the SHA-256 of its message of round 1."""
+    """Return the first 80 bits of the SHA-256 of a trustee's first message, which the trustee confirms aloud."""
     return sha256(message.encode()).digest()[:10].hex(" ", 2)
 
 
-def _page(start: Any, count: int, size: int, entry: Callable[[int], Any]) -> dict[str, Any]:
+def _page(start: Any, total: int, page_size: int, entry_at: Callable[[int], Any]) -> dict[str, Any]:
     if type(start) is not int or start < 0:
         raise Misuse(f"a page starts at {start!r:.60}; accepted: a number from 0")
-    end = min(count, start + size)
-    return {"entries": [entry(place) for place in range(start, end)], "next": end if end < count else None}
+    end = min(total, start + page_size)
+    return {"entries": [entry_at(index) for index in range(start, end)], "next": end if end < total else None}
 
 
 def _names(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]:
-    def name(place: int) -> str:
-        return (state.get(key_of(b"", "name", place)) or b"").decode()
+    def name(index: int) -> str:
+        return (state.get(key_of(b"", "name", index)) or b"").decode()
 
     return _page(arguments[0], count_elections(state), PAGE_ENTRIES, name)
 
@@ -50,14 +58,14 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
     rounds = rounds_of(committee.threshold, len(committee.trustees))
     trustees = [
         {
-            "name": one.name,
-            "link": checksum_address(one.link),
-            "account": checksum_address(one.account),
-            "fingerprint": trustee_fingerprint(first.decode()) if (first := records.get("message", 1, place)) else None,
-            "rounds": sum(bool(records.get("message", round_, place)) for round_ in range(1, rounds + 1)),
-            "decrypted": bool(records.get("decryption", place)),
+            "name": trustee.name,
+            "link": checksum_address(trustee.link),
+            "account": checksum_address(trustee.account),
+            "fingerprint": trustee_fingerprint(first.decode()) if (first := records.get("message", 1, index)) else None,
+            "rounds": sum(bool(records.get("message", round_, index)) for round_ in range(1, rounds + 1)),
+            "decrypted": bool(records.get("decryption", index)),
         }
-        for place, one in enumerate(committee.trustees, 1)
+        for index, trustee in enumerate(committee.trustees, 1)
     ]
     return {
         "id": records.name.decode(),
@@ -94,67 +102,68 @@ def _ceremony(records: Records, state: StateReader) -> list[list[str | None]]:
     return [[text or None for text in texts] for texts in records.ceremony().messages]
 
 
-def _describe(records: Records, account: bytes, *, with_ballot: bool) -> dict[str, Any] | None:
+def _voter_json(records: Records, account: bytes, *, with_ballot: bool) -> dict[str, Any] | None:
     voter = records.voter(account)
     if voter is None:
         return None
-    found = {
+    result = {
         "account": checksum_address(account),
         "number": voter.number,
         "weight": voter.weight,
-        "replaced": not voter.weight,
+        "replaced": not voter.weight,  # replacing or removing a link sets its weight to 0
         "ballots": voter.ballots,
         "credential": None,
         "receipt": None,
         **({"removed": True} if voter.removed else {}),
     }
     if not voter.ballots:
-        return found
+        return result
     cast = decode_stored(voter.last)
     text = ballot_text(parameters_of(records.get("election").decode()), cast.ballot)
-    whole = {"ballot": text, "nonce": cast.nonce, "binding": proof_json(cast.binding)} if with_ballot else {}
-    return {**found, "credential": text_of(cast.ballot.credential), "receipt": fingerprint(text), **whole}
+    details = {"ballot": text, "nonce": cast.nonce, "binding": proof_json(cast.binding)} if with_ballot else {}
+    return {**result, "credential": text_of(cast.ballot.credential), "receipt": fingerprint(text), **details}
 
 
 def _voter(records: Records, state: StateReader, account: Any) -> dict[str, Any] | None:
-    return _describe(records, asked_address(account), with_ballot=False)
+    return _voter_json(records, asked_address(account), with_ballot=False)
 
 
-def _roll(*, with_ballot: bool) -> Callable[..., dict[str, Any]]:
+def _roll_handler(*, with_ballot: bool) -> Callable[..., dict[str, Any]]:
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
-        def entry(place: int) -> Any:
-            return _describe(records, records.get("roll", place), with_ballot=with_ballot)
+        def entry(number: int) -> Any:
+            return _voter_json(records, records.get("roll", number), with_ballot=with_ballot)
 
-        size = PAGE_CIPHERTEXTS // sum(question.size for question in records.terms().announced.questions)
-        return _page(start, records.progress().voters, size, entry)
+        page_size = PAGE_CIPHERTEXTS // sum(question.size for question in records.terms().announced.questions)
+        return _page(start, records.progress().voters, page_size, entry)
 
     return page
 
 
 def _receipt(records: Records, state: StateReader, receipt: Any) -> dict[str, Any] | None:
+    """Return who cast the ballot with this receipt, and whether it "counts": only a voter's last ballot does."""
     account = records.get("receipt", asked_name(receipt))
-    voter = _describe(records, account, with_ballot=False) if account else None
+    voter = _voter_json(records, account, with_ballot=False) if account else None
     return voter and {"account": voter["account"], "weight": voter["weight"], "counts": voter["receipt"] == receipt}
 
 
 def _tally(records: Records, state: StateReader) -> dict[str, Any]:
     questions = records.terms().announced.questions
     decryptions = [
-        {"trustee": place, **one.as_json(questions), "bindings": by_question(questions, proofs_json(one.bindings))}
-        for place, one in records.decryptions().items()
+        {"trustee": number, **part.as_json(questions), "bindings": by_question(questions, proofs_json(part.bindings))}
+        for number, part in records.decryptions().items()
     ]
     return {"sum": by_question(questions, ciphertexts_json(records.get("sum"))), "decryptions": decryptions}
 
 
 def _event_json(event: Event) -> dict[str, Any]:
-    shown = {"sender": checksum_address(event.sender), "data_hash": "0x" + event.data_hash.hex()}
-    return {**event._asdict(), **shown, "kind": KINDS[event.kind - FIRST_KIND].__name__.lower()}
+    hex_fields = {"sender": checksum_address(event.sender), "data_hash": "0x" + event.data_hash.hex()}
+    return {**event._asdict(), **hex_fields, "kind": KINDS[event.kind - FIRST_KIND].__name__.lower()}
 
 
-def _log(log: str) -> Callable[..., dict[str, Any]]:
+def _log_handler(log: str) -> Callable[..., dict[str, Any]]:
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
         count = getattr(records.progress(), log)
-        return _page(start, count, PAGE_ENTRIES, lambda place: _event_json(records.event(log, place)))
+        return _page(start, count, PAGE_ENTRIES, lambda index: _event_json(records.event(log, index)))
 
     return page
 
@@ -168,6 +177,8 @@ def _events(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
         return records.event(TRACE, index)
 
     def entry(place: int) -> dict[str, Any]:
+        # `before` events of `TRACE` precede this place. All other preceding events are ballots, which gives the index
+        # in `CASTS`.
         before = bisect_left(range(progress.trace), place, key=lambda index: traced(index).place)
         is_traced = before < progress.trace and traced(before).place == place
         return _event_json(traced(before) if is_traced else records.event(CASTS, place - before))
@@ -175,25 +186,27 @@ def _events(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
     return _page(start, progress.trace + progress.casts, PAGE_EVENTS, entry)
 
 
-def _of_election(answer: Callable[..., Any]) -> Callable[[Sequence[Any], StateReader], Any]:
-    def ask(arguments: Sequence[Any], state: StateReader) -> Any:
+def _of_election(handler: Callable[..., Any]) -> Callable[[Sequence[Any], StateReader], Any]:
+    """Wrap a handler so that it gets the records of the election named first. An unknown election gives None."""
+
+    def query(arguments: Sequence[Any], state: StateReader) -> Any:
         name = asked_name(arguments[0])
-        return answer(Records(name, state), state, *arguments[1:]) if exists(name, state) else None
+        return handler(Records(name, state), state, *arguments[1:]) if exists(name, state) else None
 
-    return ask
+    return query
 
 
-# Name: (answer, number of arguments).
+# Query name -> (handler, number of arguments).
 SECRET_QUERIES: Mapping[str, tuple[Callable[[Sequence[Any], StateReader], Any], int]] = {
     "secret_elections": (_names, 1),
     "secret_election": (_of_election(_election), 1),
     "secret_ceremony": (_of_election(_ceremony), 1),
     "secret_voter": (_of_election(_voter), 2),
-    "secret_voters": (_of_election(_roll(with_ballot=False)), 2),
-    "secret_ballots": (_of_election(_roll(with_ballot=True)), 2),
+    "secret_voters": (_of_election(_roll_handler(with_ballot=False)), 2),
+    "secret_ballots": (_of_election(_roll_handler(with_ballot=True)), 2),
     "secret_receipt": (_of_election(_receipt), 2),
     "secret_tally": (_of_election(_tally), 1),
-    "secret_trace": (_of_election(_log(TRACE)), 2),
-    "secret_casts": (_of_election(_log(CASTS)), 2),
+    "secret_trace": (_of_election(_log_handler(TRACE)), 2),
+    "secret_casts": (_of_election(_log_handler(CASTS)), 2),
     "secret_events": (_of_election(_events), 2),
 }

@@ -1,16 +1,23 @@
-"""State records of secret elections. A key is 0x0f | keccak256(RLP [name, label, ...]), never as long as an address.
+"""State records of elections with secret ballots. SEC-n are rules of spec/belenios.md.
+
+*Trustees* generate the election's key in a *ceremony*, and later decrypt the sum of the encrypted ballots. A *link* is
+the account that the organiser gives a voter or trustee. A *credential* is the public key of a voter's ballots, and a
+*receipt* is a ballot's hash. *Corrections* are the removal of links, and an election's extension or cancellation.
+
+A record's key is 0x0f | keccak256(RLP [election's name, label, ...]), so it cannot collide with a 20-byte address. The
+labels and their values are:
 
 "terms"                      RLP [organiser, uuid, the data of `Announce`]
 "progress"                   `Progress`
 "committee"                  `Committee`
 "message", round, trustee    the trustee's text in the current attempt
-"election"                   the `election` of Belenios, once the ceremony is complete
+"election"                   the election's JSON text in the Belenios protocol, once the ceremony is complete
 "voter", account             `Voter`
 "roll", number               the current account of the voter with this number, from 0
 "credential", point          the account that is bound to it
 "receipt", text              the account that cast this ballot
 "sum"                        the weighted sum of each voter's last ballot
-"decryption", trustee        RLP [factors, proofs, bindings]
+"decryption", trustee        `Decryption`: the trustee's partial decryption of the sum
 "result"                     RLP [count, ...]
 "casts" or "trace", number   `Event`: of a ballot, or of any other action
 
@@ -45,8 +52,10 @@ from raclette.primitives import rlp
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import Item, as_bytes, as_list
 
+# Phases. CLOSED awaits its result; VOID has ended with fewer voters than the announced minimum, and is not counted.
 CEREMONY, VOTING, CLOSED, COUNTED, VOID = "ceremony", "voting", "closed", "counted", "void"
 CANCELLED = "cancelled"
+# The two logs: of ballots, and of all other actions. Each name is also a field of `Progress`.
 CASTS, TRACE = "casts", "trace"
 
 
@@ -59,21 +68,20 @@ class ElectionSetup(NamedTuple):
 
 
 class Progress(NamedTuple):
-    """The end time of an election, and its counters. `voted` counts voters, `casts` and `trace` count events."""
+    """The end time of an election, and its counters."""
 
-    closes: int
-    voters: int = 0
-    weight: int = 0
-    voted: int = 0
+    closes: int  # the end of voting, in seconds since 1970
+    voters: int = 0  # current links of voters
+    weight: int = 0  # their total weight
+    voted: int = 0  # links that have cast a ballot
     voted_weight: int = 0
-    late: int = 0
-    replaced: int = 0
-    casts: int = 0
-    trace: int = 0
-    removed: int = 0
-    # The end that the last extension has set.
-    extended_to: int = 0
-    cancelled: int = 0
+    late: int = 0  # links enrolled after the first ballot
+    replaced: int = 0  # links replaced by the organiser
+    casts: int = 0  # length of the log `CASTS`
+    trace: int = 0  # length of the log `TRACE`
+    removed: int = 0  # links removed; the fields for corrections begin here
+    extended_to: int = 0  # the end that the last extension has set
+    cancelled: int = 0  # 0 or 1
 
 
 class Trustee(NamedTuple):
@@ -88,24 +96,25 @@ class Committee(NamedTuple):
     """The trustees of the current attempt at the ceremony, which counts from 1."""
 
     attempt: int
-    threshold: int
+    threshold: int  # trustees needed to decrypt
     trustees: tuple[Trustee, ...]
 
 
 class Voter(NamedTuple):
-    """A link. Its weight is 0 once it was replaced or removed; `last` is the data of its last `Cast`."""
+    """The record of a voter's link."""
 
-    number: int
-    weight: int
-    ballots: int = 0
-    last: bytes = b""
-    removed: int = 0
+    number: int  # index in the "roll"
+    weight: int  # 0 once the link was replaced or removed
+    ballots: int = 0  # ballots cast, of which only the last counts
+    last: bytes = b""  # the last `Cast`, encoded
+    removed: int = 0  # 0 or 1; the field for corrections
 
 
 class Event(NamedTuple):
-    """A successful action: its place among all of the election, its block, and the keccak256 of its data.
+    """The log entry of a successful action.
 
-    `size` is the number of links in `Invite`, `Replace` and `Remove`.
+    `place` is its sequence number across both logs, from 0. `data_hash` is the keccak256 of the encoded action, and
+    `kind` the number of its type. `size` is the number of links in `Invite`, `Replace` and `Remove`, and otherwise 0.
     """
 
     place: int
@@ -124,6 +133,7 @@ def _correctable(kind: type[Progress | Voter], *readers: Reader) -> Reader:
     return lambda item: (short if len(as_list(item)) == size else whole)(item)
 
 
+# Decoders of RLP items: `fields` takes a class and one reader for each of its fields.
 _PROGRESS = _correctable(Progress, *[number] * len(Progress._fields))
 _COMMITTEE = fields(
     Committee, number, number, many(fields(Trustee, text, as_bytes, as_bytes), TRUSTEES_MAX, "trustees")
@@ -139,6 +149,7 @@ def key_of(name: bytes, *label: bytes | str | int) -> bytes:
 
 def write(state: StateWriter, name: bytes, label: tuple[bytes | str | int, ...], value: Any) -> None:
     """Store bytes or text as they are, and a tuple as RLP. None removes the record."""
+    # Leave out the fields for corrections while they are all 0.
     if isinstance(value, (Progress, Voter)) and not any(value[(size := value._fields.index("removed")) :]):
         value = value[:size]
     record = None if value is None else encodable(value)
@@ -182,13 +193,13 @@ class Records:
 
     def progress(self) -> Progress:
         """Return end time and counters."""
-        found: Progress = self._read(_PROGRESS, "progress")
-        return found
+        record: Progress = self._read(_PROGRESS, "progress")
+        return record
 
     def committee(self) -> Committee:
         """Return the trustees."""
-        found: Committee = self._read(_COMMITTEE, "committee")
-        return found
+        record: Committee = self._read(_COMMITTEE, "committee")
+        return record
 
     def ceremony(self) -> Ceremony:
         """Return the messages of the current attempt."""
@@ -199,26 +210,26 @@ class Records:
 
     def voter(self, account: bytes) -> Voter | None:
         """Return a link's record; None if it was never enrolled."""
-        found: Voter | None = self._read(_VOTER, "voter", account)
-        return found
+        record: Voter | None = self._read(_VOTER, "voter", account)
+        return record
 
     def event(self, log: str, place: int) -> Event:
-        """Return an entry of `CASTS` or `TRACE`."""
-        found: Event = self._read(_EVENT, log, place)
-        return found
+        """Return an entry of `CASTS` or `TRACE`. Unlike `Event.place`, `place` is the index within that log."""
+        record: Event = self._read(_EVENT, log, place)
+        return record
 
     def decryptions(self) -> dict[int, Decryption]:
         """Return the partial decryptions by the numbers of their trustees, ascending."""
         numbers = range(1, len(self.committee().trustees) + 1)
-        return {trustee: found for trustee in numbers if (found := self._read(DECRYPTION, "decryption", trustee))}
+        return {trustee: record for trustee in numbers if (record := self._read(DECRYPTION, "decryption", trustee))}
 
     def counts(self) -> list[int] | None:
         """Return the result, if it is published."""
-        found: list[int] | None = self._read(lambda item: [*map(number, as_list(item))], "result")
-        return found
+        record: list[int] | None = self._read(lambda item: [*map(number, as_list(item))], "result")
+        return record
 
     def phase(self) -> str:
-        """Return the phase at the chain's time (SEC-17, SEC-18, SEC-29)."""
+        """Return the phase at the chain's time, the greatest block timestamp so far (SEC-17, SEC-18, SEC-29)."""
         progress = self.progress()
         if progress.cancelled:
             return CANCELLED

@@ -1,4 +1,13 @@
-"""Validation of the actions of secret elections. `examine` applies the quick rules and names the proofs to verify."""
+"""Validation of the actions of secret elections against the state. SEC-n are rules of spec/belenios.md.
+
+Validation has two steps. `examine` applies the quick rules, and returns the slow verification of proofs as a deferred
+call, a *claim*. `VERDICTS` runs claims and caches their results, so a node can verify proofs ahead in another thread.
+
+*Trustees*, numbered from 1, generate the election's key in a *ceremony*; the record "election" exists once it is
+complete. After voting, they send *factors*, their partial decryptions of the ballots' sum. A *link* is the account that
+the organiser gives a voter or trustee. A *credential* is the key that signs a voter's ballots, and a *receipt* is a
+ballot's hash.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -45,7 +54,11 @@ _WRONG_PHASE = {
 
 
 def secret_obstacle(action: SecretAction, sender: bytes, state: StateReader) -> tuple[str, str] | None:
-    """Return (reason code, message) if an organiser's action fails. Raises Refused if any other fails (SEC-21)."""
+    """Validate an action, including its proofs, and return None if it succeeds.
+
+    If an organiser's action fails, return (reason code, message): a block may include it as failed. If a voter's or
+    trustee's action fails, raise Refused, which keeps it out of the mempool (SEC-21).
+    """
     try:
         if (claim := examine(action, sender, state)) is not None:
             VERDICTS.require(claim)
@@ -59,7 +72,10 @@ def secret_obstacle(action: SecretAction, sender: bytes, state: StateReader) -> 
 
 
 def pending_check(action: SecretAction, sender: bytes, state: StateReader) -> Callable[[], object] | None:
-    """Return the verification that the action still needs, for any thread; None if a quick rule refuses it."""
+    """Return a function that verifies the action's proofs and caches the result. Any thread may call it.
+
+    Returns None if the action has no proofs, if the result is cached already, or if a quick rule refuses the action.
+    """
     try:
         claim = examine(action, sender, state)
     except Refused:
@@ -74,7 +90,7 @@ def is_invited(action: SecretAction, sender: bytes, state: StateReader) -> bool:
     records = Records(action.name, state)
     if isinstance(action, Cast):
         return records.voter(sender) is not None
-    accounts = (account for one in records.committee().trustees for account in (one.link, one.account))
+    accounts = (account for trustee in records.committee().trustees for account in (trustee.link, trustee.account))
     return isinstance(action, (Contribute, Decrypt, Publish)) and sender in accounts
 
 
@@ -83,7 +99,7 @@ def _is_organiser(name: bytes, sender: bytes, state: StateReader) -> bool:
 
 
 def examine(action: SecretAction, sender: bytes, state: StateReader) -> ProofCheck | None:
-    """Return what remains to be verified after all rules that need no group operation. Raises Refused."""
+    """Apply the quick rules, and return the check of the action's proofs; None if it has none. Raises Refused."""
     if isinstance(action, Announce):
         _examine_announcement(action, sender, state)
         return None
@@ -115,14 +131,14 @@ def _require_organiser(sender: bytes, records: Records) -> None:
         raise Refused("no-organiser", f"{checksum_address(sender)} is not the organiser of {records.name.decode()}")
 
 
-def _require_phase(records: Records, *wanted: str) -> None:
-    if (phase := records.phase()) not in wanted:
-        reason, said = _WRONG_PHASE[phase]
-        raise Refused(reason, f"{records.name.decode()} {said}")
+def _require_phase(records: Records, *allowed: str) -> None:
+    if (phase := records.phase()) not in allowed:
+        reason, message = _WRONG_PHASE[phase]
+        raise Refused(reason, f"{records.name.decode()} {message}")
 
 
 def _examine_announcement(action: Announce, sender: bytes, state: StateReader) -> None:
-    """SEC-7."""
+    """Require an organiser, a name that no election of any kind has, and an end in the future (SEC-7)."""
     name = action.name.decode()
     if state.get(organiser_key(sender)) is None:
         raise Refused("no-organiser", f"{checksum_address(sender)} may not open elections")
@@ -133,7 +149,7 @@ def _examine_announcement(action: Announce, sender: bytes, state: StateReader) -
 
 
 def _examine_cancellation(records: Records) -> None:
-    """SEC-29."""
+    """Allow a cancellation only until the first partial decryption (SEC-29)."""
     _require_phase(records, CEREMONY, VOTING, CLOSED)
     if records.decryptions():
         raise Refused("decryption-begun", f"a trustee has decrypted {records.name.decode()}, so it cannot be cancelled")
@@ -147,14 +163,14 @@ def _require_unused(account: bytes, records: Records) -> None:
 def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend, records: Records) -> None:
     _require_phase(records, CEREMONY, VOTING)
     name, progress = action.name.decode(), records.progress()
-    new: list[bytes] = []
+    new_links: list[bytes] = []
     match action:
         case Invite(_, voters):  # SEC-10
-            new = [account for account, _ in voters]
+            new_links = [account for account, _ in voters]
             if (weight := progress.weight + sum(weight for _, weight in voters)) > WEIGHT_MAX:
                 raise Refused("too-much-weight", f"the weights of {name} would be {weight}; accepted: {WEIGHT_MAX}")
         case Replace(_, links):  # SEC-11
-            new = [account for _, account in links]
+            new_links = [account for _, account in links]
             for old, _ in links:
                 _require_unused(old, records)
         case Remove(_, accounts):  # SEC-27
@@ -162,8 +178,8 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
                 _require_unused(account, records)
         case Extend(_, closes):  # SEC-28
             if closes <= progress.closes:
-                said = f"{name} would end at time {closes}; accepted: a time after {progress.closes}"
-                raise Refused("not-later", said)
+                message = f"{name} would end at time {closes}; accepted: a time after {progress.closes}"
+                raise Refused("not-later", message)
         case Restart():  # SEC-9
             if records.get("election"):
                 raise Refused("election-open", f"{name} has its key, which cannot change; open another election")
@@ -172,13 +188,13 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
                 raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots; it can close from {minimum}")
         case _:
             assert_never(action)
-    for account in new:
+    for account in new_links:
         if records.voter(account) is not None:
             raise Refused("already-enrolled", f"{checksum_address(account)} is a link of {name} already")
 
 
 def _ballots_of(account: bytes, records: Records) -> int:
-    """Return how many ballots a link has cast. Raises Refused unless it is valid."""
+    """Return how many ballots a link has cast. Raises Refused if the link is unknown, removed or replaced."""
     voter, name = records.voter(account), records.name.decode()
     if voter is None:
         raise Refused("not-enrolled", f"{checksum_address(account)} is no voter of {name}")
@@ -196,29 +212,30 @@ def _require_trustee(trustee: int, sender: bytes, records: Records) -> None:
 
 
 def _examine_contribution(action: Contribute, sender: bytes, records: Records) -> ProofCheck:
-    """SEC-8."""
+    """Check a trustee's message for the current round of the ceremony (SEC-8)."""
     _require_trustee(action.trustee, sender, records)
     _require_phase(records, CEREMONY)
     attempt, ceremony = records.committee().attempt, records.ceremony()
     if (action.attempt, action.round) != (attempt, ceremony.round):
-        said = f"this is round {action.round} of attempt {action.attempt}; accepted: {ceremony.round} of {attempt}"
-        raise Refused("wrong-round", said)
+        detail = f"this is round {action.round} of attempt {action.attempt}; accepted: {ceremony.round} of {attempt}"
+        raise Refused("wrong-round", detail)
     if ceremony.messages[action.round - 1][action.trustee - 1]:
         raise Refused("wrong-round", f"trustee {action.trustee} has sent its message of round {action.round}")
     if action.round > 1 and action.account != sender:
         raise Refused("bad-action", f"only round 1 changes a trustee's account, and this is round {action.round}")
     if action.message in ceremony.messages[action.round - 1]:
         raise Refused("duplicate-key", "another trustee has sent this message")
-    # Others' messages of this round matter only to the last one; without them, a cached result stays valid.
+    # A missing message is "". Only the check of a round's last message can need the others of that round. Blank them
+    # otherwise, so that the claim's cache key stays the same when another trustee's message arrives first.
     current = ceremony.messages[action.round - 1]
     if current.count("") > 1:
         blank = ("",) * len(current)
-        ceremony = ceremony._replace(messages=tuple(blank if one is current else one for one in ceremony.messages))
+        ceremony = ceremony._replace(messages=tuple(blank if row is current else row for row in ceremony.messages))
     return ProofCheck(claims.contribution_holds, (ceremony, action))
 
 
 def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck:
-    """SEC-12, SEC-14, SEC-15."""
+    """Check a ballot. A link may vote again, but only with its first ballot's credential (SEC-12, SEC-14, SEC-15)."""
     ballots, ballot = _ballots_of(sender, records), action.ballot
     _require_phase(records, VOTING)
     voter, election = records.voter(sender), records.get("election").decode()
@@ -236,7 +253,7 @@ def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck
 
 
 def _examine_decryption(action: Decrypt, sender: bytes, records: Records) -> ProofCheck:
-    """SEC-18."""
+    """Check a partial decryption: each trustee may send one, after voting has closed (SEC-18)."""
     _require_trustee(action.trustee, sender, records)
     _require_phase(records, CLOSED)
     if records.get("decryption", action.trustee):
@@ -246,15 +263,15 @@ def _examine_decryption(action: Decrypt, sender: bytes, records: Records) -> Pro
 
 
 def _examine_result(action: Publish, sender: bytes, records: Records) -> ProofCheck:
-    """SEC-19."""
+    """Check the counts to publish, using the `threshold` decryptions with the lowest trustee numbers (SEC-19)."""
     _, threshold, trustees = records.committee()
-    if sender not in (records.terms().organiser, *(one.account for one in trustees)):
+    if sender not in (records.terms().organiser, *(trustee.account for trustee in trustees)):
         raise Refused("no-trustee", f"{checksum_address(sender)} is neither organiser nor trustee of this election")
     _require_phase(records, CLOSED)
-    factors = tuple((trustee, one.factors) for trustee, one in records.decryptions().items())[:threshold]
+    factors = tuple((trustee, decryption.factors) for trustee, decryption in records.decryptions().items())[:threshold]
     if len(factors) < threshold:
         raise Refused("too-few-trustees", f"{len(factors)} trustees have decrypted; the result needs {threshold}")
-    # The gas follows the number of counts, and the work that of ciphertexts.
+    # Gas is charged per count, but verification works per ciphertext, so compare their numbers before verifying.
     size, weight = len(records.get("sum")) // CIPHERTEXT_BYTES, records.progress().voted_weight
     if len(action.counts) != size or max(action.counts) > weight:
         raise invalid(f"the counts are {list(action.counts)!s:.200}; accepted: {size} numbers from 0 to {weight}")

@@ -1,4 +1,4 @@
-"""The earlier interface to a secret election's result. New code uses `raclette.ledgers.poll.results`."""
+"""Compatibility interface to a secret election's ranked result. New code uses `raclette.ledgers.poll.results`."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
@@ -9,7 +9,7 @@ __all__ = ["ABSTENTIONS", "Line", "Standings", "abstention_note", "abstentions_o
 
 
 class Standings(NamedTuple):
-    """The first fields of a `Result`, and its sentence for each tie."""
+    """A question's text, a line with the votes and percentages of each answer, and a sentence for each tie."""
 
     question: str
     lines: list[Line]
@@ -17,7 +17,7 @@ class Standings(NamedTuple):
 
 
 def standings_of(status: Mapping[str, Any]) -> Iterator[Standings]:
-    """Yield each question of the query `secret_election`; none before the result."""
+    """Yield each question's standings from a response to the query `secret_election`; none before it has a result."""
     for question, counts in zip(status["questions"], status["result"] or (), strict=False):
         result = result_of(question, counts, status["voted_weight"])
         yield Standings(result.question, result.lines, result.ties)
