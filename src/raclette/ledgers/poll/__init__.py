@@ -1,4 +1,8 @@
-"""Election ledger: one vote per enrolled voter, public or secret until the election closes."""
+"""The `poll` ledger: elections in which each enrolled voter has one vote.
+
+An election is *open* (votes are public), *sealed* (commit and reveal) or *secret* (only the sum of the encrypted
+ballots is decrypted; see the package `secret`). The module `poll` has the ledger itself.
+"""
 
 import shlex
 from collections.abc import Mapping, Sequence
@@ -12,17 +16,22 @@ from raclette.ledgers.traits import Traits
 
 
 def _examples(parameters: Mapping[str, Any], voters: Sequence[str]) -> list[str]:
-    """Return commands that vote in an election open to all accounts, and open a short secret one."""
-    public = next((one for one in parameters.get("elections", []) if one["voters"] == "alloc"), None)
-    votes = []
+    """Return the example commands that `raclette up` prints; `voters` are names of accounts.
+
+    They vote in an election that enrols all genesis accounts ("alloc"), if there is one, and open a short sealed one.
+    """
+    public = next((entry for entry in parameters.get("elections", []) if entry["voters"] == "alloc"), None)
+    vote_commands = []
     if public is not None:
         choice = shlex.quote(public["choices"][0])  # noqa: TID251  # a ledger cannot ask which system it runs on
-        votes.append(f"raclette election vote {public['id']} {choice}")
-    enrolled = " ".join(f"-v {voter}" for voter in voters)
-    opening = f'raclette election open board "Who?" -c Ann -c Bo {enrolled} --lasting 1min --revealing 1min'
-    return [*votes, "raclette election list", opening]
+        vote_commands.append(f"raclette election vote {public['id']} {choice}")
+    voter_options = " ".join(f"-v {voter}" for voter in voters)
+    opening = f'raclette election open board "Who?" -c Ann -c Bo {voter_options} --lasting 1min --revealing 1min'
+    return [*vote_commands, "raclette election list", opening]
 
 
+# Other packages look a ledger up by these names: its constructor, the genesis parameters of its sample workload, and
+# its properties. `Traits` explains each field; `FRESH` has the recommended parameters of a new genesis.
 make_ledger = Poll
 sample_parameters = sample_elections
 traits = Traits(

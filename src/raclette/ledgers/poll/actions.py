@@ -7,7 +7,9 @@ RLP [4, name, commitment]                                                       
 RLP [5, name, choice, salt]                                                     reveal that vote
 RLP [6, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open a timed election (`rules` 3)
 
-The numbers from 16 on are the actions of secret ballots (`secret.actions`).
+`name` is the election's name. A *sealed* election uses commit and reveal, while an *open* one has public votes. Voting
+lasts from `opens` to `closes`, and revealing until `reveals`. These are block heights, or times in a *timed* election,
+which needs version 3 of the genesis parameter `rules`. The numbers from 16 on are in `secret.actions`.
 """
 
 from collections.abc import Sequence
@@ -79,8 +81,9 @@ class Reveal(NamedTuple):
 
 
 Action: TypeAlias = Open | Enrol | Vote | Commit | Reveal
+# The class and the number of fields of actions 1 to 6. The second `Open` is that of a timed election.
 _KINDS: tuple[type[Action], ...] = (Open, Enrol, Vote, Commit, Reveal, Open)
-_FIELDS = (7, 2, 2, 2, 3, 7)
+_FIELD_COUNTS = (7, 2, 2, 2, 3, 7)
 _OPEN_TIMED = 6
 
 
@@ -98,8 +101,8 @@ def encode_action(action: Action | SecretAction) -> bytes:
             return rlp.encode([kind, name, voters])
         case Vote(name, choice):
             return rlp.encode([kind, name, int_to_bytes(choice)])
-        case Commit(name, hidden):
-            return rlp.encode([kind, name, hidden])
+        case Commit(name, commitment):
+            return rlp.encode([kind, name, commitment])
         case Reveal(name, choice, salt):
             return rlp.encode([kind, name, int_to_bytes(choice), salt])
         case _:
@@ -107,28 +110,29 @@ def encode_action(action: Action | SecretAction) -> bytes:
 
 
 def decode_action(data: bytes, sender: bytes) -> Action | SecretAction:
-    """Decode transaction data. Raises Refused if it is malformed."""
+    """Decode transaction data; `sender` becomes the organiser of a new election. Raises Refused if it is malformed."""
     try:
         kind, *fields = rlp.decode_list(data) or [b""]
         number = bytes_to_int(kind, size_max=1)
         if FIRST_KIND <= number < FIRST_KIND + len(KINDS):
             return check_secret(read_secret(number, fields))
-        if not 1 <= number <= len(_KINDS) or len(fields) != _FIELDS[number - 1]:
+        if not 1 <= number <= len(_KINDS) or len(fields) != _FIELD_COUNTS[number - 1]:
             raise Refused("bad-action", f"poll: no action {number} with {len(fields)} fields")
-        return _read(number, fields, sender)
-    except DecodeError as wrong:
-        raise Refused("bad-action", f"poll: {wrong}") from None
+        return _read_action(number, fields, sender)
+    except DecodeError as error:
+        raise Refused("bad-action", f"poll: {error}") from None
 
 
-def _read(number: int, fields: list[Item], sender: bytes) -> Action:
+def _read_action(number: int, fields: list[Item], sender: bytes) -> Action:
     kind, name = _KINDS[number - 1], as_bytes(fields[0])
     if kind is Open:
         opens, closes, reveals = (bytes_to_int(field, size_max=8) for field in fields[3:6])
         choices = tuple(as_bytes(choice) for choice in as_list(fields[2]))
         election = Election(name, as_bytes(fields[1]), choices, opens, closes, reveals, sender, number == _OPEN_TIMED)
-        return Open(check_election(election, takes_lookalikes=True), _voters(fields[6]))
+        # Whether look-alike choices are refused depends on the chain's `rules`, so `Poll.read` checks that.
+        return Open(check_election(election, takes_lookalikes=True), _read_voters(fields[6]))
     if kind is Enrol:
-        return Enrol(name, _voters(fields[1]))
+        return Enrol(name, _read_voters(fields[1]))
     if kind is Commit:
         return Commit(name, as_bytes(fields[1], 32))
     if kind is Vote:
@@ -138,7 +142,7 @@ def _read(number: int, fields: list[Item], sender: bytes) -> Action:
     raise Refused("bad-action", f"poll: no action {number}")
 
 
-def _voters(item: Item) -> tuple[bytes, ...]:
+def _read_voters(item: Item) -> tuple[bytes, ...]:
     voters = tuple(as_bytes(voter, ADDRESS_BYTES) for voter in as_list(item))
     if len(voters) > VOTERS_PER_ACTION_MAX:
         raise Refused("bad-action", f"poll: {len(voters)} voters; accepted are {VOTERS_PER_ACTION_MAX}")
@@ -150,13 +154,13 @@ def _voters(item: Item) -> tuple[bytes, ...]:
 def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
     """Return the gas that such a transaction uses. Raises Refused if it holds no valid action."""
     gas = intrinsic_gas(data, access_list)
-    if to == ROLL_ADDRESS:
+    if to == ROLL_ADDRESS:  # a change of the validator registry
         return gas + GAS_PER_ENTRY
     if to == PERMISSIONS_ADDRESS:
         return gas
     if to != POLL_ADDRESS:
         raise Refused("no-money", f"the poll ledger has ballots only, for 0x{POLL_ADDRESS.hex()}")
-    action = decode_action(data, bytes(ADDRESS_BYTES))
+    action = decode_action(data, bytes(ADDRESS_BYTES))  # the gas does not depend on the sender
     if isinstance(action, SecretAction):
         return gas + secret_gas(action)
     match action:

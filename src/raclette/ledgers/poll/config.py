@@ -1,4 +1,8 @@
-"""Parser of the genesis parameters of `poll`. All functions raise ConfigError with the path."""
+"""Parser of the `poll` ledger's parameters, which are the object `config.ledger` of the genesis file.
+
+The docstring of the module `poll` explains the parameters. `alloc` is the table of initial accounts in genesis. An
+invalid value raises ConfigError with its JSON path. SEC-n are rules of spec/belenios.md.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -23,7 +27,8 @@ PARAMETERS = (
 )
 # Maximum of `idleSeconds`; a longer wait for each height would be useless.
 IDLE_SECONDS_MAX = 3_600
-# Version of the rules for opening elections.
+# Newest value of `rules`, the version of the ledger's rules: 2 refuses choices that look alike, and 3 adds elections
+# that close at a time instead of a block height.
 RULES_NEWEST = 3
 ELECTION_KEYS = ("id", "question", "choices", "voters", "opens", "closes", "reveals", "organiser")
 
@@ -36,7 +41,7 @@ def read_organisers(parameters: Mapping[str, Any]) -> list[bytes] | None:
 
 
 def read_idle_seconds(parameters: Mapping[str, Any]) -> int:
-    """Return `idleSeconds`; 0 if absent."""
+    """Return the seconds between the blocks of an idle chain while an election runs; 0 if the parameter is absent."""
     if "idleSeconds" not in parameters:
         return 0
     return quantity(parameters["idleSeconds"], "config.ledger.idleSeconds", high=IDLE_SECONDS_MAX)
@@ -63,6 +68,7 @@ def read_elections(parameters: Mapping[str, Any]) -> list[tuple[Election, tuple[
 
 
 def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[Election, tuple[bytes, ...] | None]:
+    """Parse one election and its voters. Without `every_script`, its texts must pass `str.isprintable`."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f"{path} is {entry!r:.60}; accepted: an object with {', '.join(ELECTION_KEYS)}")
     check_keys(entry, ELECTION_KEYS, path)
@@ -86,20 +92,22 @@ def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[El
     return election, None if voters == "alloc" else tuple(_addresses(voters, f"{path}.voters", '"alloc" or '))
 
 
-def _addresses(value: Any, path: str, also: str = "") -> list[bytes]:
-    found = [address(item, f"{path}[{number}]") for number, item in enumerate(_list(value, path, also))]
-    if len(set(found)) < len(found):
+def _addresses(value: Any, path: str, alternative: str = "") -> list[bytes]:
+    addresses = [address(item, f"{path}[{number}]") for number, item in enumerate(_list(value, path, alternative))]
+    if len(set(addresses)) < len(addresses):
         raise ConfigError(f"{path}: an address appears twice")
-    return found
+    return addresses
 
 
-def _list(value: Any, path: str, also: str = "") -> list[Any]:
+def _list(value: Any, path: str, alternative: str = "") -> list[Any]:
+    """Return `value` if it is a list. The error names `alternative` as another accepted form."""
     if not isinstance(value, list):
-        raise ConfigError(f"{path} is {value!r:.60}; accepted: {also}a list")
+        raise ConfigError(f"{path} is {value!r:.60}; accepted: {alternative}a list")
     return value
 
 
 def _text(value: Any, path: str) -> bytes:
     if not isinstance(value, str):
         raise ConfigError(f"{path} is {value!r:.60}; accepted: text")
+    # Lone surrogates pass here, so that `check_election` refuses them with its own message.
     return value.encode("utf-8", "surrogatepass")

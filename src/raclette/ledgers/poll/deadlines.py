@@ -1,8 +1,12 @@
 """The times at which phases of timed elections end, so that an idle chain makes one block for each.
 
-    0x0c "deadlines"    -> RLP [time, ...], ascending, once for each phase; past times go with the next change
+A *timed* election ends its phases by the *chain's time*, the greatest block timestamp so far, in seconds since 1970.
+That time advances only with a block. One record of the ledger's state lists the deadlines:
 
-Only a chain with `deadlineBlocks` has the record. Other chains store the last end, and make blocks until then.
+    0x0c "deadlines"    -> RLP [time, ...], ascending, one entry for each phase; each change drops past times
+
+Only a chain with the genesis parameter `deadlineBlocks` has the record. Other chains store only the latest deadline,
+and keep making blocks until then.
 """
 
 from collections.abc import Iterable
@@ -31,7 +35,10 @@ def read_deadlines(state: StateReader) -> list[int]:
 
 
 def change_deadlines(state: StateWriter, *, add: Iterable[int] = (), remove: int | None = None) -> None:
-    """Add ends of phases, and remove one that will not come. Does nothing on a chain without the record."""
+    """Add ends of phases, and remove one that will not come. Does nothing on a chain without the record.
+
+    `remove` is the former end of an election that was closed early, extended or cancelled.
+    """
     if state.get(_KEY) is None:
         return
     ends = read_deadlines(state)

@@ -2,7 +2,8 @@
 
 Block heights delimit the phases, or, in a *timed* election, the chain's time: the greatest timestamp of a block and its
 ancestors. A ballot counts if its block is in the right phase. Load and proposers can advance the height at any rate,
-but the time only as far ahead of the clocks as the protocol allows.
+but the time only as far ahead of the clocks as the consensus protocol allows. A block's *position* is its height or
+that time. It determines the phase, for each of the two kinds of election:
 
     position  < opens     < closes     < reveals
     open      pending  |  voting    |  closed
@@ -33,7 +34,8 @@ _NAME = re.compile(rb"[a-z0-9][a-z0-9-]{0,31}")
 class Election(NamedTuple):
     """An election. `reveals` is 0 unless it is sealed. Only `organiser` (an address, or empty) may enrol voters.
 
-    `opens`, `closes` and `reveals` are heights, or seconds since 1970 if it `is_timed`.
+    Voting lasts from `opens` to `closes`, and revealing from `closes` to `reveals`. All three are heights, or seconds
+    since 1970 if the election `is_timed`. Texts are UTF-8.
     """
 
     name: bytes
@@ -59,10 +61,11 @@ class Election(NamedTuple):
         return REVEALING if position < self.reveals else CLOSED
 
     def started(self, time: int) -> "Election":
-        """Return a timed election as a block at `time` opens it: at once, and with no phase shortened.
+        """Return this timed election as it is stored when a block at `time` opens it.
 
-        The ends move by the time that the transaction waited after `opens`. They never move back, since the first
-        block after a pause can have a timestamp from before it (`mysticeti`).
+        Voting begins at once. So that no phase is shortened, the ends move by the time that the transaction waited
+        after `opens`. They never move back, since under the protocol `mysticeti` the first block after a pause can have
+        a timestamp from before the pause. A `reveals` of 0 stays 0.
         """
         delay = max(0, time - self.opens)
         closes, reveals = (end and min(end + delay, NEVER) for end in (self.closes, self.reveals))
@@ -70,7 +73,10 @@ class Election(NamedTuple):
 
 
 def check_election(election: Election, *, takes_lookalikes: bool = False) -> Election:
-    """Return the election if valid, else raise Refused. `takes_lookalikes` is for chains before `rules` 2."""
+    """Return the election if it is valid, else raise Refused.
+
+    `takes_lookalikes` skips `check_choices`, which does not apply if the genesis parameter `rules` is below 2.
+    """
     if not _NAME.fullmatch(election.name):
         hint = name_meant(election.name.decode(errors="ignore"))
         raise Refused("bad-election", f"an election's name is {NAME_RULE}, not {quoted(election.name)}{hint}")
@@ -83,39 +89,41 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
         raise Refused("bad-election", "a choice appears twice")
     if not takes_lookalikes:
         check_choices(election.choices)
-    unit, last = ("time", TIME_MAX) if election.is_timed else ("height", NEVER)
-    if not 0 <= election.opens < election.closes <= last:
+    unit, end_max = ("time", TIME_MAX) if election.is_timed else ("height", NEVER)
+    if not 0 <= election.opens < election.closes <= end_max:
         raise Refused("bad-election", f"it opens at {unit} {election.opens} and closes at {election.closes}")
-    if election.reveals and not election.closes < election.reveals <= last:
+    if election.reveals and not election.closes < election.reveals <= end_max:
         raise Refused("bad-election", f"it closes at {unit} {election.closes} and reveals end at {election.reveals}")
     return election
 
 
 def check_choices(choices: Sequence[bytes], noun: str = "choice") -> None:
     """Raise Refused if a choice is blank or looks like another."""
-    seen: dict[str, str] = {}
+    by_shape: dict[str, str] = {}
     for text in (choice.decode() for choice in choices):
         shape = look_of(text)
         if not shape:
             raise Refused("bad-election", f"the {noun} {text!r} is blank")
-        if shape in seen:
-            raise Refused("bad-election", f"the {noun}s {seen[shape]!r} and {text!a} look the same")
-        seen[shape] = text
+        if shape in by_shape:
+            raise Refused("bad-election", f"the {noun}s {by_shape[shape]!r} and {text!a} look the same")
+        by_shape[shape] = text
 
 
 def check_text(text: bytes, most: int, what: str) -> None:
     """Raise Refused unless `text` is one line of UTF-8 with 1 to `most` bytes."""
     if not 0 < len(text) <= most:
         raise Refused("bad-election", f"{what} has 1 to {most} bytes, not {len(text)}")
-    shown = text.decode(errors="replace")
-    if STEERING.search(shown) or shown.encode() != text:
-        raise Refused("bad-election", f"{what} is one line of text, not {shown!r:.80}")
+    decoded = text.decode(errors="replace")
+    # `STEERING` matches control and bidirectional override characters. Invalid UTF-8 fails the round trip.
+    if STEERING.search(decoded) or decoded.encode() != text:
+        raise Refused("bad-election", f"{what} is one line of text, not {decoded!r:.80}")
 
 
 def check_letters(election: Election) -> None:
-    """Raise Refused for text that this Python does not call printable: the rule of chains without `everyScript`.
+    """Raise Refused if the question or a choice fails `str.isprintable`.
 
-    It rejects letters newer than this Python's Unicode tables, and the invisible joiners that some scripts need.
+    This rule applies to chains without the genesis parameter `everyScript`. It rejects letters newer than this Python's
+    Unicode tables, and the invisible joiners that some scripts need.
     """
     for text in (election.question, *election.choices):
         if not text.decode().isprintable():

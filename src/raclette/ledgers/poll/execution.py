@@ -1,6 +1,12 @@
-"""Validation and execution of `poll` actions. Mempool, proposers and validators all call `find_obstacle`.
+"""Validation and execution of the `poll` ledger's actions in open (public) and sealed (commit and reveal) elections.
 
-An impossible action costs nothing. The parameter `keepFailed` decides whether a block includes it as failed.
+Mempool, proposers and validators all call `find_obstacle`. An *obstacle* is the pair (reason code, message) that says
+why an action fails; it is None for an action that succeeds. A failing action costs nothing. The genesis parameter
+`keepFailed` decides whether a block includes it as failed.
+
+A block's *position* determines an election's phase: it is the height, or for a *timed* election the greatest block
+timestamp so far. Each enrolled voter has a `Ballot` record. Its `standing` is the voter's status, and `held` is the
+stored choice or commitment.
 """
 
 from typing import assert_never
@@ -49,7 +55,7 @@ def find_obstacle(
     """Return (reason code, message) if the action fails at `height`. Raises Refused if no block may include it."""
     if isinstance(action, Open):
         return _cannot_open(action, sender, state, height)
-    election = _find(action.name, state)
+    election = _find_election(action.name, state)
     if election is None:
         return "unknown-election", f"there is no election {quoted(action.name)}"
     position = read_position(height, state, is_timed=election.is_timed)
@@ -77,10 +83,14 @@ def _cannot_vote(
         return "wrong-ballot", f"{election.name.decode()} is {kind}"
     if isinstance(action, Vote) and action.choice >= len(election.choices):
         return "unknown-choice", f"{election.name.decode()} has no choice {action.choice}"
-    return _wrong_time(election, position, VOTING)
+    return _wrong_phase(election, position, VOTING)
 
 
-def _find(name: bytes, state: StateReader) -> Election | None:
+def _find_election(name: bytes, state: StateReader) -> Election | None:
+    """Return the election, or None. Raises Refused if an account occupies its state key.
+
+    That key is one byte and the name, so with a name of 19 bytes it can equal an address. So can the key of the tally.
+    """
     if is_in_address(name, state):
         raise Refused("no-election", f"{quoted(name)} is a part of an account's address, and no election")
     return read_election(name, state)
@@ -90,16 +100,20 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
     name = action.election.name
     if state.get(organiser_key(sender)) is None:
         return "no-organiser", f"{checksum_address(sender)} may not open elections"
-    if _find(name, state) is not None or exists(name, state):
+    if _find_election(name, state) is not None or exists(name, state):  # `exists` finds those with secret ballots
         return "election-exists", f"there is an election {name.decode()} already"
     if not action.election.is_timed and action.election.closes <= height:
         return "election-closed", f"{name.decode()} would close at height {action.election.closes}, before it begins"
     if has_newer_rules(state):
+        # From version 2 of the genesis parameter `rules`, a tally cannot overwrite an account, and the limit on
+        # elections applies to each organiser instead of the whole chain.
         if is_tally_in_address(name, state):
             return "no-election", f"an account stands where the tally of {quoted(name)} would be: choose another name"
         if count_unclosed(sender, height, state) >= ELECTIONS_MAX:
-            said = f"{checksum_address(sender)} has {ELECTIONS_MAX} elections that have not closed, which is the limit"
-            return "too-many-elections", said
+            message = (
+                f"{checksum_address(sender)} has {ELECTIONS_MAX} elections that have not closed, which is the limit"
+            )
+            return "too-many-elections", message
     elif len(read_names(state)) >= ELECTIONS_MAX:
         return "too-many-elections", f"there are {ELECTIONS_MAX} elections, which is the limit"
     return None
@@ -131,10 +145,10 @@ def _cannot_reveal(
         return "unknown-choice", f"{name} has no choice {action.choice}"
     if commitment(chain_id, election.name, sender, action.choice, action.salt) != ballot.held:
         return "wrong-reveal", f"this choice and salt are not what {checksum_address(sender)} committed to in {name}"
-    return _wrong_time(election, position, REVEALING)
+    return _wrong_phase(election, position, REVEALING)
 
 
-def _wrong_time(election: Election, position: int, wanted: str) -> tuple[str, str] | None:
+def _wrong_phase(election: Election, position: int, wanted: str) -> tuple[str, str] | None:
     phase = election.phase(position)
     if phase == wanted:
         return None
@@ -156,13 +170,13 @@ def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> N
             enrol(name, voters, state)
         case Vote(name, choice):
             write_ballot(name, sender, Ballot(CAST, int_to_bytes(choice)), state)
-            _count(name, state, cast=1, choice=choice)
-        case Commit(name, hidden):
-            write_ballot(name, sender, Ballot(COMMITTED, hidden), state)
-            _count(name, state, cast=1)
+            _add_to_tally(name, state, cast=1, choice=choice)
+        case Commit(name, digest):
+            write_ballot(name, sender, Ballot(COMMITTED, digest), state)
+            _add_to_tally(name, state, cast=1)
         case Reveal(name, choice, _):
             write_ballot(name, sender, Ballot(REVEALED, int_to_bytes(choice)), state)
-            _count(name, state, choice=choice)
+            _add_to_tally(name, state, choice=choice)
         case _:
             assert_never(action)
 
@@ -188,7 +202,8 @@ def enrol(name: bytes, voters: tuple[bytes, ...], state: StateWriter) -> None:
     write_tally(name, tally._replace(enrolled=tally.enrolled + len(voters)), state)
 
 
-def _count(name: bytes, state: StateWriter, *, cast: int = 0, choice: int | None = None) -> None:
+def _add_to_tally(name: bytes, state: StateWriter, *, cast: int = 0, choice: int | None = None) -> None:
+    """Add `cast` ballots, and one vote for `choice`. A commitment adds only the ballot, and its reveal the vote."""
     tally = _tally(name, state)
     counts = tuple(count + (number == choice) for number, count in enumerate(tally.counts))
     write_tally(name, tally._replace(cast=tally.cast + cast, counts=counts), state)

@@ -1,7 +1,8 @@
 """Limits of the `poll` ledger, with units and reasons. They are consensus rules, equal on all nodes."""
 
-# Elections in genesis, and those of one organiser that have not closed. Their ends take at most 9 KB. On
-# chains without `rules` 2 it is the number of all elections ever.
+# Elections in genesis, and unclosed elections of one organiser, not counting those with secret ballots. The records
+# that list the ends of an organiser's elections then take at most 9 KB. If the genesis parameter `rules` is 1, this
+# limits the number of all elections ever.
 ELECTIONS_MAX = 1_000
 # UTF-8 bytes of a question and of a choice.
 QUESTION_BYTES_MAX = 256
@@ -22,18 +23,22 @@ GAS_PER_ELECTION = 60_000
 GAS_PER_VOTER = 20_000
 GAS_PER_BALLOT = 5_000
 
-# Secret ballots (`secret`).
+# The rest concerns elections with secret ballots (spec/belenios.md). Their ballots are encrypted and added up. Trustees
+# generate the key together in a *ceremony*, and decrypt only the sum.
 QUESTIONS_MAX = 16
 DESCRIPTION_BYTES_MAX = 1_024
-# Answers of all questions, with one for each that allows a blank vote: a ballot then takes about 0.15 s to verify.
+# Ciphertexts of a ballot: one for each answer of each question, and one more for each question that allows a blank
+# vote. A ballot of this size takes about 0.15 s to verify.
 CIPHERTEXTS_MAX = 100
 # The ceremony stores 1.1 KB for each pair of trustees.
 TRUSTEES_MAX = 16
+# A *contribution* is one message of a trustee in the ceremony.
 CONTRIBUTION_BYTES_MAX = 32 * 1_024
-# Sum of all weights. Finding the counts takes its square root in additions, 1 s, once and for each count of this size.
+# Sum of the voters' weights. Decrypting a count is a search for a discrete logarithm. It takes the square root of this
+# sum in point additions (1 s) to build a table, and as many again for each count of this size.
 WEIGHT_MAX = 10**9
-# Ballots of one voter, which are free of charge.
+# Ballots that one voter may cast, each replacing the previous one. They are free of charge.
 BALLOTS_MAX = 10
-# Gas for verification: a block of 30 million holds about 120 ballots with five choices, which take 0.7 s.
+# Gas for verification: a block of 30 million gas holds about 120 ballots with five choices, which take 0.7 s.
 GAS_PER_CIPHERTEXT = 40_000
 GAS_PER_CONTRIBUTION = 400_000

@@ -14,7 +14,7 @@ _INVISIBLE = re.compile(
 )
 _SPACES = re.compile("[\u0020\u00a0\u1680\u2000-\u200a\u202f\u205f\u2800\u3000]+")
 # Characters that look as Latin letters or as plain signs do (from Unicode's confusables.txt), by script.
-_TWINS: dict[int, int | str] = {
+_CONFUSABLES: dict[int, int | str] = {
     # Cyrillic
     **str.maketrans(
         "\u0410\u0412\u0415\u0405\u0406\u0408\u041a\u041c\u041d\u041e\u0420\u0421\u0422\u0425\u04ae\u051a\u051c\u0474\u04c0\u0430\u0435\u0455\u0456\u0458\u043e\u0440\u0441\u0443\u0445\u04bb\u0501\u051b\u051d\u0475\u04cf",
@@ -53,4 +53,5 @@ _TWINS: dict[int, int | str] = {
 def look_of(text: str) -> str:
     """Return a form that is equal for look-alike texts, and empty for a blank text."""
     visible = _SPACES.sub(" ", _INVISIBLE.sub("", text)).strip(" ")
-    return ucd_3_2_0.normalize("NFC", ucd_3_2_0.normalize("NFD", visible).translate(_TWINS))
+    # Decompose first, so that the base letter of an accented character is translated too.
+    return ucd_3_2_0.normalize("NFC", ucd_3_2_0.normalize("NFD", visible).translate(_CONFUSABLES))

@@ -1,7 +1,12 @@
-"""The organisers of a chain whose genesis restricts the permission `organise`.
+"""Synchronisation of the organisers, the accounts that may open elections, with the permission `organise`.
 
-The rules of elections read only `organiser_key`, which is fixed on other chains. Here it follows the permission after
-each block. `state` has the permissions, and `elections` the records; they differ where `poll` is a part of a ledger.
+The rules of elections read only a flag in the state, under `organiser_key(account)`. By default, genesis fixes these
+flags. If genesis restricts the permission `organise` (`ledgers.permissions`), this module updates the flags after each
+block. The permission `admin` implies `organise`.
+
+In all functions, `rules` are the chain's permission rules, or None if it has none. Permissions are read from `state`,
+and flags are written to `elections`. Both are the same state, except in a ledger that embeds `poll`, such as
+`community`.
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,7 +20,7 @@ from raclette.primitives.errors import ConfigError
 
 
 def check_one_list(rules: Permissions | None, parameters: Mapping[str, Any]) -> None:
-    """Raise ConfigError if genesis has both the permission and the fixed list."""
+    """Raise ConfigError if genesis has both the permission `organise` and the fixed list `organisers`."""
     if rules is not None and ORGANISE in rules.names and "organisers" in parameters:
         raise ConfigError(
             "config.ledger.organisers and permissions.organise both name the organisers; move the addresses to organise"
@@ -25,7 +30,7 @@ def check_one_list(rules: Permissions | None, parameters: Mapping[str, Any]) -> 
 def set_first_organisers(
     rules: Permissions | None, alloc: Mapping[str, Any], state: StateReader, elections: StateWriter
 ) -> None:
-    """Replace the default organisers of the genesis state, the accounts of `alloc`."""
+    """Make the flags of the genesis state match the permission. By default, all initial accounts (`alloc`) have one."""
     if rules is not None and ORGANISE in rules.names:
         holders = rules.first_holders(ADMIN, alloc) + rules.first_holders(ORGANISE, alloc)
         _copy(rules, [*owners_of(alloc), *holders], state, elections)
@@ -34,9 +39,10 @@ def set_first_organisers(
 def update_organisers(
     rules: Permissions | None, included: Iterable[Transaction], state: StateReader, elections: StateWriter
 ) -> None:
-    """Follow the changes of permissions among the transactions of an executed block."""
+    """Update the flags of the accounts whose permissions the `included` transactions of a block have changed."""
     if rules is None or ORGANISE not in rules.names:
         return
+    # `data_of` gives None for a transaction that is no change of permissions.
     for data in filter(None, map(rules.data_of, included)):
         change = Change.decode(data)
         if ADMIN in change.names or ORGANISE in change.names:
@@ -44,5 +50,6 @@ def update_organisers(
 
 
 def _copy(rules: Permissions, accounts: Iterable[bytes], state: StateReader, elections: StateWriter) -> None:
+    """Set or clear each account's flag, according to its permission."""
     for account in accounts:
         elections.set(organiser_key(account), b"\x01" if rules.allows(ORGANISE, account, state) else None)

@@ -5,7 +5,13 @@ organisers may send, and they can fill blocks for free. Balances (stakes, reward
 writes its height and time to the state, so that admission, which sees no block, can check the election's phase. A
 leader can censor votes, hurry an election that closes at a height, and delay a timed one or skip its revealing.
 
-Besides `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in `config.ledger`:
+An election is *open* (public votes), *sealed* (commit and reveal) or *secret* (encrypted ballots, whose sum trustees
+decrypt; SEC-n are rules of spec/belenios.md). A *timed* one ends its phases by block timestamps instead of heights. An
+*obstacle* is the pair (reason code, message) that says why an action fails. The *roll* is the validator registry, which
+an account with stake *enters* by a transaction to `ROLL_ADDRESS`.
+
+Besides the initial accounts in `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in
+`config.ledger`:
 
     "organisers": [address, ...]     who may open elections (if it is not there: every account of alloc)
     "elections": [{"id": "board", "question": "Who?", "choices": ["Ann", "Bo"], "voters": [address, ...] or "alloc",
@@ -24,7 +30,7 @@ added. New chains also have these parameters (`FRESH`):
   tally cannot overwrite an account. Otherwise a chain has at most 1,000 elections in total. From 3, a transaction can
   open a timed election.
 - "secretBallots": true. With `rules` 3, the chain has elections whose ballots stay secret (`secret`).
-- "corrections": true. The organiser of such an election can remove unused links, extend it and cancel it.
+- "corrections": true. The organiser of such an election can extend it, cancel it, and remove unused voting links.
 - "deadlineBlocks": true. A timed election needs one block at the end of each phase (`deadlines`). Otherwise it needs
   one every `idleSeconds`.
 """
@@ -93,11 +99,11 @@ FRESH: Mapping[str, Any] = MappingProxyType(
     }
 )
 # Reason codes of unauthorised senders. The mempool refuses their transactions, though a block could include them.
-_STRANGERS = frozenset({"unknown-election", "not-enrolled", "no-organiser", "no-stake"})
+_UNAUTHORISED = frozenset({"unknown-election", "not-enrolled", "no-organiser", "no-stake"})
 
 
 def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the risks of these values: see `ledgers.cautions_of`."""
+    """Yield a warning for each risk of these genesis parameters, for `ledgers.cautions_of`."""
     if read_rules(parameters) < 2:
         yield (
             "rules 1: one organiser can use up the 1,000 elections of the chain, and choices of an election may look "
@@ -146,7 +152,7 @@ class Poll(Accounts):
         state = DictState({})
         accounts = self.open_accounts(alloc, state)
         if self._rules >= 2:
-            state.set(COUNT_KEY, bytes(8))
+            state.set(COUNT_KEY, bytes(8))  # `has_newer_rules` tests whether this record exists
         if self._has_deadlines:
             start_deadlines(state)
         for organiser in accounts if self._organisers is None else self._organisers:
@@ -165,6 +171,7 @@ class Poll(Accounts):
         return gas_for(to, data, access_list)
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> Action | SecretAction:
+        """Decode a transaction's action. Raises Refused if it is malformed, or the chain's parameters forbid it."""
         if detail.to != POLL_ADDRESS:
             raise Refused("no-money", f"the poll ledger has ballots only, for {checksum_address(POLL_ADDRESS)}")
         action = decode_action(detail.data, sender)
@@ -192,7 +199,7 @@ class Poll(Accounts):
         return action if isinstance(action, SecretAction) else None
 
     def is_invited(self, transaction: Transaction, state: StateReader) -> bool:
-        """Return whether a voter or trustee of a secret election acts in that role, which needs no `send`."""
+        """Return whether a voter or trustee of a secret election acts in that role, and so needs no permission."""
         action = self._secret_action(transaction)
         return action is not None and is_invited(action, transaction.sender, state)
 
@@ -202,7 +209,7 @@ class Poll(Accounts):
         return None if action is None else pending_check(action, transaction.sender, state)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Yield the recipient and any enrolled voters, for the address index."""
+        """Yield the recipient and any newly enrolled voters for the address index; `MET` means "involved"."""
         detail: EthereumTransaction = transaction.detail
         if detail.to is not None:
             yield Mention(MET, detail.to)
@@ -214,7 +221,8 @@ class Poll(Accounts):
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check nonce and action for the next block. Raises Refused.
 
-        With `keepFailed`, a failing action of an authorised sender is admitted and marked as futile.
+        The result tells the mempool the sender's next nonce. Its funds and cost are 0, since there are no fees. With
+        `keepFailed`, a failing action of an authorised sender is admitted, and the result has its obstacle as `futile`.
         """
         detail: EthereumTransaction = transaction.detail
         next_nonce = self.next_nonce(transaction, state)
@@ -227,7 +235,7 @@ class Poll(Accounts):
         # An earlier nonce may remove these obstacles: an organiser can submit an election and a vote together.
         if is_organiser and detail.nonce > next_nonce and obstacle[0] in ("unknown-election", "not-enrolled"):
             return Standing(next_nonce, 0, 0)
-        if self._keeps_failed and (is_organiser or obstacle[0] not in _STRANGERS):
+        if self._keeps_failed and (is_organiser or obstacle[0] not in _UNAUTHORISED):
             return Standing(next_nonce, 0, 0, obstacle)
         raise Refused(*obstacle)
 
@@ -235,10 +243,10 @@ class Poll(Accounts):
         """Raise Refused if the action fails after the sender's `earlier` ones. Does nothing with `keepFailed`."""
         if self._keeps_failed:
             return
-        height, ahead = read_height(state) + 1, StateJournal(state)
-        for one in earlier:
-            self._run(one, ahead, height)
-        obstacle = self._obstacle(transaction, ahead, height)
+        height, scratch_state = read_height(state) + 1, StateJournal(state)
+        for pending in earlier:
+            self._run(pending, scratch_state, height)
+        obstacle = self._obstacle(transaction, scratch_state, height)
         if obstacle is not None:
             raise Refused(*obstacle)
 
@@ -256,7 +264,10 @@ class Poll(Accounts):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute in order, pay the reward, store the height. With `strict`, the caller reverts on InvalidBlock."""
+        """Execute a block's transactions in order, pay the reward, and store the height.
+
+        With `strict`, an invalid transaction raises InvalidBlock and the caller reverts; otherwise it is left out.
+        """
         result = self._execute(context, transactions, state, strict=strict)
         update_organisers(self.permission_rules, result.included, state, state)
         return result
@@ -273,6 +284,10 @@ class Poll(Accounts):
         return result
 
     def _run(self, transaction: Transaction, state: StateWriter, height: int) -> bool | str:
+        """Apply one transaction.
+
+        Return True if it succeeded, False if it is included as failed, or a reason code if the block cannot include it.
+        """
         detail: EthereumTransaction = transaction.detail
         nonce, balance = decode_account(state.get(transaction.sender))
         if detail.nonce != nonce:
@@ -289,7 +304,7 @@ class Poll(Accounts):
         if detail.to == ROLL_ADDRESS:
             return self.enter(transaction, state)
         if self.changes_permissions(detail):
-            return True
+            return True  # the permission rules apply the change (`enforces_permissions`)
         action = decode_action(detail.data, transaction.sender)
         if isinstance(action, SecretAction):
             perform_secret(action, transaction.sender, state, height, self.chain_id)
@@ -298,7 +313,10 @@ class Poll(Accounts):
         return True
 
     def reward(self, context: BlockContext, state: StateWriter) -> None:
-        """Pay the block reward. Raises InvalidBlock if the beneficiary's address is the key of an election."""
+        """Pay the block reward. Raises InvalidBlock if the beneficiary's address is the key of an election.
+
+        The state key of an election or tally whose name has 19 bytes is as long as an address.
+        """
         record = state.get(context.beneficiary) if context.reward else None
         if record is not None and is_of_election(context.beneficiary, record):
             raise InvalidBlock("beneficiary", f"{checksum_address(context.beneficiary)} is an election, and no account")
@@ -308,16 +326,19 @@ class Poll(Accounts):
         return super().supply(entry for entry in entries if not is_of_election(*entry))
 
     def awaits_block(self, state: StateReader) -> bool:
-        """Return whether an election waits for a height beyond the next block, or for a time without a deadline."""
-        following = read_height(state) + 1
+        """Return whether an idle chain must keep making blocks, so that an election reaches its next phase.
+
+        With `deadlineBlocks`, timed elections do not count here, since `next_deadline` schedules their blocks.
+        """
+        next_height = read_height(state) + 1
         if has_newer_rules(state):
             awaits_time = not self._has_deadlines and read_time(state) < read_until(state, is_timed=True)
-            return awaits_time or following < read_until(state, is_timed=False)
+            return awaits_time or next_height < read_until(state, is_timed=False)
         return any(
-            following < time < NEVER
+            next_height < boundary < NEVER
             for name in read_names(state)
             if (election := read_election(name, state)) is not None
-            for time in (election.opens, election.closes, election.reveals)
+            for boundary in (election.opens, election.closes, election.reveals)
         )
 
     def next_deadline(self, state: StateReader) -> int | None:
@@ -347,10 +368,10 @@ class Poll(Accounts):
         if path not in self.queries:
             accepted = ", ".join((*self.queries, IDLE_SECONDS, RULES, CORRECTIONS))
             raise UnknownQuery(f"the poll ledger has no query {path!r}; accepted: {accepted}")
-        answer, wanted = self.queries[path]
-        if len(arguments) != wanted:
-            raise Misuse(f"query {path!r} takes {wanted} arguments, not {len(arguments)}")
-        found = answer(arguments, state)
-        if path == "election" and found is not None:
-            found["idle_seconds"] = self.idle_seconds or None
-        return found
+        handler, arity = self.queries[path]
+        if len(arguments) != arity:
+            raise Misuse(f"query {path!r} takes {arity} arguments, not {len(arguments)}")
+        result = handler(arguments, state)
+        if path == "election" and result is not None:
+            result["idle_seconds"] = self.idle_seconds or None
+        return result

@@ -1,4 +1,9 @@
-"""Read-only queries of the `poll` ledger; `Poll.query` documents them."""
+"""Handlers of the read-only queries of the `poll` ledger. `Poll.query` calls them and documents their results.
+
+Each takes the client's arguments and the state, and returns JSON data. `asked_name` and `asked_address` parse an
+argument. A *sealed* election uses commit and reveal; its JSON calls that "secret". A *timed* election ends its phases
+at times instead of block heights. A ballot's *standing* is its status, and `held` its choice's index or commitment.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -24,12 +29,16 @@ from raclette.ledgers.poll.records import (
 )
 from raclette.primitives.keys import checksum_address
 
+# The handler of a query; unrelated to an election's question.
 Question = Callable[[Sequence[Any], StateReader], Any]
 _STANDINGS = {ENROLLED: "enrolled", CAST: "cast", COMMITTED: "committed", REVEALED: "revealed"}
 
 
 def _of_account(read: Callable[[Sequence[Any], StateReader], int], arguments: Sequence[Any], state: StateReader) -> int:
-    """Return an account's balance or nonce; 0 if its address is the key of an election with a name of 19 letters."""
+    """Return an account's balance or nonce; 0 if the address is the state key of an election or tally.
+
+    Such a key is one byte and the name, so with a name of 19 bytes it is as long as an address.
+    """
     key = asked_address(arguments[0])
     return 0 if is_of_election(key, state.get(key) or b"") else read(arguments, state)
 
@@ -38,7 +47,8 @@ def _elections(arguments: Sequence[Any], state: StateReader) -> list[str]:
     return [name.decode() for name in read_names(state)]
 
 
-def _head(election: Election, state: StateReader) -> dict[str, Any]:
+def _summary(election: Election, state: StateReader) -> dict[str, Any]:
+    """Return the fields that the queries "election" and "tally" share."""
     height = read_height(state)
     return {
         "id": election.name.decode(),
@@ -55,20 +65,21 @@ def _election(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | 
     election = read_election(asked_name(arguments[0]), state)
     if election is None:
         return None
-    found = {
-        **_head(election, state),
+    result = {
+        **_summary(election, state),
         "opens": election.opens,
         "closes": None if election.closes == NEVER else election.closes,
         "reveals": election.reveals or None,
         "organiser": checksum_address(election.organiser) if election.organiser else None,
     }
     if election.is_timed:
-        time = found["time"] = read_time(state)
-        for name in ("closes", "reveals"):
-            end = found[f"{name}_at"] = found[name]
-            # The height at one block a second, for clients that know no times.
-            found[name] = end and found["height"] + 1 + max(0, end - time)
-    return found
+        time = result["time"] = read_time(state)
+        for field in ("closes", "reveals"):
+            end = result[f"{field}_at"] = result[field]
+            # The time has moved to "closes_at" or "reveals_at". For clients that know only heights, the original field
+            # gets an estimate at one block a second. None stays None.
+            result[field] = end and result["height"] + 1 + max(0, end - time)
+    return result
 
 
 def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
@@ -76,10 +87,10 @@ def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | Non
     election, tally = read_election(name, state), read_tally(name, state)
     if election is None or tally is None:
         return None
-    head = _head(election, state)
-    is_final = head["phase"] == CLOSED
+    summary = _summary(election, state)
+    is_final = summary["phase"] == CLOSED
     return {
-        **head,
+        **summary,
         "counts": {choice.decode(): count for choice, count in zip(election.choices, tally.counts, strict=True)},
         "enrolled": tally.enrolled,
         "cast": tally.cast,
@@ -95,15 +106,15 @@ def _ballot(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | No
     election, ballot = read_election(name, state), read_ballot(name, voter, state)
     if election is None or ballot is None:
         return None
-    shows = ballot.standing in (CAST, REVEALED)
+    is_choice_public = ballot.standing in (CAST, REVEALED)
     return {
         "standing": _STANDINGS[ballot.standing],
-        "choice": election.choices[int.from_bytes(ballot.held)].decode() if shows else None,
+        "choice": election.choices[int.from_bytes(ballot.held)].decode() if is_choice_public else None,
         "commitment": "0x" + ballot.held.hex() if ballot.standing == COMMITTED else None,
     }
 
 
-# Name: (answer, number of arguments).
+# Query name -> (handler, number of arguments).
 QUERIES: Mapping[str, tuple[Question, int]] = {
     "elections": (_elections, 0),
     "election": (_election, 1),

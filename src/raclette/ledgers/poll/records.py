@@ -1,9 +1,13 @@
 """State records of the `poll` ledger: elections, tallies and ballots.
 
+An election's phases end at block heights or, if it is *timed*, at times. Its *end* is that of its last phase: voting,
+or the revealing of committed votes. "`rules` n" means that the genesis parameter `rules`, the version of the ledger's
+rules, is at least n. The tables map keys to values; `|` concatenates, and (n) is a size in bytes.
+
     address (20)                       -> the account: Ethereum's record with nonce and balance, as the bank's
     0x08 | name                        -> RLP [question, [choice, ...], opens, closes, reveals, organiser]
     0x09 | name                        -> RLP [enrolled, ballots cast, [votes of each choice]]
-    0x0a | keccak256(name) | address   -> RLP [standing, what it holds]: a voter's ballot (below)
+    0x0a | keccak256(name) | address   -> RLP [status, choice or commitment]: a voter's `Ballot`
     0x0b | address                     -> 0x01: may open elections
     0x0c "height"                      -> the height of the block whose state this is
     0x0c "elections"                   -> RLP [name, ...], in the order in which they were opened
@@ -22,8 +26,8 @@ With `rules` 3, a timed election's record has a seventh field, 1, and its ends a
     0x0c "timed-until"                 -> as "until", in seconds
     0x0c "timed-of" | organiser        -> as "of", in seconds
 
-A name of 19 letters gives a key as long as an address, and one address in 128 begins with 8 or 9. Such keys are told
-apart by their value.
+A name of 19 letters gives a key as long as an address, and one address in 128 begins with 8 or 9. So the key of an
+election or tally can equal that of an account. `is_of_election` tells them apart by the stored value.
 """
 
 from typing import NamedTuple
@@ -41,24 +45,27 @@ HEIGHT_KEY = b"\x0cheight"
 ELECTIONS_KEY = b"\x0celections"
 COUNT_KEY = b"\x0ccount"
 _TIME, _OPENED = b"\x0ctime", b"\x0copened"
-# By whether the elections are timed.
+# Keys and key prefixes, indexed by `is_timed`.
 _UNTIL = {False: b"\x0cuntil", True: b"\x0ctimed-until"}
-_OF = {False: b"\x0cof", True: b"\x0ctimed-of"}
+_ENDS_OF = {False: b"\x0cof", True: b"\x0ctimed-of"}
 _ELECTION, _TALLY = b"\x08", b"\x09"
 
-# A ballot's standing: enrolled and not cast; a choice (number); a commitment (32 bytes); a revealed choice (number).
+# Values of `Ballot.standing`: the voter has not voted, voted publicly, sent a commitment, or revealed its choice.
 ENROLLED, CAST, COMMITTED, REVEALED = range(4)
 
 
 class Ballot(NamedTuple):
-    """A voter's standing. `held` is the choice's number or the commitment, as bytes."""
+    """A voter's status (`standing`) in one election.
+
+    `held` is the choice's index if CAST or REVEALED, the 32-byte commitment if COMMITTED, and otherwise empty.
+    """
 
     standing: int
     held: bytes = b""
 
 
 class Tally(NamedTuple):
-    """Totals of an election. `counts` are the valid votes for each choice so far."""
+    """Totals of an election: voters, ballots `cast` (including commitments), and valid votes for each choice."""
 
     enrolled: int
     cast: int
@@ -106,7 +113,10 @@ def read_time(state: StateReader) -> int:
 
 
 def advance_time(state: StateWriter, timestamp: int) -> None:
-    """Store a block's timestamp if it is the greatest: an earlier one (`nakamoto`) must not reopen an election."""
+    """Store a block's timestamp if it is the greatest so far.
+
+    Under proof of work, timestamps can decrease, and that must not reopen an election.
+    """
     if timestamp > read_time(state):
         state.set(_TIME, timestamp.to_bytes(8))
 
@@ -131,7 +141,7 @@ def read_names(state: StateReader) -> list[bytes]:
 
 
 def write_names(state: StateWriter, names: list[bytes]) -> None:
-    """Store the names of all elections (`rules` 1)."""
+    """Store the names of all elections, on a chain before `rules` 2."""
     state.set(ELECTIONS_KEY, rlp.encode(names))
 
 
@@ -142,26 +152,27 @@ def count_unclosed(organiser: bytes, height: int, state: StateReader) -> int:
 
 @decodes_record
 def _read_ends(organiser: bytes, height: int, state: StateReader, is_timed: bool) -> list[int]:
-    record = state.get(_OF[is_timed] + organiser)
+    """Return the ends of an organiser's timed, or untimed, elections that the block at `height` has not reached."""
+    record = state.get(_ENDS_OF[is_timed] + organiser)
     position = read_position(height, state, is_timed=is_timed)
     ends = [] if record is None else [bytes_to_int(end) for end in rlp.decode_list(record)]
     return [end for end in ends if end > position]
 
 
 def write_name(election: Election, height: int, state: StateWriter) -> None:
-    """List a new election that a block at `height` opens (`rules` 2)."""
+    """Add an election that opens in the block at `height` to "opened", "count", "of" and "until" (`rules` 2)."""
     count = int.from_bytes(state.get(COUNT_KEY) or b"")
     state.set(_OPENED + count.to_bytes(8), election.name)
     state.set(COUNT_KEY, (count + 1).to_bytes(8))
     is_timed = election.is_timed
     ends = sorted([*_read_ends(election.organiser, height, state, is_timed), max(election.closes, election.reveals)])
-    state.set(_OF[is_timed] + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
+    state.set(_ENDS_OF[is_timed] + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
     times = (time for time in (election.opens, election.closes, election.reveals) if time < NEVER)
     wait_until(max(times), state, is_timed=is_timed)
 
 
 def wait_until(position: int, state: StateWriter, *, is_timed: bool) -> None:
-    """Note that an election needs blocks until this height or time (`rules` 2)."""
+    """Record that even an idle chain must make blocks until this height or time (`rules` 2). Does not wait."""
     state.set(_UNTIL[is_timed], max(read_until(state, is_timed=is_timed), position).to_bytes(8))
 
 

@@ -1,6 +1,11 @@
-"""The result of a question in an open, sealed or secret election. No rule of the ledger uses this.
+"""Presentation of an election's counts: ranking, percentages, winners and ties. No consensus rule uses this.
 
-`webapp/static/booth/standings.js` does the same for the pages.
+A `question` is a mapping with its text ("question"), its "answers", the number of answers that a voter may choose
+("max", and optionally "min"), and optionally whether it has a separate count of "blank" votes. "max" is also the number
+of *places* to be won. A counted ballot is *abstaining* if it chooses an answer such as "Abstain", *empty* if it chooses
+none, and otherwise *decided*. A *share* is a formatted percentage.
+
+`webapp/static/booth/standings.js` does the same for the web pages.
 """
 
 import unicodedata
@@ -8,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import count as count_from
 from typing import Any, NamedTuple
 
-# As in `webapp/static/booth/motions.js`.
+# Answers that count as abstentions, as in `webapp/static/booth/motions.js`.
 ABSTENTIONS = {
     "English": ["Abstain", "Abstention", "I abstain"],
     "German": ["Enthaltung", "Stimmenthaltung", "Enthalten", "Ich enthalte mich"],
@@ -19,7 +24,10 @@ _EMPTY_UNKNOWN = "Empty ballots are allowed, but not counted separately."
 
 
 class Line(NamedTuple):
-    """An answer with its count, and its shares of the counted and of the decided ballots; "" without a base."""
+    """A row of the result: an answer, its votes, and their shares of the counted and of the decided ballots.
+
+    A share is "" if its denominator is 0 or unknown. Abstentions and blank votes have no `decided_share`.
+    """
 
     answer: str
     votes: int
@@ -28,29 +36,24 @@ class Line(NamedTuple):
 
 
 class Result(NamedTuple):
-    """A question's answers, with the most votes first and abstentions last, and what follows from them.
-
-    `counted` is `decided` + `abstaining` + `empty`, in the `unit` "heads" or "weights"; `decided` and `empty` are None
-    if the counts do not determine them. `ballots`, `replaced` and `unrevealed` are numbers of ballots; the last two are
-    not counted. `winners` hold one of the `places`, and `tied` answers share the last one. Both are empty until
-    the result is `final`. `ties` has a sentence for each tie for a place, also among winners.
-    """
+    """A question's answers, with the most votes first and abstentions last, and what follows from them."""
 
     question: str
     lines: list[Line]
     places: int
     final: bool
+    # `winners` hold a place each, and `tied` answers tie for the last one. Both are empty until the result is `final`.
     winners: list[str]
     tied: list[str]
-    ties: list[str]
-    unit: str
-    ballots: int
-    counted: int
-    decided: int | None
+    ties: list[str]  # a sentence for each tie for a place, also among winners
+    unit: str  # "heads" if each ballot counts once, "weights" if voters have weights
+    ballots: int  # the number of counted ballots
+    counted: int  # decided + abstaining + empty, all in `unit`
+    decided: int | None  # None, like `empty`, if the counts do not determine it
     abstaining: int
     empty: int | None
-    replaced: int
-    unrevealed: int
+    replaced: int  # ballots that do not count because their voters voted again
+    unrevealed: int  # ballots that do not count because their commitments were not revealed
 
     @property
     def has_abstentions(self) -> bool:
@@ -97,16 +100,17 @@ def _list_of(names: Sequence[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
-def _plain(text: str) -> str:
+def _normalise(text: str) -> str:
+    """Return the text in lower case, without accents, spaces and punctuation."""
     return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", text).lower()))
 
 
-_ABSTAINING = {_plain(word) for words in ABSTENTIONS.values() for word in words}
+_ABSTAINING = {_normalise(word) for words in ABSTENTIONS.values() for word in words}
 
 
 def abstentions_of(question: Mapping[str, Any]) -> list[str]:
     """Return the answers that abstain; none if a voter may choose several."""
-    return [answer for answer in question["answers"] if question["max"] == 1 and _plain(answer) in _ABSTAINING]
+    return [answer for answer in question["answers"] if question["max"] == 1 and _normalise(answer) in _ABSTAINING]
 
 
 def _allows_empty(question: Mapping[str, Any]) -> bool:
@@ -119,7 +123,7 @@ def _hides_empty(question: Mapping[str, Any]) -> bool:
 
 
 def abstention_note(question: Mapping[str, Any]) -> str:
-    """Return the preview's sentence on what counts as an abstention."""
+    """Return the sentence on what counts as an abstention, for the preview of a new election."""
     if _hides_empty(question):
         return _EMPTY_UNKNOWN
     named = [f'"{answer}"' for answer in abstentions_of(question)] + ["a blank vote"] * _allows_empty(question)
@@ -127,12 +131,15 @@ def abstention_note(question: Mapping[str, Any]) -> str:
 
 
 def format_share(count: int, total: int) -> str:
-    """Format a percentage with one decimal, or as many as keep it from a false 0, 50 or 100; "" if `total` is 0."""
+    """Format `count / total` as a percentage; "" if `total` is 0.
+
+    It has one decimal, or more if rounding would falsely show exactly 0, 50 or 100 %.
+    """
     if not total:
         return ""
     for decimals in count_from(1):
         scale = 10**decimals
-        rounded = (200 * scale * count + total) // (2 * total)
+        rounded = (200 * scale * count + total) // (2 * total)  # percent times `scale`, rounded half up
         if rounded % (50 * scale) or rounded * total == 100 * scale * count:
             break
     return f"{rounded // scale}.{rounded % scale:0{decimals}} %"
@@ -148,7 +155,7 @@ def result_of(
     unrevealed: int = 0,
     final: bool = True,
 ) -> Result:
-    """Return the result of a question in the form of `Question.as_json`.
+    """Return the result of a question from the count of each answer.
 
     `counts` begin with the blank votes if the question has them. `counted` is the weight of all counted ballots, and
     `ballots` their number if voters have weights.
@@ -161,6 +168,7 @@ def result_of(
     empty = decided = None
     if not _hides_empty(question):
         blank = counts[0] if question.get("blank") else 0
+        # With one vote per ballot, all weight that no answer got is empty. Otherwise only the blank count shows it.
         empty = counted - sum(votes for _, votes in pairs) if places == 1 else blank
         decided = counted - abstaining - empty
         undecided += [("(blank)", empty)] * _allows_empty(question)
@@ -168,10 +176,11 @@ def result_of(
     lines += [Line(*pair, format_share(pair[1], counted), "") for pair in undecided]
 
     competing = ranked if final and any(votes for _, votes in ranked) else []
-    unplaced = competing[places][1] if len(competing) > places else None
-    is_tied = unplaced is not None and competing[places - 1][1] == unplaced
-    winners = [answer for answer, votes in competing if votes > (unplaced or 0)]
-    tied = [answer for answer, votes in competing if is_tied and votes == unplaced]
+    # The runner-up is the best answer beyond the places. A winner needs more votes than it, and at least one.
+    runner_up_votes = competing[places][1] if len(competing) > places else None
+    is_tied = runner_up_votes is not None and competing[places - 1][1] == runner_up_votes
+    winners = [answer for answer, votes in competing if votes > (runner_up_votes or 0)]
+    tied = [answer for answer, votes in competing if is_tied and votes == runner_up_votes]
     return Result(
         question=question["question"],
         lines=lines,
@@ -200,11 +209,15 @@ def _ties(ranked: Sequence[tuple[str, int]], places: int) -> Iterator[str]:
 
 
 def results_of(found: Mapping[str, Any]) -> list[Result]:
-    """Return each question's result from the query `tally` or `secret_election`; none before the decryption."""
+    """Return each question's result from `found`, the response to the ledger's query `tally` or `secret_election`.
+
+    Only the latter has "questions". Its ballots are encrypted, so the list is empty until the counts are published.
+    """
     if "questions" not in found:
         question = {"question": found["question"], "answers": found["choices"], "max": 1}
         counts = [found["counts"][choice] for choice in found["choices"]]
         return [result_of(question, counts, sum(counts), unrevealed=found["unrevealed"], final=found["final"])]
+    # Weights are at least 1, so equal totals mean that the election has no weights.
     ballots = None if found["weight"] == found["voters"] else found["voted"]
     return [
         result_of(question, counts, found["voted_weight"], ballots=ballots, replaced=found["ballots"] - found["voted"])
@@ -213,7 +226,10 @@ def results_of(found: Mapping[str, Any]) -> list[Result]:
 
 
 def with_results(found: Mapping[str, Any]) -> dict[str, Any]:
-    """Add `results_of` a query's answer to it, as JSON. Replace `winners`, where older nodes list abstentions."""
+    """Return a query's response with `results_of` it added as JSON.
+
+    "winners" is recomputed, since older nodes list abstentions there.
+    """
     results = results_of(found)
     winners = {"winners": results[0].winners + results[0].tied} if "winners" in found else {}
     return {**found, **winners, "results": [result.as_json() for result in results]}

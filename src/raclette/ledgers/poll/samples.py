@@ -1,7 +1,9 @@
-"""Sample workload of `poll`: rounds of votes and enrolments by the sample accounts.
+"""Sample workload of the `poll` ledger: signed votes and enrolments, and the genesis elections that they need.
 
-A *round* has two elections. In the first, all genesis accounts vote. The second starts without voters: its organiser
-enrols itself and a few others, then votes. Each vote thus depends only on its sender's earlier nonces, and no
+The senders are the first `accounts` sample accounts, whose keys follow from their index (`sample_key`).
+
+*Round* N has two elections. In "sample-N", all genesis accounts ("alloc") vote. "club-N" starts without voters: its
+organiser enrols itself and a few others, then votes. Each vote thus depends only on its sender's earlier nonces, and no
 reorganisation can separate it from its enrolment.
 """
 
@@ -16,7 +18,7 @@ from raclette.primitives.randomness import Random
 
 CHOICES = ("raclette", "fondue", "neither")
 QUESTION = "What is for dinner?"
-# Voters that an organiser registers, if there are so many.
+# Voters that an organiser enrols, including itself, if there are that many accounts.
 REGISTERED = 5
 # Additional transactions of a round: the enrolment and the organiser's vote.
 _EXTRA = 2
@@ -25,7 +27,7 @@ _EXTRA = 2
 def sample_elections(accounts: int, count: int) -> dict[str, Any]:
     """Return `config.ledger` for `count` transactions of `sample_actions` by `accounts` voters."""
     elections: list[dict[str, Any]] = []
-    for number in range(-(-count // (accounts + _EXTRA))):
+    for number in range(-(-count // (accounts + _EXTRA))):  # the number of rounds, rounded up
         common = {"question": QUESTION, "choices": list(CHOICES)}
         organiser = checksum_address(sample_key(_organiser(number, accounts)).address)
         elections.append({"id": f"sample-{number}", **common, "voters": "alloc"})
@@ -39,15 +41,15 @@ def _organiser(number: int, accounts: int) -> int:
 
 
 def sample_turns(count: int, accounts: int) -> list[int]:
-    """Return the signer of each transaction: all accounts in turn, a round's organiser three times."""
-    turns: list[int] = []
-    number = 0
-    while len(turns) < count:
-        organiser = _organiser(number, accounts)
-        for turn in range(accounts):
-            turns += [turn] * (1 + _EXTRA) if turn == organiser else [turn]
-        number += 1
-    return turns[:count]
+    """Return the index of each transaction's signer: all accounts in turn, a round's organiser three times in a row."""
+    signers: list[int] = []
+    round_number = 0
+    while len(signers) < count:
+        organiser = _organiser(round_number, accounts)
+        for signer in range(accounts):
+            signers += [signer] * (1 + _EXTRA) if signer == organiser else [signer]
+        round_number += 1
+    return signers[:count]
 
 
 def sample_actions(count: int, seed: int, chain_id: int, *, accounts: int) -> list[bytes]:
@@ -55,25 +57,26 @@ def sample_actions(count: int, seed: int, chain_id: int, *, accounts: int) -> li
     random = Random(seed)
     keys = [sample_key(index) for index in range(accounts)]
     nonces = [0] * accounts
-    raws: list[bytes] = []
-    for place, turn in enumerate(sample_turns(count, accounts)):
-        action = _action(place, turn, keys[turn].address, accounts, random)
-        raws.append(sign_action(keys[turn], chain_id=chain_id, nonce=nonces[turn], action=action))
-        nonces[turn] += 1
-    return raws
+    transactions: list[bytes] = []
+    for position, signer in enumerate(sample_turns(count, accounts)):
+        action = _action(position, signer, keys[signer].address, accounts, random)
+        transactions.append(sign_action(keys[signer], chain_id=chain_id, nonce=nonces[signer], action=action))
+        nonces[signer] += 1
+    return transactions
 
 
-def _action(place: int, turn: int, sender: bytes, accounts: int, random: Random) -> Action:
-    """Return the action of transaction number `place`."""
-    number, offset = divmod(place, accounts + _EXTRA)
-    club = f"club-{number}".encode()
-    step = offset - turn if turn == _organiser(number, accounts) else 0
+def _action(position: int, signer: int, sender: bytes, accounts: int, random: Random) -> Action:
+    """Return the action at `position` in the workload. `signer` is the index of the account with address `sender`."""
+    round_number, offset = divmod(position, accounts + _EXTRA)
+    club = f"club-{round_number}".encode()
+    # Step 0 is the vote in "sample-N". Only the organiser has step 1, the enrolment, and step 2, its vote in "club-N".
+    step = offset - signer if signer == _organiser(round_number, accounts) else 0
     if step == 1:
-        others = [sample_key((turn + more) % accounts).address for more in range(1, min(REGISTERED, accounts))]
+        others = [sample_key((signer + shift) % accounts).address for shift in range(1, min(REGISTERED, accounts))]
         return Enrol(club, (sender, *others))
-    return Vote(club if step else f"sample-{number}".encode(), random.below(len(CHOICES)))
+    return Vote(club if step else f"sample-{round_number}".encode(), random.below(len(CHOICES)))
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the demanded votes and enrolments."""
+    """Sign votes and enrolments for this genesis, with the count, seed and number of accounts in `demand`."""
     return sample_actions(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts)
