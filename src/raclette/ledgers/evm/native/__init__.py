@@ -1,7 +1,8 @@
-"""Compiled EVM interpreter: kernels (`raclette.primitives.kernel`) that LLVM compiles on the user's computer.
+"""Compiled interpreter of the Ethereum Virtual Machine (EVM).
 
-`layout` defines the memory records, `loop` runs one frame, `calls` enters and leaves frames, and `message` wraps them
-in a transaction. When the kernels need something from Python (an account, a slot, a precompile, more memory), they
-return a request and are re-entered with the answer; the interrupted step has no effect until then. `machine` is the
-Python side, the *host*.
+It consists of *kernels*: functions in a subset of Python (`raclette.primitives.kernel`) that LLVM compiles on the
+user's computer. `layout` defines their memory records, `loop` runs one call frame, `calls` enters and leaves frames,
+and `message` wraps them in a transaction. `machine` is the Python side, the *host*. When the kernels need something
+from it (an account, a storage slot, a precompile, more memory), they return a request and are re-entered with the
+answer.
 """

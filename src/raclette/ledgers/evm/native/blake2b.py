@@ -1,6 +1,8 @@
-"""Native BLAKE2b compression (EIP-152). Source: RFC 7693, section 3.
+"""BLAKE2b compression for the compiled EVM's precompile (EIP-152). Source: RFC 7693, section 3.
 
-A round costs one gas and must be as fast as other gas, so the 16 words are variables and the ten rounds are unrolled.
+These functions are compiled to machine code (`raclette.primitives.kernel`): u64 wraps around, and a list is a set of
+separate variables. A round costs only one gas and must take no longer than a gas of other work, so the 16 words are
+such variables and the ten distinct rounds are unrolled.
 """
 
 from __future__ import annotations
@@ -8,9 +10,11 @@ from __future__ import annotations
 from raclette.ledgers.evm.precompiles.blake2f import ORDERS, START
 from raclette.primitives.kernel import inline, load8, load64, rotate_left, store64, u64, unrolled
 
-_START = START
-_ORDERS = tuple(word for order in ORDERS for word in order)
-# The words are four rows of four. These are mixed with the first row's: first the columns, then the diagonals.
+_IV = START
+# The message schedule, flattened: for each of ten rounds, the order in which it takes the block's 16 words.
+_SIGMA = tuple(word for order in ORDERS for word in order)
+# The words form four rows of four. A round has eight mixes: the four columns, then the four diagonals. Mix i takes word
+# i % 4 of the first row, and from the other rows the words at index i of these tables.
 _SECOND = (4, 5, 6, 7, 5, 6, 7, 4)
 _THIRD = (8, 9, 10, 11, 10, 11, 8, 9)
 _FOURTH = (12, 13, 14, 15, 15, 12, 13, 14)
@@ -18,7 +22,7 @@ _FOURTH = (12, 13, 14, 15, 15, 12, 13, 14)
 
 @inline
 def _mix(a: u64, b: u64, c: u64, d: u64, first: u64, second: u64) -> tuple[u64, u64, u64, u64]:
-    """Mix four state words with two block words (3.1: G)."""
+    """Mix four state words with two block words: G of section 3.1, with its right rotations as left rotations."""
     a += b + first
     d = rotate_left(d ^ a, 32)
     c += d
@@ -31,26 +35,29 @@ def _mix(a: u64, b: u64, c: u64, d: u64, first: u64, second: u64) -> tuple[u64, 
 
 
 def compress(rounds: u64, source: u64, to: u64) -> None:
-    """Compress `source`: state (64 bytes), block (128), byte counter (16), final flag (1)."""
+    """Compress the input at the address `source`, and store the new 64-byte state at `to`.
+
+    The input is the state (64 bytes), block (128), byte counter (16) and final flag (1).
+    """
     words = [0] * 16
     block = [0] * 16
-    for place in unrolled(8):
-        words[place] = load64(source + 8 * place)
-        words[place + 8] = _START[place]
-    for place in unrolled(16):
-        block[place] = load64(source + 64 + 8 * place)
+    for index in unrolled(8):
+        words[index] = load64(source + 8 * index)
+        words[index + 8] = _IV[index]
+    for index in unrolled(16):
+        block[index] = load64(source + 64 + 8 * index)
     words[12] ^= load64(source + 192)
     words[13] ^= load64(source + 200)
-    words[14] ^= 0 - load8(source + 208)
+    words[14] ^= 0 - load8(source + 208)  # inverts the word if the final flag is 1
     while rounds:
-        for number in unrolled(10):
+        for round_index in unrolled(10):
             if rounds == 0:
                 break
             rounds -= 1
-            for lane in unrolled(8):
-                a, b, c, d = words[lane % 4], words[_SECOND[lane]], words[_THIRD[lane]], words[_FOURTH[lane]]
-                first, second = block[_ORDERS[16 * number + 2 * lane]], block[_ORDERS[16 * number + 2 * lane + 1]]
+            for mix in unrolled(8):
+                a, b, c, d = words[mix % 4], words[_SECOND[mix]], words[_THIRD[mix]], words[_FOURTH[mix]]
+                first, second = block[_SIGMA[16 * round_index + 2 * mix]], block[_SIGMA[16 * round_index + 2 * mix + 1]]
                 a, b, c, d = _mix(a, b, c, d, first, second)
-                words[lane % 4], words[_SECOND[lane]], words[_THIRD[lane]], words[_FOURTH[lane]] = a, b, c, d
-    for place in unrolled(8):
-        store64(to + 8 * place, load64(source + 8 * place) ^ words[place] ^ words[place + 8])
+                words[mix % 4], words[_SECOND[mix]], words[_THIRD[mix]], words[_FOURTH[mix]] = a, b, c, d
+    for index in unrolled(8):
+        store64(to + 8 * index, load64(source + 8 * index) ^ words[index] ^ words[index + 8])

@@ -1,7 +1,8 @@
-"""Native point addition and scalar multiplication on BN254, y**2 = x**3 + 3 (EIP-196).
+"""Point addition and scalar multiplication on BN254, y**2 = x**3 + 3, for the EVM's precompiles (EIP-196).
 
-`precompiles.bn254.curve` is the Python reference. Points are passed as two words, zeros for infinity; intermediate
-values are in the Montgomery form of `bn254_field`.
+These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.curve` is the Python
+reference. `words` and `to` are the memory addresses of input and output, where a point is two big-endian 32-byte words,
+both zero for infinity. Intermediate values are in Montgomery form: `enter` converts to it, and `leave` back.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ def is_point(x: u256, y: u256) -> bool:
         return False
     if x == 0 and y == 0:
         return True
-    there, height = enter(x), enter(y)
+    mont_x, mont_y = enter(x), enter(y)
     three = add(ONE, add(ONE, ONE))
-    return multiply(height, height) == add(multiply(multiply(there, there), there), three)
+    return multiply(mont_y, mont_y) == add(multiply(multiply(mont_x, mont_x), mont_x), three)
 
 
 def add_points(words: u64, to: u64) -> bool:
@@ -35,7 +36,7 @@ def add_points(words: u64, to: u64) -> bool:
         _put(to, bx, by)
     elif bx == 0 and by == 0:
         _put(to, ax, ay)
-    elif ax != bx or ay == by:
+    elif ax != bx or ay == by:  # otherwise the points are inverses, and the sum stays infinity
         _add_different(to, enter(ax), enter(ay), enter(bx), enter(by))
     return True
 
@@ -46,7 +47,7 @@ def _put(to: u64, x: u256, y: u256) -> None:
 
 
 def _add_different(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
-    """Add by chord or tangent. The points must not be inverses."""
+    """Store the sum of two finite points, by chord or tangent. They may be equal, but must not be inverses."""
     rise, run = subtract(by, ay), subtract(bx, ax)
     if ax == bx:
         square = multiply(ax, ax)
@@ -59,46 +60,49 @@ def _add_different(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
 def multiply_point(words: u64, to: u64) -> bool:
     """Multiply the point at `words` by the scalar after it. Return False if the point is invalid."""
     x, y = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
-    factor = swap_bytes(load256(words + 64))
+    scalar = swap_bytes(load256(words + 64))
     if not is_point(x, y):
         return False
-    while factor >= _ORDER:
-        factor -= _ORDER
+    while scalar >= _ORDER:
+        scalar -= _ORDER
     fill(to, 0, 64)
-    if factor != 0 and (x != 0 or y != 0):
-        x, y, z = _multiply(enter(x), enter(y), factor)
-        inverse = invert(z)
-        square = multiply(inverse, inverse)
-        _put(to, leave(multiply(x, square)), leave(multiply(y, multiply(square, inverse))))
+    if scalar != 0 and (x != 0 or y != 0):
+        x, y, z = _multiply(enter(x), enter(y), scalar)
+        z_inverse = invert(z)
+        square = multiply(z_inverse, z_inverse)
+        _put(to, leave(multiply(x, square)), leave(multiply(y, multiply(square, z_inverse))))
     return True
 
 
-def _multiply(px: u256, py: u256, factor: u256) -> tuple[u256, u256, u256]:
+def _multiply(px: u256, py: u256, scalar: u256) -> tuple[u256, u256, u256]:
     """Double and add in Jacobian coordinates (x = X / Z**2, y = Y / Z**3), which need only one inversion.
 
-    Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl.
+    Requires a finite point and 0 < scalar < group order, so that no step meets infinity or adds equal points. Source:
+    Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl.
     """
     x, y = px, py
     z: u256 = ONE
-    place = 255 - u64(leading_zeros(factor))
-    while place > 0:
-        place -= 1
+    bit = 255 - u64(leading_zeros(scalar))
+    while bit > 0:
+        bit -= 1
+        # Double (x, y, z).
         square = multiply(y, y)
-        middle = _quadruple(multiply(x, square))
+        scaled_x = _quadruple(multiply(x, square))
         slope = multiply(x, x)
         slope = add(slope, add(slope, slope))
         z = multiply(add(y, y), z)
-        x = subtract(multiply(slope, slope), add(middle, middle))
+        x = subtract(multiply(slope, slope), add(scaled_x, scaled_x))
         square = multiply(square, square)
-        y = subtract(multiply(slope, subtract(middle, x)), _quadruple(add(square, square)))
-        if (factor >> place) & 1:
+        y = subtract(multiply(slope, subtract(scaled_x, x)), _quadruple(add(square, square)))
+        if (scalar >> bit) & 1:
+            # Add the affine point (px, py).
             square = multiply(z, z)
             run, rise = subtract(multiply(px, square), x), subtract(multiply(py, multiply(square, z)), y)
             square = multiply(run, run)
-            cube, middle = multiply(square, run), multiply(x, square)
+            cube, scaled_x = multiply(square, run), multiply(x, square)
             z = multiply(z, run)
-            x = subtract(subtract(multiply(rise, rise), cube), add(middle, middle))
-            y = subtract(multiply(rise, subtract(middle, x)), multiply(y, cube))
+            x = subtract(subtract(multiply(rise, rise), cube), add(scaled_x, scaled_x))
+            y = subtract(multiply(rise, subtract(scaled_x, x)), multiply(y, cube))
     return x, y, z
 
 

@@ -3,6 +3,10 @@
 x is stored as x * 2**256, so products need no division (Montgomery, Modular Multiplication Without Trial Division,
 1985); `enter` and `leave` convert. An Fp2 element is a + b*i with i * i = -1, in 512 bits with b above a. An Fp12
 element is six of them at an address: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i.
+
+The EVM's elliptic-curve precompiles use these functions, which are compiled to machine code
+(`raclette.primitives.kernel`). The Fp12 functions take addresses and store their result at `to`, which may be an
+operand's address. `scratch` allocates on the stack.
 """
 
 from __future__ import annotations
@@ -16,9 +20,9 @@ FP12_BYTES = 6 * FP2_BYTES
 _RADIX = 2**256
 ONE = _RADIX % PRIME
 _RADIX_SQUARED = _RADIX**2 % PRIME
-_DIGITS = tuple(PRIME >> 64 * place & 2**64 - 1 for place in range(4))
-# Times the prime, this is -1 in the lowest digit.
-_FACTOR = -pow(PRIME, -1, 2**64) % 2**64
+_PRIME_DIGITS = tuple(PRIME >> 64 * place & 2**64 - 1 for place in range(4))
+# -1 / PRIME modulo 2**64. A digit has 64 bits, and digits are listed lowest first.
+_NEGATED_INVERSE = -pow(PRIME, -1, 2**64) % 2**64
 # Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5.
 ROOT_POWERS = tuple(a * _RADIX % PRIME | (b * _RADIX % PRIME) << 256 for a, b in field.ROOT_POWERS)
 
@@ -27,17 +31,18 @@ def multiply(a: u256, b: u256) -> u256:
     """Return a * b by CIOS (Koç, Acar, Kaliski, Analyzing and Comparing Montgomery Multiplication Algorithms, 1996)."""
     digits = [0] * 4
     total = [0] * 4
-    for place in unrolled(4):
-        digits[place] = u64(a >> (64 * place))
+    for index in unrolled(4):
+        digits[index] = u64(a >> (64 * index))
     for step in unrolled(4):
         digit = u128(u64(b >> (64 * step)))
         product = u128(digits[0]) * digit + u128(total[0])
-        factor = u128(u64(product) * _FACTOR)
-        reduced = factor * _DIGITS[0] + u128(u64(product))
-        for place in unrolled(3):
-            product = u128(digits[place + 1]) * digit + u128(total[place + 1]) + (product >> 64)
-            reduced = factor * _DIGITS[place + 1] + u128(u64(product)) + (reduced >> 64)
-            total[place] = u64(reduced)
+        # Adding `factor` times the prime zeroes the lowest digit, which is then shifted out.
+        factor = u128(u64(product) * _NEGATED_INVERSE)
+        reduced = factor * _PRIME_DIGITS[0] + u128(u64(product))
+        for index in unrolled(3):
+            product = u128(digits[index + 1]) * digit + u128(total[index + 1]) + (product >> 64)
+            reduced = factor * _PRIME_DIGITS[index + 1] + u128(u64(product)) + (reduced >> 64)
+            total[index] = u64(reduced)
         total[3] = u64(product >> 64) + u64(reduced >> 64)
     return _below(u256(total[0]) | u256(total[1]) << 64 | u256(total[2]) << 128 | u256(total[3]) << 192)
 
@@ -76,16 +81,16 @@ def invert(a: u256) -> u256:
     """Return 1 / a by Fermat's little theorem, with a 4-bit window; 0 for 0."""
     powers = scratch(16 * 32)
     store256(powers, ONE)
-    for place in range(15):
-        store256(powers + 32 * place + 32, multiply(load256(powers + 32 * place), a))
+    for index in range(15):
+        store256(powers + 32 * index + 32, multiply(load256(powers + 32 * index), a))
     exponent: u256 = PRIME - 2
-    found: u256 = ONE
+    result: u256 = ONE
     for _ in range(64):
         for _ in unrolled(4):
-            found = multiply(found, found)
-        found = multiply(found, load256(powers + 32 * u64(exponent >> 252)))
+            result = multiply(result, result)
+        result = multiply(result, load256(powers + 32 * u64(exponent >> 252)))
         exponent <<= 4
-    return found
+    return result
 
 
 # Fp2
@@ -134,15 +139,15 @@ def subtract_fp2(a: u512, b: u512) -> u512:
 
 def multiply_fp2(a: u512, b: u512) -> u512:
     """Return a * b with three multiplications (Karatsuba)."""
-    low, high = multiply(real(a), real(b)), multiply(imaginary(a), imaginary(b))
-    both = multiply(add(real(a), imaginary(a)), add(real(b), imaginary(b)))
-    return fp2(subtract(low, high), subtract(both, add(low, high)))
+    reals, imaginaries = multiply(real(a), real(b)), multiply(imaginary(a), imaginary(b))
+    sums = multiply(add(real(a), imaginary(a)), add(real(b), imaginary(b)))
+    return fp2(subtract(reals, imaginaries), subtract(sums, add(reals, imaginaries)))
 
 
 def square_fp2(a: u512) -> u512:
     """Return a * a."""
-    both = multiply(real(a), imaginary(a))
-    return fp2(multiply(add(real(a), imaginary(a)), subtract(real(a), imaginary(a))), add(both, both))
+    cross = multiply(real(a), imaginary(a))
+    return fp2(multiply(add(real(a), imaginary(a)), subtract(real(a), imaginary(a))), add(cross, cross))
 
 
 def scale(a: u512, factor: u256) -> u512:
@@ -174,18 +179,18 @@ def times_root(a: u512) -> u512:
 
 def multiply_fp12(to: u64, a: u64, b: u64) -> None:
     """Store a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
-    found = scratch(2 * FP12_BYTES)
-    fill(found, 0, 2 * FP12_BYTES)
-    for first in range(6):
-        factor = load_fp2(a + FP2_BYTES * first)
+    product = scratch(2 * FP12_BYTES)
+    fill(product, 0, 2 * FP12_BYTES)
+    for a_degree in range(6):
+        factor = load_fp2(a + FP2_BYTES * a_degree)
         if factor == 0:
             continue
-        for second in range(6):
-            place = found + FP2_BYTES * (first + second)
-            store_fp2(place, add_fp2(load_fp2(place), multiply_fp2(factor, load_fp2(b + FP2_BYTES * second))))
+        for b_degree in range(6):
+            at = product + FP2_BYTES * (a_degree + b_degree)
+            store_fp2(at, add_fp2(load_fp2(at), multiply_fp2(factor, load_fp2(b + FP2_BYTES * b_degree))))
     for index in range(6):
-        above = times_root(load_fp2(found + FP12_BYTES + FP2_BYTES * index))
-        store_fp2(to + FP2_BYTES * index, add_fp2(load_fp2(found + FP2_BYTES * index), above))
+        wrapped = times_root(load_fp2(product + FP12_BYTES + FP2_BYTES * index))
+        store_fp2(to + FP2_BYTES * index, add_fp2(load_fp2(product + FP2_BYTES * index), wrapped))
 
 
 def set_one(to: u64) -> None:
@@ -197,8 +202,8 @@ def set_one(to: u64) -> None:
 def conjugate_fp12(to: u64, a: u64) -> None:
     """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
     copy(to, a, FP12_BYTES)
-    for place in unrolled(3):
-        at = to + FP2_BYTES * (2 * place + 1)
+    for index in unrolled(3):
+        at = to + FP2_BYTES * (2 * index + 1)
         store_fp2(at, subtract_fp2(0, load_fp2(at)))
 
 
@@ -206,9 +211,9 @@ def frobenius(to: u64, a: u64, times: u64) -> None:
     """Raise to the power of the prime, `times` times."""
     copy(to, a, FP12_BYTES)
     for _ in range(times):
-        for place in unrolled(6):
-            at = to + FP2_BYTES * place
-            store_fp2(at, multiply_fp2(conjugate(load_fp2(at)), ROOT_POWERS[place]))
+        for degree in unrolled(6):
+            at = to + FP2_BYTES * degree
+            store_fp2(at, multiply_fp2(conjugate(load_fp2(at)), ROOT_POWERS[degree]))
 
 
 def invert_fp12(to: u64, a: u64) -> None:
@@ -221,34 +226,35 @@ def invert_fp12(to: u64, a: u64) -> None:
     frobenius(others, even, 4)
     multiply_fp12(others, second, others)
     multiply_fp12(even, even, others)
-    norm = invert_fp2(load_fp2(even))
+    inverse_norm = invert_fp2(load_fp2(even))
     multiply_fp12(to, conjugated, others)
-    for place in range(6):
-        at = to + FP2_BYTES * place
-        store_fp2(at, multiply_fp2(load_fp2(at), norm))
+    for degree in range(6):
+        at = to + FP2_BYTES * degree
+        store_fp2(at, multiply_fp2(load_fp2(at), inverse_norm))
 
 
 def square_of_norm_one(to: u64, a: u64) -> None:
     """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
-    first, first_root = _square_half(load_fp2(a), load_fp2(a + FP2_BYTES * 3))
-    second, second_root = _square_half(load_fp2(a + FP2_BYTES), load_fp2(a + FP2_BYTES * 4))
-    third, third_root = _square_half(load_fp2(a + FP2_BYTES * 2), load_fp2(a + FP2_BYTES * 5))
+    first, first_w3 = _square_half(load_fp2(a), load_fp2(a + FP2_BYTES * 3))
+    second, second_w3 = _square_half(load_fp2(a + FP2_BYTES), load_fp2(a + FP2_BYTES * 4))
+    third, third_w3 = _square_half(load_fp2(a + FP2_BYTES * 2), load_fp2(a + FP2_BYTES * 5))
+    # The last argument is 1 for odd powers of w, whose old coefficient is added rather than subtracted.
     _put_square(to, a, 0, first, 0)
-    _put_square(to, a, 1, times_root(third_root), 1)
+    _put_square(to, a, 1, times_root(third_w3), 1)
     _put_square(to, a, 2, second, 0)
-    _put_square(to, a, 3, first_root, 1)
+    _put_square(to, a, 3, first_w3, 1)
     _put_square(to, a, 4, third, 0)
-    _put_square(to, a, 5, second_root, 1)
+    _put_square(to, a, 5, second_w3, 1)
 
 
 def _square_half(a: u512, b: u512) -> tuple[u512, u512]:
-    """Square a + b * w**3."""
+    """Return (c, d) such that (a + b * w**3)**2 = c + d * w**3."""
     product = multiply_fp2(a, b)
     return add_fp2(square_fp2(a), times_root(square_fp2(b))), add_fp2(product, product)
 
 
-def _put_square(to: u64, a: u64, place: u64, square: u512, grows: u64) -> None:
-    """Store 3 * square plus (if `grows`) or minus twice the old coefficient."""
-    old = load_fp2(a + FP2_BYTES * place)
-    change = add_fp2(square, old) if grows else subtract_fp2(square, old)
-    store_fp2(to + FP2_BYTES * place, add_fp2(add_fp2(change, change), square))
+def _put_square(to: u64, a: u64, degree: u64, square: u512, adds: u64) -> None:
+    """Store the coefficient of w**degree: 3 * square plus (if `adds`) or minus twice that coefficient of `a`."""
+    old = load_fp2(a + FP2_BYTES * degree)
+    change = add_fp2(square, old) if adds else subtract_fp2(square, old)
+    store_fp2(to + FP2_BYTES * degree, add_fp2(add_fp2(change, change), square))

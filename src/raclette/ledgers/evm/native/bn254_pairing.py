@@ -1,6 +1,12 @@
-"""Native optimal ate pairing on BN254 (EIP-197). `precompiles.bn254.pairing` is the Python reference.
+"""Optimal ate pairing on BN254 for the EVM's precompile (EIP-197).
 
-Homogeneous coordinates (x = X / Z, y = Y / Z) avoid the reference's inversion in each step.
+These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.pairing` is the Python
+reference. Numbers are in Montgomery form, to which `enter` converts. An Fp2 element is a u512. An Fp12 element, a
+polynomial in w over Fp2, is passed by its address (u64), and operations on it store into their first argument.
+
+A pair is a point P of the curve and a point Q of its twist over Fp2. The running multiple of Q has homogeneous
+coordinates (x, y, z) for (x / z, y / z), which avoid the reference's inversion in each step. X is the curve's
+parameter.
 
 Source: Costello, Lange, Naehrig, Faster Pairing Computations on Curves with High-Degree Twists (PKC 2010); Aranha et
 al., Faster Explicit Formulas for Computing Pairings over Ordinary Curves (EUROCRYPT 2011), section 4.
@@ -36,11 +42,11 @@ from raclette.ledgers.evm.precompiles.bn254 import pairing
 from raclette.primitives.kernel import copy, fill, load64, load256, scratch, swap_bytes, u64, u256, u512
 
 _RADIX = 2**256
-# Of the twist: y**2 = x**3 + _B.
+# The constant of the twist's equation y**2 = x**3 + _B.
 _B = sum(part * _RADIX % PRIME << 256 * place for place, part in enumerate(pairing.B))
-# Half of the number one.
+# 1 / 2 in the field.
 _HALF = (PRIME + 1) // 2 * _RADIX % PRIME
-# Signed binary digits, greatest first: 0, 1, and 2 for -1.
+# Signed binary digits of 6X + 2 and of X, highest first and without the leading 1. The digit -1 is stored as 2.
 _LOOP = tuple(digit % 3 for digit in pairing.LOOP)
 _X_DIGITS = tuple(digit % 3 for digit in pairing.X_DIGITS)
 _LOOP_LENGTH, _X_LENGTH = len(_LOOP), len(_X_DIGITS)
@@ -48,70 +54,73 @@ _PAIR_BYTES = 192
 
 
 def check_pairing(source: u64, length: u64) -> u64:
-    """Return 1 if the product of all pairings is one, 0 if not, and 2 for invalid points."""
-    value, factor = scratch(FP12_BYTES), scratch(FP12_BYTES)
-    set_one(value)
+    """Return 1 if the pairings of the pairs at `source` multiply to one, 0 if not, and 2 for a bad length or point."""
+    product, factor = scratch(FP12_BYTES), scratch(FP12_BYTES)
+    set_one(product)
     if length % _PAIR_BYTES:
         return 2
     for index in range(length // _PAIR_BYTES):
         set_one(factor)
         if not _pair(source + _PAIR_BYTES * index, factor):
             return 2
-        multiply_fp12(value, value, factor)
-    _raise(value)
+        multiply_fp12(product, product, factor)
+    _raise(product)
     set_one(factor)
-    for place in range(FP12_BYTES // 8):
-        if load64(value + 8 * place) != load64(factor + 8 * place):
+    for digit in range(FP12_BYTES // 8):
+        if load64(product + 8 * digit) != load64(factor + 8 * digit):
             return 0
     return 1
 
 
-def _pair(words: u64, factor: u64) -> bool:
-    """Compute one pairing without the final exponentiation. Return False for invalid points."""
-    x, y = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
-    x1, x0 = swap_bytes(load256(words + 64)), swap_bytes(load256(words + 96))
-    y1, y0 = swap_bytes(load256(words + 128)), swap_bytes(load256(words + 160))
+def _pair(source: u64, factor: u64) -> bool:
+    """Store in `factor` the pairing of the pair at `source`, without the final exponentiation.
+
+    `factor` must be one on entry, and is one on return if P or Q is infinity (zeros). Return False for invalid points.
+    """
+    x, y = swap_bytes(load256(source)), swap_bytes(load256(source + 32))
+    x1, x0 = swap_bytes(load256(source + 64)), swap_bytes(load256(source + 96))
+    y1, y0 = swap_bytes(load256(source + 128)), swap_bytes(load256(source + 160))
     if not is_point(x, y):
         return False
     if x0 | x1 | y0 | y1 == 0:
         return True
     if x0 >= PRIME or x1 >= PRIME or y0 >= PRIME or y1 >= PRIME:
         return False
-    other_x, other_y = fp2(enter(x0), enter(x1)), fp2(enter(y0), enter(y1))
-    if square_fp2(other_y) != add_fp2(multiply_fp2(square_fp2(other_x), other_x), _B):
+    qx, qy = fp2(enter(x0), enter(x1)), fp2(enter(y0), enter(y1))
+    if square_fp2(qy) != add_fp2(multiply_fp2(square_fp2(qx), qx), _B):
         return False
-    if not _loop(factor, enter(x), enter(y), other_x, other_y):
+    if not _loop(factor, enter(x), enter(y), qx, qy):
         return False
-    if x == 0 and y == 0:
+    if x == 0 and y == 0:  # tested only now, because the loop also validates Q
         set_one(factor)
     return True
 
 
-def _loop(value: u64, x: u256, y: u256, qx: u512, qy: u512) -> bool:
+def _loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
     """Run Miller's loop; return False if Q is not in the pairing's subgroup.
 
     The loop ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F is the Frobenius map. That equals -F(F(F(Q))) exactly in the
     subgroup. A degenerate step gives Z = 0, which persists and also fails.
     """
-    at = scratch(3 * FP2_BYTES)
-    store_fp2(at, qx)
-    store_fp2(at + FP2_BYTES, qy)
-    store_fp2(at + 2 * FP2_BYTES, u512(ONE))
-    minus = subtract_fp2(0, qy)
+    point = scratch(3 * FP2_BYTES)
+    store_fp2(point, qx)
+    store_fp2(point + FP2_BYTES, qy)
+    store_fp2(point + 2 * FP2_BYTES, u512(ONE))
+    minus_qy = subtract_fp2(0, qy)
     for index in range(_LOOP_LENGTH):
         multiply_fp12(value, value, value)
-        _double(value, at, x, y)
+        _double(value, point, px, py)
         digit = _LOOP[index]
         if digit:
-            _add(value, at, x, y, qx, qy if digit == 1 else minus)
+            _add(value, point, px, py, qx, qy if digit == 1 else minus_qy)
     ax, ay = _raise_point(qx, qy)
-    _add(value, at, x, y, ax, ay)
+    _add(value, point, px, py, ax, ay)
     ax, ay = _raise_point(ax, ay)
-    _add(value, at, x, y, ax, subtract_fp2(0, ay))
+    _add(value, point, px, py, ax, subtract_fp2(0, ay))
     ax, ay = _raise_point(ax, ay)
-    z = load_fp2(at + 2 * FP2_BYTES)
-    x_fits = load_fp2(at) == multiply_fp2(ax, z)
-    y_fits = load_fp2(at + FP2_BYTES) == subtract_fp2(0, multiply_fp2(ay, z))
+    z = load_fp2(point + 2 * FP2_BYTES)
+    x_fits = load_fp2(point) == multiply_fp2(ax, z)
+    y_fits = load_fp2(point + FP2_BYTES) == subtract_fp2(0, multiply_fp2(ay, z))
     return z != 0 and x_fits and y_fits
 
 
@@ -120,60 +129,60 @@ def _raise_point(x: u512, y: u512) -> tuple[u512, u512]:
     return multiply_fp2(conjugate(x), ROOT_POWERS[2]), multiply_fp2(conjugate(y), ROOT_POWERS[3])
 
 
-def _double(value: u64, at: u64, px: u256, py: u256) -> None:
+def _double(value: u64, point: u64, px: u256, py: u256) -> None:
     """Double the point, and multiply `value` by the tangent, taken at (px, py)."""
-    x, y, z = load_fp2(at), load_fp2(at + FP2_BYTES), load_fp2(at + 2 * FP2_BYTES)
-    half = scale(multiply_fp2(x, y), _HALF)
+    x, y, z = load_fp2(point), load_fp2(point + FP2_BYTES), load_fp2(point + 2 * FP2_BYTES)
+    half_xy = scale(multiply_fp2(x, y), _HALF)
     y2, z2, x2 = square_fp2(y), square_fp2(z), square_fp2(x)
     e = multiply_fp2(add_fp2(z2, add_fp2(z2, z2)), _B)
     f = add_fp2(e, add_fp2(e, e))
     g = scale(add_fp2(y2, f), _HALF)
     h = subtract_fp2(square_fp2(add_fp2(y, z)), add_fp2(y2, z2))
     e2 = square_fp2(e)
-    store_fp2(at, multiply_fp2(half, subtract_fp2(y2, f)))
-    store_fp2(at + FP2_BYTES, subtract_fp2(square_fp2(g), add_fp2(e2, add_fp2(e2, e2))))
-    store_fp2(at + 2 * FP2_BYTES, multiply_fp2(y2, h))
-    second = scale(add_fp2(x2, add_fp2(x2, x2)), px)
-    _times_line(value, subtract_fp2(0, scale(h, py)), second, subtract_fp2(e, y2))
+    store_fp2(point, multiply_fp2(half_xy, subtract_fp2(y2, f)))
+    store_fp2(point + FP2_BYTES, subtract_fp2(square_fp2(g), add_fp2(e2, add_fp2(e2, e2))))
+    store_fp2(point + 2 * FP2_BYTES, multiply_fp2(y2, h))
+    w_term = scale(add_fp2(x2, add_fp2(x2, x2)), px)
+    _times_line(value, subtract_fp2(0, scale(h, py)), w_term, subtract_fp2(e, y2))
 
 
-def _add(value: u64, at: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
+def _add(value: u64, point: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
     """Add (qx, qy) to the point, and multiply `value` by the line through both, taken at (px, py)."""
-    x, y, z = load_fp2(at), load_fp2(at + FP2_BYTES), load_fp2(at + 2 * FP2_BYTES)
+    x, y, z = load_fp2(point), load_fp2(point + FP2_BYTES), load_fp2(point + 2 * FP2_BYTES)
     rise, run = subtract_fp2(y, multiply_fp2(qy, z)), subtract_fp2(x, multiply_fp2(qx, z))
     run2 = square_fp2(run)
     run3 = multiply_fp2(run, run2)
     g = multiply_fp2(x, run2)
     h = subtract_fp2(add_fp2(run3, multiply_fp2(z, square_fp2(rise))), add_fp2(g, g))
-    store_fp2(at, multiply_fp2(run, h))
-    store_fp2(at + FP2_BYTES, subtract_fp2(multiply_fp2(rise, subtract_fp2(g, h)), multiply_fp2(run3, y)))
-    store_fp2(at + 2 * FP2_BYTES, multiply_fp2(run3, z))
-    rest = subtract_fp2(multiply_fp2(rise, qx), multiply_fp2(run, qy))
-    _times_line(value, scale(run, py), subtract_fp2(0, scale(rise, px)), rest)
+    store_fp2(point, multiply_fp2(run, h))
+    store_fp2(point + FP2_BYTES, subtract_fp2(multiply_fp2(rise, subtract_fp2(g, h)), multiply_fp2(run3, y)))
+    store_fp2(point + 2 * FP2_BYTES, multiply_fp2(run3, z))
+    w3_term = subtract_fp2(multiply_fp2(rise, qx), multiply_fp2(run, qy))
+    _times_line(value, scale(run, py), subtract_fp2(0, scale(rise, px)), w3_term)
 
 
-def _times_line(value: u64, first: u512, second: u512, fourth: u512) -> None:
-    """Multiply `value` by first + second * w + fourth * w**3."""
+def _times_line(value: u64, constant: u512, w_term: u512, w3_term: u512) -> None:
+    """Multiply `value` by constant + w_term * w + w3_term * w**3."""
     line = scratch(FP12_BYTES)
     fill(line, 0, FP12_BYTES)
-    store_fp2(line, first)
-    store_fp2(line + FP2_BYTES, second)
-    store_fp2(line + 3 * FP2_BYTES, fourth)
+    store_fp2(line, constant)
+    store_fp2(line + FP2_BYTES, w_term)
+    store_fp2(line + 3 * FP2_BYTES, w3_term)
     multiply_fp12(value, line, value)
 
 
 def _power_x(to: u64, a: u64) -> None:
     """Raise an element of norm one to the curve's parameter X."""
-    value, inverse, found = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
-    copy(value, a, FP12_BYTES)
-    copy(found, a, FP12_BYTES)
+    base, inverse, result = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
+    copy(base, a, FP12_BYTES)
+    copy(result, a, FP12_BYTES)
     conjugate_fp12(inverse, a)
     for index in range(_X_LENGTH):
-        square_of_norm_one(found, found)
+        square_of_norm_one(result, result)
         digit = _X_DIGITS[index]
         if digit:
-            multiply_fp12(found, found, value if digit == 1 else inverse)
-    copy(to, found, FP12_BYTES)
+            multiply_fp12(result, result, base if digit == 1 else inverse)
+    copy(to, result, FP12_BYTES)
 
 
 def _raise(value: u64) -> None:
@@ -182,24 +191,27 @@ def _raise(value: u64) -> None:
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """
     a, b, other = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
-    twice, six_squared, result = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
+    power_2x, power_6xx, result = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
+    # Easy part: raise to (prime**6 - 1) * (prime**2 + 1). From then on, conjugation inverts.
     conjugate_fp12(a, value)
     invert_fp12(b, value)
     multiply_fp12(value, a, b)
     frobenius(a, value, 2)
     multiply_fp12(value, a, value)
-    _power_x(twice, value)
-    square_of_norm_one(twice, twice)
-    square_of_norm_one(b, twice)
-    multiply_fp12(b, b, twice)  # six
-    _power_x(six_squared, b)
-    square_of_norm_one(a, six_squared)
+    # Hard part.
+    _power_x(power_2x, value)
+    square_of_norm_one(power_2x, power_2x)
+    square_of_norm_one(b, power_2x)
+    multiply_fp12(b, b, power_2x)  # b = value ** 6X
+    _power_x(power_6xx, b)
+    square_of_norm_one(a, power_6xx)
     _power_x(a, a)
-    multiply_fp12(a, a, six_squared)
-    multiply_fp12(a, a, b)
-    conjugate_fp12(b, twice)
-    multiply_fp12(b, a, b)
-    multiply_fp12(result, a, six_squared)
+    multiply_fp12(a, a, power_6xx)
+    multiply_fp12(a, a, b)  # a = value ** (12X**3 + 6X**2 + 6X)
+    conjugate_fp12(b, power_2x)
+    multiply_fp12(b, a, b)  # b = a / value ** 2X
+    # With F as the Frobenius map, the result is a * power_6xx * value * F(b) * F(F(a)) * F(F(F(b / value))).
+    multiply_fp12(result, a, power_6xx)
     multiply_fp12(result, result, value)
     frobenius(other, b, 1)
     multiply_fp12(result, result, other)

@@ -1,6 +1,13 @@
-"""Native kernels that enter and leave frames: calls, contract creation and SELFDESTRUCT.
+"""Entry to and exit from call frames in the compiled EVM: calls, contract creation and SELFDESTRUCT.
 
-As in `loop`, every request to the host precedes the step's first change.
+These functions are compiled to machine code (`raclette.primitives.kernel`). A record such as `Account` is a pointer, so
+`not u64(account)` tests for null. Stack items have 32 bytes, and the top one is at `frame.top - 32`. `change64` and
+`change256` are writes that a revert undoes; `visit` warms an account and returns the gas for a cold access (EIP-2929).
+
+Most functions return a code of `layout`: CONTINUE, an *ending* (how the frame ended), or a request (ASK_*) to the
+*host*, the Python side, for state or for *room* in a buffer. The instruction is then repeated, so a request must
+precede its first change. Only the requests of `begin` and `finish` come later: after them, execution resumes in
+`finish`.
 """
 
 from __future__ import annotations
@@ -81,7 +88,7 @@ ADDRESS_MASK = 2**160 - 1
 CODE_BYTES_MAX = 24_576  # EIP-170
 INIT_BYTES_MAX = 49_152  # EIP-3860
 NONCE_END = 2**64 - 1  # EIP-2681
-# Zeros behind a code: what its last PUSH may read, and where it then stops.
+# Zero bytes after a code: a truncated last PUSH reads them, and the next one acts as STOP.
 PADDING = 64
 
 
@@ -110,35 +117,43 @@ def code_of(machine: Machine, account: Account) -> u64:
         return ask_code(machine, account)
     if machine.fork < Fork.PRAGUE or not account.code.delegates:
         return CONTINUE
-    other = account_at(machine, account.code.target)
-    if not u64(other):
+    delegate = account_at(machine, account.code.target)
+    if not u64(delegate):
         return ASK_ACCOUNT
-    if has_code(other) and not u64(other.code):
-        return ask_code(machine, other)
+    if has_code(delegate) and not u64(delegate.code):
+        return ask_code(machine, delegate)
     return CONTINUE
 
 
 def runs(machine: Machine, account: Account) -> Code:
-    """Return the code that a call of this account runs, or 0. Follows at most one delegation (EIP-7702)."""
+    """Return the code that a call of this account runs, or 0. Follows at most one delegation (EIP-7702).
+
+    `code_of` must have returned CONTINUE for the account.
+    """
     if not has_code(account):
         return Code(0)
     if machine.fork < Fork.PRAGUE or not account.code.delegates:
         return account.code
     if is_precompile(machine, account.code.target):
         return Code(0)
-    other = account_at(machine, account.code.target)
-    return other.code if has_code(other) else Code(0)
+    delegate = account_at(machine, account.code.target)
+    return delegate.code if has_code(delegate) else Code(0)
 
 
 def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
+    """Execute CALL, CALLCODE, DELEGATECALL or STATICCALL up to the start of the child frame.
+
+    The operands from the top are gas, address, value (only for CALL and CALLCODE), and then, below `base`, the input's
+    offset and length and the output's offset and length.
+    """
     top = frame.top
     target = load256(top - 64) & ADDRESS_MASK
     account = account_at(machine, target)
     if not u64(account):
         return ASK_ACCOUNT
-    asked = code_of(machine, account)
-    if asked != CONTINUE:
-        return asked
+    status = code_of(machine, account)
+    if status != CONTINUE:
+        return status
     with_value = operation in (Op.CALL, Op.CALLCODE)
     value = load256(top - 96) if with_value else 0
     if operation == Op.CALL and frame.static and value != 0:
@@ -158,20 +173,21 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
     if gas < price:
         return OUT_OF_GAS
     gas -= price
-    given = gas - gas // 64  # EIP-150
-    if load256(top - 32) < u256(given):
-        given = u64(load256(top - 32))
+    child_gas = gas - gas // 64  # EIP-150
+    if load256(top - 32) < u256(child_gas):
+        child_gas = u64(load256(top - 32))
+    # Before EIP-150 the requested gas is not capped, and asking for too much fails.
     elif machine.fork < Fork.TANGERINE:
         if load256(top - 32) > u256(gas):
             return OUT_OF_GAS
-        given = u64(load256(top - 32))
-    frame.gas = gas - given
+        child_gas = u64(load256(top - 32))
+    frame.gas = gas - child_gas
     frame.memory_size = size
     frame.top = base - 128
     frame.pc += 1
     if value != 0:
-        given += STIPEND
-    child = _enter(machine, frame, given)
+        child_gas += STIPEND
+    child = _enter(machine, frame, child_gas)
     child.data = frame.memory + u64(load256(base - 32))
     child.data_length = u64(load256(base - 64))
     child.result = u64(load256(base - 96))
@@ -189,7 +205,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
         child.caller = frame.caller
         child.value = frame.value
     if child.depth > DEPTH_MAX or (value != 0 and frame.account.balance < value):
-        return _leave(machine, frame, child, 0)
+        return _leave(machine, frame, child, 0)  # the call fails, but the caller goes on
     if operation == Op.CALL and value != 0:
         _tell(machine, TRANSFER, frame.address, target, value)
         transfer(machine, frame.account, account, value)
@@ -204,15 +220,15 @@ def _tell(machine: Machine, kind: u64, sender: u256, receiver: u256, value: u256
     head.address = swap_bytes(sender)
     head.topics = MOVE + kind
     head.length = 0
-    place = machine.logs_next + LogHead.size
-    store256(place, swap_bytes(receiver))
-    store256(place + 32, swap_bytes(value))
-    machine.logs_next = place + 64
+    body_at = machine.logs_next + LogHead.size
+    store256(body_at, swap_bytes(receiver))
+    store256(body_at + 32, swap_bytes(value))
+    machine.logs_next = body_at + 64
 
 
 @inline
 def load_rule(machine: Machine, operation: u64) -> u64:
-    """Return an opcode's packed gas and stack limits in this fork."""
+    """Return an opcode's packed rule in this fork: its fixed gas in the low 32 bits, and stack limits above."""
     return load64(machine.rules + 8 * operation)
 
 
@@ -220,7 +236,7 @@ def _price_of_delegate(machine: Machine, account: Account) -> u64:
     """Return the gas for accessing the delegate's account (EIP-7702)."""
     if machine.fork < Fork.PRAGUE or not has_code(account) or not account.code.delegates:
         return 0
-    return 100 + visit(machine, account_at(machine, account.code.target))
+    return 100 + visit(machine, account_at(machine, account.code.target))  # 100 is the gas of a warm access
 
 
 @inline
@@ -284,6 +300,7 @@ def finish(machine: Machine, ending: u64) -> u64:
         return ask_room(machine, frame.output_length)
     if frame.creates and (ending in (STOPPED, RETURNED)):
         # A thousand creations may end one after the other, with no other step between.
+        # Code needs twice its length, because of its map of jump destinations.
         if is_tight(machine) or machine.codes + 2 * frame.output_length + STEP_BYTES > machine.codes_end:
             return ask_room(machine, 2 * frame.output_length)
         ending = _keep_code(machine, frame, 0 if ending == STOPPED else frame.output_length)
@@ -296,8 +313,8 @@ def finish(machine: Machine, ending: u64) -> u64:
         if ending != REVERTED:
             frame.gas = 0
     # Only the transaction's sender receives the code of a new contract as output; a creating frame does not.
-    is_heard = ending == REVERTED or (ending == RETURNED and (not frame.creates or frame.depth == 0))
-    length = frame.output_length if is_heard else 0
+    returns_output = ending == REVERTED or (ending == RETURNED and (not frame.creates or frame.depth == 0))
+    length = frame.output_length if returns_output else 0
     copy(machine.returned, frame.output, length)
     machine.returned_next = machine.returned + length
     if frame.depth == 0:
@@ -308,18 +325,18 @@ def finish(machine: Machine, ending: u64) -> u64:
 
 
 def _leave(machine: Machine, caller: Frame, child: Frame, succeeded: u64) -> u64:
-    """Resume the caller with the unused gas, and push the result on its stack."""
+    """Resume the caller: return the unused gas, push the result, and copy the output to its memory."""
     machine.frame = caller
     caller.gas += child.gas
-    answer = u256(succeeded)
+    result = u256(succeeded)
     if child.creates and succeeded:
-        answer = child.address
-    store256(caller.top, answer)
+        result = child.address
+    store256(caller.top, result)
     caller.top += 32
-    there = machine.returned_next - machine.returned
-    wanted = child.result_length if child.result_length < there else there
-    if wanted:
-        copy(caller.memory + child.result, machine.returned, wanted)
+    available = machine.returned_next - machine.returned
+    copy_length = child.result_length if child.result_length < available else available
+    if copy_length:
+        copy(caller.memory + child.result, machine.returned, copy_length)
     return CONTINUE
 
 
@@ -330,7 +347,7 @@ def _keep_code(machine: Machine, frame: Frame, length: u64) -> u64:
     if frame.gas < price:
         if fork >= Fork.HOMESTEAD:  # EIP-2
             return OUT_OF_GAS
-        frame.output_length = 0
+        frame.output_length = 0  # before Homestead, the contract is created without code
         return RETURNED
     if length > CODE_BYTES_MAX and fork >= Fork.SPURIOUS:
         return CODE_TOO_LARGE
@@ -348,6 +365,7 @@ def _keep_code(machine: Machine, frame: Frame, length: u64) -> u64:
 
 
 def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
+    """Execute CREATE or CREATE2 up to the start of the child frame."""
     if frame.static:
         return WRITE_PROTECTED
     if not machine.may_create:
@@ -357,6 +375,7 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)
     size, gas = expand(machine, frame.memory, frame.memory_size, end_of(offset, count), gas)
     length = u64(count)
+    # Gas per word of init code: 6 for hashing it (EIP-1014), and 2 by EIP-3860.
     price = (6 if operation == Op.CREATE2 else 0) + (2 if fork >= Fork.SHANGHAI else 0)
     price *= words_of(length)
     if gas == NO_GAS or gas < price or frame.memory + size + room_of(length) > machine.memory_end:
@@ -364,9 +383,9 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     if fork >= Fork.SHANGHAI and length > INIT_BYTES_MAX:
         return INITCODE_TOO_LARGE
     gas -= price
-    source = frame.memory + u64(offset)
+    init_code = frame.memory + u64(offset)
     address = (
-        address_by_salt(frame.address, load256(frame.top - 128), source, length)
+        address_by_salt(frame.address, load256(frame.top - 128), init_code, length)
         if operation == Op.CREATE2
         else address_by_nonce(frame.address, frame.account.nonce)
     )
@@ -377,23 +396,24 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     frame.pc += 1
     frame.top -= 128 if operation == Op.CREATE2 else 96
     machine.returned_next = machine.returned
+    # In these cases the creation pushes 0 and the creator goes on.
     if frame.depth >= DEPTH_MAX or frame.account.balance < value or frame.account.nonce == NONCE_END:
         frame.gas = gas
         store256(frame.top, 0)
         frame.top += 32
         return CONTINUE
-    given = gas - gas // 64 if fork >= Fork.TANGERINE else gas
-    frame.gas = gas - given
+    child_gas = gas - gas // 64 if fork >= Fork.TANGERINE else gas
+    frame.gas = gas - child_gas
     touch(machine, frame.account)
     change64(machine, address_of(frame.account.nonce), frame.account.nonce + 1)
     visit(machine, account)
-    child = _enter(machine, frame, given)
+    child = _enter(machine, frame, child_gas)
     child.address = address
     child.account = account
     child.caller = frame.address
     child.value = value
     _tell(machine, CREATE2 if operation == Op.CREATE2 else CREATE, frame.address, address, value)
-    return begin_creation(machine, frame.account, source, length)
+    return begin_creation(machine, frame.account, init_code, length)
 
 
 def begin_creation(machine: Machine, creator: Account, source: u64, length: u64) -> u64:
@@ -415,54 +435,54 @@ def begin_creation(machine: Machine, creator: Account, source: u64, length: u64)
 
 def address_by_nonce(creator: u256, nonce: u64) -> u256:
     """Return the last 20 bytes of keccak256(rlp([creator, nonce]))."""
-    place = scratch(64)
-    digits: u64 = 0
-    while digits < 8 and nonce >> (8 * digits) != 0:
-        digits += 1
-    small = nonce < 0x80
-    tail = 1 if small else digits + 1
-    store8(place, 0xC0 + 21 + tail)
-    store8(place + 1, 0x94)
-    store256(place + 2, swap_bytes(creator << 96))
-    if small:
-        store8(place + 22, nonce if nonce else 0x80)
+    buffer = scratch(64)
+    nonce_bytes: u64 = 0
+    while nonce_bytes < 8 and nonce >> (8 * nonce_bytes) != 0:
+        nonce_bytes += 1
+    is_one_byte = nonce < 0x80
+    nonce_rlp_bytes = 1 if is_one_byte else nonce_bytes + 1
+    store8(buffer, 0xC0 + 21 + nonce_rlp_bytes)  # RLP prefix of the list
+    store8(buffer + 1, 0x94)  # RLP prefix of a 20-byte string
+    store256(buffer + 2, swap_bytes(creator << 96))
+    if is_one_byte:
+        store8(buffer + 22, nonce if nonce else 0x80)
     else:
-        store8(place + 22, 0x80 + digits)
-        for index in range(digits):
-            store8(place + 23 + index, nonce >> (8 * (digits - 1 - index)))
-    keccak(place, 22 + tail, place)
-    return u256(swap_bytes(load256(place))) & ADDRESS_MASK
+        store8(buffer + 22, 0x80 + nonce_bytes)
+        for index in range(nonce_bytes):
+            store8(buffer + 23 + index, nonce >> (8 * (nonce_bytes - 1 - index)))
+    keccak(buffer, 22 + nonce_rlp_bytes, buffer)
+    return u256(swap_bytes(load256(buffer))) & ADDRESS_MASK
 
 
 def address_by_salt(creator: u256, salt: u256, source: u64, length: u64) -> u256:
     """Return the last 20 bytes of keccak256(0xff | creator | salt | keccak256(init code)) (EIP-1014)."""
-    place = scratch(96)
-    store8(place, 0xFF)
-    store256(place + 1, swap_bytes(creator << 96))
-    store256(place + 21, swap_bytes(salt))
-    keccak(source, length, place + 53)
-    keccak(place, 85, place)
-    return u256(swap_bytes(load256(place))) & ADDRESS_MASK
+    buffer = scratch(96)
+    store8(buffer, 0xFF)
+    store256(buffer + 1, swap_bytes(creator << 96))
+    store256(buffer + 21, swap_bytes(salt))
+    keccak(source, length, buffer + 53)
+    keccak(buffer, 85, buffer)
+    return u256(swap_bytes(load256(buffer))) & ADDRESS_MASK
 
 
 def make_code(machine: Machine, source: u64, length: u64) -> Code:
     """Copy and hash code that lasts until the end of the block. The caller has checked for room."""
     code = lay_code(machine.codes, source, length)
     machine.codes += room_of(length)
-    place = scratch(32)
-    keccak(source, length, place)
-    code.hash = swap_bytes(load256(place))
+    digest = scratch(32)
+    keccak(source, length, digest)
+    code.hash = swap_bytes(load256(digest))
     return code
 
 
 @inline
 def room_of(length: u64) -> u64:
-    """Return the bytes that a `Code` of this length occupies."""
+    """Return the bytes for a `Code` record with its bytecode, padding and jump map, rounded up to 32."""
     return (Code.size + 2 * length + PADDING + 31) & (0 - u64(32))
 
 
 def lay_code(place: u64, source: u64, length: u64) -> Code:
-    """Copy code to `place` and analyse it."""
+    """Build an analysed `Code` at the address `place` from the bytecode at `source`. Its hash is not set."""
     code = Code(place)
     code.length = length
     code.text = place + Code.size
@@ -475,18 +495,18 @@ def lay_code(place: u64, source: u64, length: u64) -> Code:
 
 @exported
 def analyse(code: Code) -> None:
-    """Mark the jump destinations and detect a delegation. `text` and `length` must be set."""
+    """Mark the jump destinations and detect a delegation. `text` (the bytecode), `jumps` and `length` must be set."""
     fill(code.jumps, 0, code.length)
-    place: u64 = 0
-    while place < code.length:
-        operation = load8(code.text + place)
+    pc: u64 = 0
+    while pc < code.length:
+        operation = load8(code.text + pc)
         if operation == Op.JUMPDEST:
-            store8(code.jumps + place, 1)
+            store8(code.jumps + pc, 1)
         if operation >= Op.PUSH1 and operation <= Op.PUSH32:
-            place += operation - Op.PUSH0
-        place += 1
+            pc += operation - Op.PUSH0
+        pc += 1
     code.delegates = 0
-    if code.length == 23:
+    if code.length == 23:  # EIP-7702: a delegation is 0xef0100 followed by an address
         head = swap_bytes(load256(code.text))
         if head >> 232 == 0xEF0100:
             code.delegates = 1
@@ -501,25 +521,25 @@ def _destruct(machine: Machine, frame: Frame) -> u64:
     if frame.static:
         return WRITE_PROTECTED
     account = frame.account
-    heir = account_at(machine, load256(frame.top - 32) & ADDRESS_MASK)
-    if not u64(heir):
+    beneficiary = account_at(machine, load256(frame.top - 32) & ADDRESS_MASK)
+    if not u64(beneficiary):
         return ASK_ACCOUNT
     fork = machine.fork
     price = load_rule(machine, Op.SELFDESTRUCT) & 0xFFFFFFFF
     if fork >= Fork.BERLIN:
-        price += GAS_COLD_ACCOUNT if visit(machine, heir) else 0
+        price += GAS_COLD_ACCOUNT if visit(machine, beneficiary) else 0
     if fork >= Fork.SPURIOUS:
-        price += GAS_NEW_ACCOUNT if account.balance != 0 and is_dead(heir) else 0
+        price += GAS_NEW_ACCOUNT if account.balance != 0 and is_dead(beneficiary) else 0
     elif fork == Fork.TANGERINE:
-        price += 0 if heir.exists else GAS_NEW_ACCOUNT
+        price += 0 if beneficiary.exists else GAS_NEW_ACCOUNT
     if frame.gas < price:
         return OUT_OF_GAS
     frame.gas -= price
-    goes = fork < Fork.CANCUN or account.created == machine.transaction
+    is_deleted = fork < Fork.CANCUN or account.created == machine.transaction
     amount = account.balance
-    _tell(machine, SELF_DESTRUCT, frame.address, heir.key, amount)
-    transfer(machine, account, heir, amount)
-    if goes:
+    _tell(machine, SELF_DESTRUCT, frame.address, beneficiary.key, amount)
+    transfer(machine, account, beneficiary, amount)
+    if is_deleted:
         set_balance(machine, account, 0)
         if account.destroyed != machine.transaction:
             change64(machine, address_of(account.destroyed), machine.transaction)

@@ -1,22 +1,31 @@
-"""Memory records and return codes of the native kernels."""
+"""Memory records and return codes that the compiled EVM shares with its Python side.
+
+The *kernels* are the compiled functions; the *host* (`machine.py`) is the Python code that calls them. When a kernel
+lacks state or memory, it returns an ASK_* code. The host writes its answer into `Machine` and calls the kernel again.
+
+A `Record` is like a C struct. A field whose type is a record is a pointer; raw pointers and flags are u64. Fields are
+little-endian unless noted. The host packs runs of adjacent fields, so their order matters. A *region* is a block of
+memory that the host allocates (`memory_pool`).
+"""
 
 from __future__ import annotations
 
 from raclette.primitives.kernel import Record, u64, u256
 
-# Requests that the host must answer before it re-enters the kernels.
+# What the kernels return to the host: DONE, or a request whose arguments are in `Machine.wanted` and `Machine.about`.
 DONE = 0
 ASK_ACCOUNT = 1  # `wanted` is an address
-ASK_CODE = 2  # `wanted` is a code's hash
+ASK_CODE = 2  # `wanted` is the code hash of the account `about`
 ASK_SLOT = 3  # `wanted` is a key in the storage of `about`
 ASK_BLOCK_HASH = 4  # `wanted` is a block's number
 ASK_PRECOMPILE = 5  # `wanted` is its address; the call_… fields hold the input, then the result
 ASK_ROOM = 6  # one of the regions is nearly full; `wanted` bytes are needed beyond that
-# What a frame asks of `calls`.
-CONTINUE = 7
-ENTER = 8
+# Codes that only pass between kernels.
+CONTINUE = 7  # no request is needed; execution goes on
+ENTER = 8  # `loop` has reached a call, creation or SELFDESTRUCT, which `calls` executes
 
-# How a frame ends. The host turns these into slugs.
+# *Endings*: how a call frame ends. They must be above all codes before them. The host turns failures into error
+# strings.
 STOPPED = 16
 RETURNED = 17
 REVERTED = 18
@@ -40,13 +49,14 @@ NONCE_TOO_HIGH = 65
 INSUFFICIENT_FUNDS = 66
 SENDER_HAS_CODE = 67
 
-NO_GAS = 2**64 - 1
-# Room that every step may count on, in each region: no instruction needs a quarter of it.
+NO_GAS = 2**64 - 1  # returned in place of the remaining gas if the gas did not suffice
+# Free bytes that an instruction requires in a region before it appends to it. Its fixed-size writes need less than a
+# quarter of this.
 STEP_BYTES = 4_096
 
 
 class Entry(Record):
-    """Key in the hash index. Accounts are in group 0, slots in the group of their account's storage."""
+    """Key of an account or slot in the hash table. Accounts have group 0, slots their `Account.storage`."""
 
     key: u256
     group: u64
@@ -67,21 +77,21 @@ class Code(Record):
 
 
 class Account(Entry):
-    """A loaded account; `key` is its address and `storage` the group of its slots.
+    """A loaded account; `key` is its address.
 
-    `blank`: it had no storage before the block. `wiped`: its storage was cleared. The last four fields hold the number
-    of the transaction in which that last happened.
+    `warm` (EIP-2929), `touched` (EIP-161), `created` and `destroyed` hold the number of the transaction in which that
+    last happened (`Machine.transaction`), so they need no reset between transactions.
     """
 
     balance: u256
     code_hash: u256
     nonce: u64
-    code: Code
+    code: Code  # 0 until the code is loaded
     exists: u64
-    storage: u64
-    blank: u64
-    wiped: u64
-    changed: u64
+    storage: u64  # the group of its slots; a new number discards them all
+    blank: u64  # flag: slots that are not cached are known to be zero
+    wiped: u64  # flag: it was deleted in this block, with its storage
+    changed: u64  # flag: it may differ from its state before the block
     warm: u64
     touched: u64
     created: u64
@@ -95,8 +105,8 @@ class Slot(Entry):
     original: u256
     initial: u256
     since: u64
-    warm: u64
-    known: u64
+    warm: u64  # number of the transaction that last warmed it (EIP-2929)
+    known: u64  # flag: `value` and `initial` are loaded
 
 
 class WrittenAccount(Record):
@@ -115,13 +125,13 @@ class WrittenAccount(Record):
 class WrittenSlot(Record):
     """A changed slot as the host reads it."""
 
-    storage: u64
+    storage: u64  # its owner's `Account.storage`
     key: u256
     value: u256
 
 
 class Frame(Record):
-    """A running call. `output` is its return data, `result` the destination in the caller's memory."""
+    """A running call or contract creation. `stack`, `memory`, `data` (call data) and `output` are pointers."""
 
     address: u256
     caller: u256
@@ -130,7 +140,7 @@ class Frame(Record):
     code: Code
     pc: u64
     gas: u64
-    top: u64
+    top: u64  # pointer just past the top stack item
     stack: u64
     memory: u64
     memory_size: u64
@@ -138,12 +148,12 @@ class Frame(Record):
     data_length: u64
     output: u64
     output_length: u64
-    result: u64
+    result: u64  # offset in the caller's memory to which the output is copied
     result_length: u64
     static: u64
-    creates: u64
+    creates: u64  # flag: it runs init code
     depth: u64
-    # Checkpoint for a revert.
+    # Checkpoint for a revert: bytes of journal, gas refund and bytes of logs when the frame began.
     journal_mark: u64
     refund_mark: u64
     log_mark: u64
@@ -153,11 +163,12 @@ class LogHead(Record):
     """Header before a log's topics and data (padded to 8 bytes). Address and topics are big-endian."""
 
     address: u256
-    topics: u64
-    length: u64
+    topics: u64  # their count
+    length: u64  # bytes of data
 
 
-# A topic count of MOVE + kind marks a `Move`: the header has the sender's address, and receiver and value follow.
+# The log buffer also records internal transfers and creations (`chain.receipt.Move`). For these, `LogHead.topics` is
+# MOVE plus the move's kind, `address` is the sender, and receiver and value follow the header.
 MOVE = 8
 
 
@@ -170,7 +181,7 @@ class Access(Record):
 
 
 class Delegation(Record):
-    """One authorization (EIP-7702) whose signature is right."""
+    """One authorization (EIP-7702) with a valid signature: `authority` delegates to the code at `address`."""
 
     chain_id: u256
     authority: u256
@@ -192,12 +203,12 @@ class Order(Record):
     most: u256
     nonce: u64
     gas: u64
-    intrinsic: u64
-    floor: u64
-    creates: u64
-    free: u64
-    unlocked: u64
-    may_create: u64
+    intrinsic: u64  # gas charged before execution
+    floor: u64  # minimum gas charged (EIP-7623)
+    creates: u64  # flag: it creates a contract, whose address is `to`
+    free: u64  # flag: no fee, and no check of the sender's nonce, code or funds
+    unlocked: u64  # flag: the sender may be a contract (for development)
+    may_create: u64  # flag: CREATE and CREATE2 are permitted
     blob_gas: u64
     access_count: u64
     delegation_count: u64
@@ -208,9 +219,9 @@ class Order(Record):
 class Machine(Order):
     """State of one block's execution. Its first fields are the current transaction."""
 
-    # The rest of the transaction
-    price: u256
-    blob_fee: u256
+    # The rest of the transaction: its fees in this block, and pointers to the parts that follow its `Order`
+    price: u256  # effective wei per gas
+    blob_fee: u256  # wei in total
     accesses: u64
     delegations: u64
     blobs: u64
@@ -221,21 +232,21 @@ class Machine(Order):
     beneficiary: u256
     gas_limit: u256
     base_fee: u256
-    random: u256
+    random: u256  # PREVRANDAO; before Paris, the difficulty
     chain_id: u256
     blob_base_fee: u256
-    burns: u64
+    burns: u64  # flag: the base fee is burnt instead of paid to the beneficiary
     fork: u64
-    # Of each opcode: gas, lowest and highest stack (bytes): see `rules_of`.
+    # Pointer to the table of each opcode's gas and stack limits: see `machine._rules_of`.
     rules: u64
-    cold_account: u64
+    cold_account: u64  # extra gas for a first access (EIP-2929), like `cold_slot`; 0 before Berlin
     cold_slot: u64
-    precompiles: u64
-    # Results
+    precompiles: u64  # addresses from 1 to this are precompiles
+    # Results. Here and below, a buffer `x` starts at `x`, is filled up to `x_next`, and ends at `x_end`.
     gas_used: u64
-    gas_most: u64
-    ending: u64
-    returned: u64
+    gas_most: u64  # gas used before refunds
+    ending: u64  # of the outermost frame
+    returned: u64  # return data of the latest call
     returned_next: u64
     returned_end: u64
     logs: u64
@@ -248,38 +259,38 @@ class Machine(Order):
     call_data: u64
     call_length: u64
     call_ending: u64
-    answered: u64
-    answer: u256
-    answer_hash: u256
+    answered: u64  # the ASK_* code that the host has just answered, else 0
+    answer: u256  # a balance, a pointer to a `Code`, a slot's value or a block hash
+    answer_hash: u256  # this and the next three: the other fields of a requested account
     answer_nonce: u64
     answer_exists: u64
     answer_blank: u64
     # Progress
-    phase: u64
-    transaction: u64
-    frame: Frame
-    # How `frame` has ended, until that is dealt with.
+    phase: u64  # where `message.transact` resumes
+    transaction: u64  # number of the current transaction, from 1
+    frame: Frame  # the running frame, or 0
+    # The ending of `frame` until `calls.finish` has processed it, else 0.
     pending: u64
-    refund: u64
-    storages: u64
+    refund: u64  # gas
+    storages: u64  # the last number assigned to an `Account.storage`
     # Regions
-    secret: u64
-    index: u64
-    mask: u64
-    count: u64
-    arena: u64
+    secret: u64  # key of the hash table's hash function
+    index: u64  # the hash table: an array of pointers to entries
+    mask: u64  # its number of buckets (a power of two) minus one
+    count: u64  # its number of entries
+    arena: u64  # where the next `Account` or `Slot` is allocated
     arena_end: u64
-    journal: u64
+    journal: u64  # undo log of the current transaction
     journal_next: u64
     journal_end: u64
     # Accounts touched in this transaction.
     touched: u64
     touched_next: u64
     touched_end: u64
-    codes: u64
+    codes: u64  # where the next `Code` created in this block is allocated
     codes_end: u64
-    hashes: u64
-    frames: u64
+    hashes: u64  # cache of block hashes
+    frames: u64  # array of frames by depth, as `stacks` is of their stacks
     stacks: u64
-    memory: u64
+    memory: u64  # EVM memory of all frames
     memory_end: u64

@@ -1,7 +1,12 @@
-"""Native opcode loop of one frame. It leaves calls to `calls` and requests missing state from the host.
+"""Opcode loop of the compiled EVM, for one call frame. Source: Ethereum Yellow Paper, section 9.4 and appendix H.
 
-A step is checked and charged before it has an effect, so it can be repeated after a request. Registers are local
-variables, saved in the frame while it waits. Source: Ethereum Yellow Paper, section 9.4 and appendix H.
+These functions are compiled to machine code (`raclette.primitives.kernel`). Integers wrap around. Records are pointers,
+so `not u64(account)` tests for null. Stack items are little-endian and EVM memory is big-endian, hence `swap_bytes`.
+
+If an account, code, slot or block hash is not loaded, or a buffer is nearly full (`is_tight`), the loop returns a
+request (ASK_*) to the *host*, the Python side. The instruction is repeated after the answer, so it must have had no
+effect, and saves `gas_before` as the frame's gas. `visit` and `visit_slot` warm an account or slot, and return the
+extra gas if it was cold (EIP-2929).
 """
 
 from __future__ import annotations
@@ -78,44 +83,48 @@ ADDRESS_MASK = 2**160 - 1
 
 
 @inline
-def _save(frame: Frame, pc: u64, gas: u64, top: u64, size: u64) -> None:
+def _save(frame: Frame, pc: u64, gas: u64, top: u64, memory_size: u64) -> None:
+    """Write the loop's registers back to the frame."""
     frame.pc = pc
     frame.gas = gas
     frame.top = top
-    frame.memory_size = size
+    frame.memory_size = memory_size
 
 
-def _why_not(rule: u64, height: u64) -> u64:
+def _why_not(rule: u64, stack_bytes: u64) -> u64:
     """Return the error for an opcode that the fork lacks or that violates the stack limits."""
     if (rule >> 32) & 0xFFFF == 0xFFFF:
         return INVALID_OPCODE
-    return STACK_UNDERFLOW if height < (rule >> 32) & 0xFFFF else STACK_OVERFLOW
+    return STACK_UNDERFLOW if stack_bytes < (rule >> 32) & 0xFFFF else STACK_OVERFLOW
 
 
 def execute(machine: Machine, frame: Frame) -> u64:
-    """Run until the frame ends, calls or needs the host; return which.
+    """Run the frame; return how it ended, a request to the host, or ENTER for an instruction that `calls` executes.
 
     It is one function so that the registers stay in variables instead of passing through memory at each step.
     """
-    text = frame.code.text
-    length = frame.code.length
+    bytecode = frame.code.text
+    code_length = frame.code.length
     stack = frame.stack
     memory = frame.memory
     rules = machine.rules
     pc = frame.pc
     gas = frame.gas
-    top = frame.top
-    size = frame.memory_size
+    top = frame.top  # points just past the top item; the stack grows upwards by 32 bytes per item
+    memory_size = frame.memory_size
     while True:
-        operation = load8(text + pc)
+        operation = load8(bytecode + pc)  # needs no bounds check: zeros (STOP) follow the code
+        # Bits 0-31 of a rule are the opcode's fixed gas; bits 32-47 and 48-63 are the minimum and maximum stack size in
+        # bytes. A minimum of 0xFFFF marks an opcode that the fork lacks.
         rule = load64(rules + 8 * operation)
-        height = top - stack
-        if height < (rule >> 32) & 0xFFFF or height > rule >> 48:
-            return _why_not(rule, height)
-        before = gas
+        stack_bytes = top - stack
+        if stack_bytes < (rule >> 32) & 0xFFFF or stack_bytes > rule >> 48:
+            return _why_not(rule, stack_bytes)
+        gas_before = gas
         if gas < rule & 0xFFFFFFFF:
             return OUT_OF_GAS
         gas -= rule & 0xFFFFFFFF
+        # Addresses of the two top items. So `top = first` pops one item, and `top = second` pops two.
         first = top - 32
         second = top - 64
         match operation:
@@ -148,8 +157,8 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top = second
             case Op.EXP:
                 exponent = load256(second)
-                digits = 32 - u64(leading_zeros(exponent) >> 3)
-                price = digits * (50 if machine.fork >= Fork.SPURIOUS else 10)  # EIP-160
+                exponent_bytes = 32 - u64(leading_zeros(exponent) >> 3)
+                price = exponent_bytes * (50 if machine.fork >= Fork.SPURIOUS else 10)  # EIP-160
                 if gas < price:
                     return OUT_OF_GAS
                 gas -= price
@@ -157,8 +166,8 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top = first
             case Op.SIGNEXTEND:
                 if load256(first) < 31:
-                    spare = 248 - 8 * load256(first)
-                    store256(second, shift_signed(load256(second) << spare, spare))
+                    high_bits = 248 - 8 * load256(first)
+                    store256(second, shift_signed(load256(second) << high_bits, high_bits))
                 top = first
             case Op.LT:
                 store256(second, u256(load256(first) < load256(second)))
@@ -205,7 +214,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(first, leading_zeros(load256(first)))
             case Op.KECCAK256:
                 offset, count = load256(first), load256(second)
-                size, gas = expand(machine, memory, size, end_of(offset, count), gas)
+                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, count), gas)
                 price = GAS_KECCAK_WORD * words_of(u64(count))
                 if gas == NO_GAS or gas < price:
                     return OUT_OF_GAS
@@ -219,14 +228,14 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top += WORD
             case Op.BALANCE | Op.EXTCODESIZE | Op.EXTCODEHASH:
                 if is_tight(machine):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 account = account_at(machine, load256(first) & ADDRESS_MASK)
                 if not u64(account):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ASK_ACCOUNT
                 if operation == Op.EXTCODESIZE and has_code(account) and not u64(account.code):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_code(machine, account)
                 price = visit(machine, account)
                 if gas < price:
@@ -253,65 +262,66 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(top, u256(frame.data_length))
                 top += WORD
             case Op.CALLDATACOPY | Op.CODECOPY | Op.RETURNDATACOPY:
-                source, there = frame.data, frame.data_length
+                source, source_length = frame.data, frame.data_length
                 if operation == Op.CODECOPY:
-                    source, there = text, length
+                    source, source_length = bytecode, code_length
                 offset, count = load256(second), load256(top - 96)
                 if operation == Op.RETURNDATACOPY:
-                    source, there = machine.returned, machine.returned_next - machine.returned
-                size, gas = expand(machine, memory, size, end_of(load256(first), count), gas)
+                    source, source_length = machine.returned, machine.returned_next - machine.returned
+                memory_size, gas = expand(machine, memory, memory_size, end_of(load256(first), count), gas)
                 price = GAS_COPY_WORD * words_of(u64(count))
                 if gas == NO_GAS or gas < price:
                     return OUT_OF_GAS
                 gas -= price
-                if operation == Op.RETURNDATACOPY and (offset >> 64 != 0 or u256(there) < offset + count):
+                if operation == Op.RETURNDATACOPY and (offset >> 64 != 0 or u256(source_length) < offset + count):
                     return OUT_OF_BOUNDS
                 if count != 0:
-                    copy_padded(memory + u64(load256(first)), source, there, offset, u64(count))
+                    copy_padded(memory + u64(load256(first)), source, source_length, offset, u64(count))
                 top -= 96
             case Op.CODESIZE:
-                store256(top, u256(length))
+                store256(top, u256(code_length))
                 top += WORD
             case Op.GASPRICE:
                 store256(top, machine.price)
                 top += WORD
             case Op.EXTCODECOPY:
                 if is_tight(machine):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 account = account_at(machine, load256(first) & ADDRESS_MASK)
                 if not u64(account):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ASK_ACCOUNT
                 if has_code(account) and not u64(account.code):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_code(machine, account)
                 count = load256(top - 128)
-                size, gas = expand(machine, memory, size, end_of(load256(second), count), gas)
+                memory_size, gas = expand(machine, memory, memory_size, end_of(load256(second), count), gas)
                 price = GAS_COPY_WORD * words_of(u64(count)) + visit(machine, account)
                 if gas == NO_GAS or gas < price:
                     return OUT_OF_GAS
                 gas -= price
                 if count != 0:
-                    source, there = memory, 0
+                    source, source_length = memory, 0
                     if has_code(account):
-                        source, there = account.code.text, account.code.length
-                    copy_padded(memory + u64(load256(second)), source, there, load256(top - 96), u64(count))
+                        source, source_length = account.code.text, account.code.length
+                    copy_padded(memory + u64(load256(second)), source, source_length, load256(top - 96), u64(count))
                 top -= 128
             case Op.RETURNDATASIZE:
                 store256(top, u256(machine.returned_next - machine.returned))
                 top += WORD
             case Op.BLOCKHASH:
                 number = load256(first)
-                found: u256 = 0
+                block_hash: u256 = 0
                 if number < machine.number and number + HASHES_KEPT >= machine.number:
-                    place = machine.hashes + 64 * (u64(number) & 0xFF)
-                    if load256(place) != number + 1:
+                    # An entry is two words: the block number plus one (0 if unused), and the hash.
+                    cache_entry = machine.hashes + 64 * (u64(number) & 0xFF)
+                    if load256(cache_entry) != number + 1:
                         machine.wanted = number
-                        _save(frame, pc, before, top, size)
+                        _save(frame, pc, gas_before, top, memory_size)
                         return ASK_BLOCK_HASH
-                    found = load256(place + 32)
-                store256(first, found)
+                    block_hash = load256(cache_entry + 32)
+                store256(first, block_hash)
             case Op.COINBASE:
                 store256(top, machine.beneficiary)
                 top += WORD
@@ -338,8 +348,8 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top += WORD
             case Op.BLOBHASH:
                 index = load256(first)
-                known = index < u256(machine.blob_count)
-                store256(first, load256(machine.blobs + 32 * u64(index)) if known else 0)
+                in_range = index < u256(machine.blob_count)
+                store256(first, load256(machine.blobs + 32 * u64(index)) if in_range else 0)
             case Op.BLOBBASEFEE:
                 store256(top, machine.blob_base_fee)
                 top += WORD
@@ -347,31 +357,31 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top = first
             case Op.MLOAD:
                 offset = load256(first)
-                size, gas = expand(machine, memory, size, end_of(offset, 32), gas)
+                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, 32), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 store256(first, swap_bytes(load256(memory + u64(offset))))
             case Op.MSTORE:
                 offset = load256(first)
-                size, gas = expand(machine, memory, size, end_of(offset, 32), gas)
+                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, 32), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 store256(memory + u64(offset), swap_bytes(load256(second)))
                 top = second
             case Op.MSTORE8:
                 offset = load256(first)
-                size, gas = expand(machine, memory, size, end_of(offset, 1), gas)
+                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, 1), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 store8(memory + u64(offset), load64(second))
                 top = second
             case Op.SLOAD:
                 if is_tight(machine):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = slot_at(machine, frame.account, load256(first))
                 if not u64(slot):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ASK_SLOT
                 price = visit_slot(machine, slot)
                 if gas < price:
@@ -385,11 +395,11 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if machine.fork >= Fork.ISTANBUL and gas <= STIPEND:
                     return OUT_OF_GAS
                 if is_tight(machine):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = slot_at(machine, frame.account, load256(first))
                 if not u64(slot):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ASK_SLOT
                 gas = write_slot(machine, frame.account, slot, load256(second), gas)
                 if gas == NO_GAS:
@@ -397,7 +407,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top = second
             case Op.JUMP:
                 target = load256(first)
-                if target >= u256(length) or not load8(frame.code.jumps + u64(target)):
+                if target >= u256(code_length) or not load8(frame.code.jumps + u64(target)):
                     return INVALID_JUMP
                 pc = u64(target)
                 top = first
@@ -406,7 +416,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 target = load256(first)
                 top = second
                 if load256(second) != 0:
-                    if target >= u256(length) or not load8(frame.code.jumps + u64(target)):
+                    if target >= u256(code_length) or not load8(frame.code.jumps + u64(target)):
                         return INVALID_JUMP
                     pc = u64(target)
                     continue
@@ -414,7 +424,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(top, u256(pc))
                 top += WORD
             case Op.MSIZE:
-                store256(top, u256(size))
+                store256(top, u256(memory_size))
                 top += WORD
             case Op.GAS:
                 store256(top, u256(gas))
@@ -423,21 +433,23 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 pass
             case Op.TLOAD:
                 if is_tight(machine):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 store256(first, transient_at(machine, frame.account, load256(first)).value)
             case Op.TSTORE:
                 if frame.static:
                     return WRITE_PROTECTED
                 if is_tight(machine):
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = transient_at(machine, frame.account, load256(first))
                 change256(machine, address_of(slot.value), load256(second))
                 top = second
             case Op.MCOPY:
                 to, offset, count = load256(first), load256(second), load256(top - 96)
-                size, gas = expand(machine, memory, size, end_of(to if to > offset else offset, count), gas)
+                memory_size, gas = expand(
+                    machine, memory, memory_size, end_of(to if to > offset else offset, count), gas
+                )
                 price = GAS_COPY_WORD * words_of(u64(count))
                 if gas == NO_GAS or gas < price:
                     return OUT_OF_GAS
@@ -450,15 +462,15 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top += WORD
             case Op.PUSH1:
                 pc += 1
-                store256(top, u256(load8(text + pc)))
+                store256(top, u256(load8(bytecode + pc)))
                 top += WORD
             case Op.PUSH2:
-                store256(top, u256((load8(text + pc + 1) << 8) | load8(text + pc + 2)))
+                store256(top, u256((load8(bytecode + pc + 1) << 8) | load8(bytecode + pc + 2)))
                 pc += 2
                 top += WORD
             case _ if operation in PUSHES:
                 width = operation - Op.PUSH0
-                store256(top, swap_bytes(load256(text + pc + 1)) >> (256 - 8 * width))
+                store256(top, swap_bytes(load256(bytecode + pc + 1)) >> (256 - 8 * width))
                 pc += width
                 top += WORD
             case _ if operation in DUPS:
@@ -466,52 +478,53 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top += WORD
             case _ if operation in SWAPS:
                 other = first - 32 * (operation - Op.SWAP1 + 1)
-                kept = load256(first)
+                top_value = load256(first)
                 store256(first, load256(other))
-                store256(other, kept)
+                store256(other, top_value)
             case _ if operation in LOGS:
                 if frame.static:
                     return WRITE_PROTECTED
                 offset, count = load256(first), load256(second)
-                grown, left = expand(machine, memory, size, end_of(offset, count), gas)
+                # `memory_size` must stay unchanged until no request can make the instruction repeat.
+                new_size, gas_left = expand(machine, memory, memory_size, end_of(offset, count), gas)
                 price = GAS_LOG_BYTE * u64(count)
-                if left == NO_GAS or left < price:
+                if gas_left == NO_GAS or gas_left < price:
                     return OUT_OF_GAS
                 if machine.logs_next + u64(count) + STEP_BYTES > machine.logs_end:
-                    _save(frame, pc, before, top, size)
+                    _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, u64(count))
-                size, gas = grown, left - price
-                topics = operation - Op.LOG0
-                _log(machine, frame.address, topics, second, memory + u64(offset), u64(count))
-                top = second - 32 * topics
+                memory_size, gas = new_size, gas_left - price
+                topic_count = operation - Op.LOG0
+                _log(machine, frame.address, topic_count, second, memory + u64(offset), u64(count))
+                top = second - 32 * topic_count
             case Op.STOP:
                 frame.output_length = 0
-                _save(frame, pc, gas, top, size)
+                _save(frame, pc, gas, top, memory_size)
                 return STOPPED
             case Op.RETURN | Op.REVERT:
                 offset, count = load256(first), load256(second)
-                size, gas = expand(machine, memory, size, end_of(offset, count), gas)
+                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, count), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 frame.output = memory + u64(offset)
                 frame.output_length = u64(count)
-                _save(frame, pc, gas, top, size)
+                _save(frame, pc, gas, top, memory_size)
                 return RETURNED if operation == Op.RETURN else REVERTED
-            case _:
-                _save(frame, pc, before, top, size)
+            case _:  # calls, creations and SELFDESTRUCT
+                _save(frame, pc, gas_before, top, memory_size)
                 return ENTER
         pc += 1
 
 
-def _log(machine: Machine, address: u256, topics: u64, above: u64, source: u64, count: u64) -> None:
-    """Append a log's header, topics and data."""
+def _log(machine: Machine, address: u256, topic_count: u64, topics_top: u64, source: u64, length: u64) -> None:
+    """Append a log. Its topics are the stack items below `topics_top`, and its data is at `source`."""
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(address)
-    head.topics = topics
-    head.length = count
-    at = machine.logs_next + LogHead.size
-    for index in range(topics):
-        store256(at, swap_bytes(load256(above - 32 * index - 32)))
-        at += 32
-    copy(at, source, count)
-    machine.logs_next = at + ((count + 7) & (0 - u64(8)))
+    head.topics = topic_count
+    head.length = length
+    cursor = machine.logs_next + LogHead.size
+    for index in range(topic_count):
+        store256(cursor, swap_bytes(load256(topics_top - 32 * index - 32)))
+        cursor += 32
+    copy(cursor, source, length)
+    machine.logs_next = cursor + ((length + 7) & (0 - u64(8)))  # padded to a multiple of 8

@@ -1,4 +1,12 @@
-"""Python side of the compiled EVM: packs transactions, answers the kernels' requests and unpacks results."""
+"""Python side of the compiled EVM: packs transactions, answers the kernels' requests and unpacks results.
+
+The *kernels* are the functions of this package that LLVM compiles to machine code. They share a `layout.Machine` record
+with Python. When a kernel needs state, a precompile or more memory, it returns an ASK_* code with the arguments in that
+record. `NativeMachine` writes the answer there and calls the kernel again.
+
+A *word* has 32 bytes. The kernels store words little-endian, so addresses and hashes are reversed (`[::-1]`) on the
+way. An *ending* is the code for how a call ended; a *refusal* is the reason why a transaction cannot be in the block.
+"""
 
 import ctypes
 from collections import OrderedDict
@@ -82,12 +90,13 @@ _EMPTY_HASH = EMPTY_CODE_HASH[::-1]
 # copy what the call's gas could pay for: a longer input runs out of gas on that prefix already.
 DATA_BYTES_MIN, DATA_BYTES_PER_GAS = 1_024, 32
 
+# Byte offsets (`_AT`) and struct formats of runs of adjacent record fields, each given by its first and last field.
 _BLOCK_AT, _BLOCK = packer(Machine, "number", "precompiles")
 _RESULT_AT, _RESULT = packer(Machine, "gas_used", "logs_next")
-_QUESTION_AT, _QUESTION = packer(Machine, "wanted", "about")
+_REQUEST_AT, _REQUEST = packer(Machine, "wanted", "about")
 _CALL_AT, _CALL = packer(Machine, "call_gas", "answered")
-_ANSWER_AT, _WORD = packer(Machine, "answered", "answer")
-_RECORD = packer(Machine, "answered", "answer_blank")[1]
+_ANSWER_AT, _WORD_ANSWER = packer(Machine, "answered", "answer")
+_ACCOUNT_ANSWER = packer(Machine, "answered", "answer_blank")[1]
 _ACCOUNT = packer(WrittenAccount, "address", "wiped")[1]
 _SLOT = packer(WrittenSlot, "storage", "value")[1]
 _CODE = packer(Code, "hash", "delegates")[1]
@@ -110,6 +119,7 @@ class Kernels:
 
 
 def _identity() -> str:
+    """Return the cache key of the machine code."""
     return identity(_KERNELS, layout, forks, opcodes)
 
 
@@ -129,13 +139,16 @@ def kernels() -> Kernels:
 
 @cache
 def _rules_of(fork: Fork) -> Region:
-    """Build the table of each opcode's gas and minimum and maximum stack size in bytes."""
+    """Build the table with one 64-bit rule for each opcode.
+
+    Bits 0-31 hold its fixed gas. Bits 32-47 and 48-63 hold the minimum and maximum stack size before it, in bytes.
+    """
     region = Region(8 * 256)
     for index, opcode in enumerate(opcodes_of(fork)):
-        rule = 0xFFFF << 32
+        rule = 0xFFFF << 32  # this impossible minimum marks an opcode that the fork lacks
         if opcode is not None:
-            most = STACK_MAX - max(0, opcode.leaves - opcode.takes)
-            rule = opcode.gas | 32 * opcode.takes << 32 | 32 * most << 48
+            max_items = STACK_MAX - max(0, opcode.leaves - opcode.takes)
+            rule = opcode.gas | 32 * opcode.takes << 32 | 32 * max_items << 48
         region.write(region.address + 8 * index, rule.to_bytes(8, "little"))
     return region
 
@@ -143,21 +156,22 @@ def _rules_of(fork: Fork) -> Region:
 @cache
 def _terms_of(fork: Fork) -> tuple[int, ...]:
     """Return the fork's surcharges for a cold account and a cold slot, and its last precompile."""
-    by_access = fork >= Fork.BERLIN
+    has_cold_access = fork >= Fork.BERLIN
     precompiles = map(int.from_bytes, precompiles_of(fork))
     return (
-        GAS_COLD_ACCOUNT - GAS_WARM if by_access else 0,
-        GAS_COLD_SLOT - GAS_WARM if by_access else 0,
+        GAS_COLD_ACCOUNT - GAS_WARM if has_cold_access else 0,
+        GAS_COLD_SLOT - GAS_WARM if has_cold_access else 0,
+        # PADDING (64) serves only as a bound that excludes P256VERIFY at 0x100, which the kernels test separately.
         max(address for address in precompiles if address < calls.PADDING),
     )
 
 
-_PREPARED: OrderedDict[bytes, Region] = OrderedDict()
+_ANALYSED_CODES: OrderedDict[bytes, Region] = OrderedDict()
 
 
-def _prepare(code_hash: bytes, code: bytes) -> Region:
-    """Return the analysed code, from the cache if possible."""
-    region = _PREPARED.get(code_hash)
+def _analyse_code(code_hash: bytes, code: bytes) -> Region:
+    """Return a region with the `Code` record, the bytecode and its jump destinations, from the cache if possible."""
+    region = _ANALYSED_CODES.get(code_hash)
     if region is None:
         length = len(code)
         region = Region(Code.size + 2 * length + calls.PADDING)
@@ -165,20 +179,20 @@ def _prepare(code_hash: bytes, code: bytes) -> Region:
         head = _CODE.pack(word(int.from_bytes(code_hash)), bytes(32), length, text, text + length + calls.PADDING, 0)
         region.write(region.address, head + code)
         kernels().analyse(region.address)
-        _PREPARED[code_hash] = region
-        if len(_PREPARED) > CODES_KEPT_MAX:
-            _PREPARED.popitem(last=False)
+        _ANALYSED_CODES[code_hash] = region
+        if len(_ANALYSED_CODES) > CODES_KEPT_MAX:
+            _ANALYSED_CODES.popitem(last=False)
     return region
 
 
 class NativeMachine:
-    """Compiled EVM interpreter. Implements `raclette.ledgers.evm.contract.Machine`."""
+    """Compiled EVM interpreter for one block. Implements `raclette.ledgers.evm.contract.Machine`."""
 
-    is_quick = True
+    is_quick = True  # tells callers that this interpreter is compiled
 
     @staticmethod
     def flaw(message: Message, fork: Fork) -> Refusal | None:
-        """Check like `admission.flaw`, and cache the packed transaction."""
+        """Return why the transaction is invalid in any state, or None. Caches the packed transaction."""
         return order_of(message, fork).flaw
 
     def __init__(self, fork: Fork, environment: Environment, reader: Reader) -> None:
@@ -193,28 +207,30 @@ class NativeMachine:
         self._reader = reader
         self._precompiles = precompiles_of(fork)
         self._gas_left = environment.gas_limit
-        # Accounts as the state had them, and codes in use.
+        # Accounts as they were before the block.
         self._loaded: dict[bytes, AccountRecord | None] = {}
+        # Keeps alive the codes that the kernels point to, even if the cache evicts them.
         self._codes: list[Region] = []
         self._is_interrupted = False
-        self._shop = MachineMemory.take()
-        self._shop.write(_BLOCK_AT, self._pack_block())
+        # The kernels' working memory, borrowed from a pool. Its region `control` begins with the shared record.
+        self._memory = MachineMemory.take()
+        self._memory.write(_BLOCK_AT, self._pack_block())
 
     def __del__(self) -> None:
-        shop = getattr(self, "_shop", None)
-        if shop is not None:
-            shop.give_back()
+        machine_memory = getattr(self, "_memory", None)
+        if machine_memory is not None:
+            machine_memory.give_back()
 
     def _pack_block(self) -> bytes:
         block, fork = self._environment, self._fork
-        known = int.from_bytes(block.random) if fork >= Fork.PARIS else block.difficulty
+        randao_or_difficulty = int.from_bytes(block.random) if fork >= Fork.PARIS else block.difficulty
         return _BLOCK.pack(
             word(block.number),
             word(block.timestamp),
             block.beneficiary[::-1],
             word(block.gas_limit),
             word(block.base_fee),
-            word(known),
+            word(randao_or_difficulty),
             word(block.chain_id),
             word(block.blob_base_fee),
             block.burns,
@@ -228,23 +244,28 @@ class NativeMachine:
     def transact(self, message: Message) -> Result | Refusal:
         """Execute one transaction after those before it, its fee included."""
         _, flaw, packed, created = order_of(message, self._fork)
-        refusal = flaw or (None if message.free else self._obstacle(message))
+        # A `free` message is a call without a fee, which takes none of the block's gas.
+        refusal = flaw or (None if message.free else self._check_against_block(message))
         if refusal is not None:
             return refusal
-        answer = self._run(self._kernels.transact, packed)
-        if answer != layout.DONE:
-            return _REFUSALS[answer]
-        used, most, ending, returned, returned_end, _, logs, logs_end = _RESULT.unpack_from(
-            self._shop.control.bytes, _RESULT_AT
+        status = self._run(self._kernels.transact, packed)
+        if status != layout.DONE:
+            return _REFUSALS[status]
+        gas_used, gross_gas, ending, returned, returned_end, _, logs_start, logs_end = _RESULT.unpack_from(
+            self._memory.control.bytes, _RESULT_AT
         )
         if not message.free:
-            self._gas_left -= used
+            self._gas_left -= gas_used
         error = _ENDINGS[ending]
         output = ctypes.string_at(returned, returned_end - returned) if returned != returned_end else b""
-        written, moves = _read_logs(ctypes.string_at(logs, logs_end - logs)) if logs != logs_end else ((), ())
-        return Result(error is None, used, output, written, created if error is None else None, error, moves, most)
+        logs, moves = (
+            _read_logs(ctypes.string_at(logs_start, logs_end - logs_start)) if logs_start != logs_end else ((), ())
+        )
+        return Result(
+            error is None, gas_used, output, logs, created if error is None else None, error, moves, gross_gas
+        )
 
-    def _obstacle(self, message: Message) -> Refusal | None:
+    def _check_against_block(self, message: Message) -> Refusal | None:
         """Check the message against the block; the kernel checks it against the state."""
         if message.gas > self._gas_left:
             return "gas-limit"
@@ -267,37 +288,42 @@ class NativeMachine:
     # Requests of the kernels
 
     def _run(self, kernel: Callable[[int, bytes], int], packed: bytes) -> int:
-        """Re-enter the kernel until it returns DONE or a refusal; return that code."""
+        """Run the kernel to its end; return DONE or a refusal code. Raises Misuse if an earlier run was interrupted."""
         if self._is_interrupted:
             raise Misuse(INTERRUPTED)
         self._is_interrupted = True  # stays set if the reader raises in the middle of the transaction
-        asked = self._enter(kernel, packed)
+        status = self._serve_requests(kernel, packed)
         self._is_interrupted = False
-        return asked
+        return status
 
-    def _enter(self, kernel: Callable[[int, bytes], int], packed: bytes) -> int:
-        shop = self._shop
+    def _serve_requests(self, kernel: Callable[[int, bytes], int], packed: bytes) -> int:
+        """Call the kernel and answer its requests until it returns DONE or a refusal code."""
+        shared = self._memory
         while True:
-            asked = kernel(shop.address, packed)
-            if asked == layout.DONE or asked in _REFUSALS:
-                return asked
-            wanted, about = _QUESTION.unpack_from(shop.control.bytes, _QUESTION_AT)
-            if asked == layout.ASK_ROOM:
-                shop.make_room(number(wanted), self._kernels.reindex)
-            elif asked == layout.ASK_PRECOMPILE:
+            status = kernel(shared.address, packed)
+            if status == layout.DONE or status in _REFUSALS:
+                return status
+            # `wanted` is the request's argument; `about` is the account that owns a requested slot or code.
+            wanted, about = _REQUEST.unpack_from(shared.control.bytes, _REQUEST_AT)
+            if status == layout.ASK_ROOM:
+                shared.make_room(number(wanted), self._kernels.reindex)
+            elif status == layout.ASK_PRECOMPILE:
                 self._call_precompile(_address(wanted))
-            elif asked == layout.ASK_ACCOUNT:
-                _RECORD.pack_into(shop.control.bytes, _ANSWER_AT, asked, *self._find_account(_address(wanted)))
+            elif status == layout.ASK_ACCOUNT:
+                _ACCOUNT_ANSWER.pack_into(
+                    shared.control.bytes, _ANSWER_AT, status, *self._find_account(_address(wanted))
+                )
             else:
-                _WORD.pack_into(shop.control.bytes, _ANSWER_AT, asked, self._find_word(asked, wanted, about))
+                _WORD_ANSWER.pack_into(shared.control.bytes, _ANSWER_AT, status, self._find_word(status, wanted, about))
 
-    def _find_word(self, asked: int, wanted: bytes, about: bytes) -> bytes:
-        if asked == layout.ASK_SLOT:
+    def _find_word(self, request: int, wanted: bytes, about: bytes) -> bytes:
+        """Return the answer to a request for a slot's value, a block hash, or a pointer to analysed code."""
+        if request == layout.ASK_SLOT:
             return word(self._reader.slot(_address(about), number(wanted)))
-        if asked == layout.ASK_BLOCK_HASH:
+        if request == layout.ASK_BLOCK_HASH:
             return self._reader.block_hash(number(wanted))[::-1]
         code_hash = wanted[::-1]
-        region = _PREPARED.get(code_hash) or _prepare(code_hash, self._reader.code(code_hash))
+        region = _ANALYSED_CODES.get(code_hash) or _analyse_code(code_hash, self._reader.code(code_hash))
         self._codes.append(region)
         return word(region.address)
 
@@ -307,18 +333,19 @@ class NativeMachine:
         if account is None:
             return bytes(32), _EMPTY_HASH, 0, 0, 1
         # Storage matters only at addresses where a contract could be created.
-        is_free = not account.nonce and account.code_hash == EMPTY_CODE_HASH
-        is_blank = is_free and not self._reader.has_storage(address)
-        return word(account.balance), account.code_hash[::-1], account.nonce, 1, int(is_blank)
+        is_creatable = not account.nonce and account.code_hash == EMPTY_CODE_HASH
+        has_empty_storage = is_creatable and not self._reader.has_storage(address)
+        return word(account.balance), account.code_hash[::-1], account.nonce, 1, int(has_empty_storage)
 
     def _call_precompile(self, address: bytes) -> None:
-        control, precompile = self._shop.control.bytes, self._precompiles[address]
-        gas, at, length, _, _ = _CALL.unpack_from(control, _CALL_AT)
-        data = ctypes.string_at(at, min(length, DATA_BYTES_MIN + DATA_BYTES_PER_GAS * gas))
+        """Run a precompile in Python, and answer with the gas left, the output's address and length, and the ending."""
+        control, precompile = self._memory.control.bytes, self._precompiles[address]
+        gas, data_at, length, _, _ = _CALL.unpack_from(control, _CALL_AT)
+        data = ctypes.string_at(data_at, min(length, DATA_BYTES_MIN + DATA_BYTES_PER_GAS * gas))
         gas -= precompile.gas(data)
-        answer = precompile.run(data) if gas >= 0 else None
-        if answer is not None:
-            outcome = gas, self._shop.put_answer(answer), len(answer), layout.RETURNED
+        output = precompile.run(data) if gas >= 0 else None
+        if output is not None:
+            outcome = gas, self._memory.put_answer(output), len(output), layout.RETURNED
         else:
             outcome = 0, 0, 0, layout.OUT_OF_GAS if gas < 0 else layout.PRECOMPILE_FAILED
         _CALL.pack_into(control, _CALL_AT, *outcome, layout.ASK_PRECOMPILE)
@@ -327,12 +354,13 @@ class NativeMachine:
 
     def changes(self) -> Changes:
         """Return all differences from the parent's state, sorted by address."""
+        # Changed slots by the storage number (`Account.storage`) that links them to their account.
         storages: dict[int, dict[int, int]] = {}
-        for storage, slot, value in _SLOT.iter_unpack(self._shop.gather(self._kernels.gather_slots)):
+        for storage, slot, value in _SLOT.iter_unpack(self._memory.gather(self._kernels.gather_slots)):
             storages.setdefault(storage, {})[number(slot)] = number(value)
         changed: dict[bytes, AccountChange] = {}
         codes: dict[bytes, bytes] = {}
-        accounts = _ACCOUNT.iter_unpack(self._shop.gather(self._kernels.gather_accounts))
+        accounts = _ACCOUNT.iter_unpack(self._memory.gather(self._kernels.gather_accounts))
         for key, balance, code_hash, nonce, code, exists, storage, wiped in sorted(accounts):
             address = key[12:]
             before, slots = self._loaded[address], storages.get(storage, {})
@@ -344,7 +372,7 @@ class NativeMachine:
             if not code or after is None or code_hash == EMPTY_CODE_HASH:
                 continue
             if before is None or before.code_hash != code_hash:
-                codes[code_hash] = _text_of(code)
+                codes[code_hash] = _bytecode_at(code)
         return Changes(changed, codes)
 
 
@@ -354,24 +382,25 @@ def _address(key: bytes) -> bytes:
 
 
 def _read_logs(data: bytes) -> tuple[tuple[Log, ...], tuple[Move, ...]]:
-    found: list[Log] = []
+    """Parse the kernels' log buffer into logs and moves (internal transfers and creations); see `layout.LogHead`."""
+    logs: list[Log] = []
     moves: list[Move] = []
-    at = 0
-    while at < len(data):
-        address, topics, length = _LOG.unpack_from(data, at)
-        start = at + _LOG.size
-        if topics >= layout.MOVE:
-            at = start + 64
-            receiver, value = data[start + 12 : start + 32], int.from_bytes(data[start + 32 : at])
-            moves.append(Move(topics - layout.MOVE, address[12:], receiver, value))
+    offset = 0
+    while offset < len(data):
+        address, topic_count, length = _LOG.unpack_from(data, offset)
+        start = offset + _LOG.size
+        if topic_count >= layout.MOVE:
+            offset = start + 64
+            receiver, value = data[start + 12 : start + 32], int.from_bytes(data[start + 32 : offset])
+            moves.append(Move(topic_count - layout.MOVE, address[12:], receiver, value))
             continue
-        text = start + 32 * topics
-        names = tuple([data[topic : topic + 32] for topic in range(start, text, 32)])
-        found.append(Log(address[12:], names, data[text : text + length]))
-        at = text + length + 7 & ~7
-    return tuple(found), tuple(moves)
+        data_start = start + 32 * topic_count
+        topic_values = tuple([data[topic : topic + 32] for topic in range(start, data_start, 32)])
+        logs.append(Log(address[12:], topic_values, data[data_start : data_start + length]))
+        offset = data_start + length + 7 & ~7  # rounded up to a multiple of 8
+    return tuple(logs), tuple(moves)
 
 
-def _text_of(code: int) -> bytes:
-    length, text = _CODE.unpack(ctypes.string_at(code, _CODE.size))[2:4]
+def _bytecode_at(record_address: int) -> bytes:
+    length, text = _CODE.unpack(ctypes.string_at(record_address, _CODE.size))[2:4]
     return ctypes.string_at(text, length)

@@ -1,6 +1,8 @@
-"""Native kernels for frame memory: expansion, its gas, and zero-padded reads.
+"""EVM memory of a call frame in the compiled interpreter: expansion, its gas, and zero-padded reads.
 
-Frames share one region: a callee's memory begins where its caller's ends.
+Frames share one region: a callee's memory begins where its caller's ends. A *word* has 32 bytes. These functions are
+compiled to machine code (`raclette.primitives.kernel`): integers wrap around, and `memory`, `source` and `to` are raw
+pointers.
 """
 
 from __future__ import annotations
@@ -9,9 +11,9 @@ from raclette.ledgers.evm.native.layout import NO_GAS, Machine
 from raclette.ledgers.evm.schedule import GAS_MEMORY_WORD
 from raclette.primitives.kernel import copy, fill, inline, load256, scratch, swap_bytes, u64, u256
 
-# No transaction can pay for more: 2**32 bytes cost 3.5e13 gas.
+# Limit of a frame's memory in bytes. No transaction can pay for more: 2**32 bytes cost 3.5e13 gas.
 REACH_MAX = 2**32
-NOWHERE = 2**63
+NOWHERE = 2**63  # an end offset beyond REACH_MAX, which `expand` always refuses
 
 
 @inline
@@ -31,17 +33,20 @@ def _price(words: u64) -> u64:
 
 
 def expand(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tuple[u64, u64]:
-    """Grow the memory to `end`; return (size, gas left), with NO_GAS if gas or MEMORY_BYTES_MAX is exceeded."""
+    """Grow the `size` bytes at `memory` to cover `end` bytes; return (new size, gas left).
+
+    The gas left is the sentinel NO_GAS if the gas does not suffice or the shared region is full.
+    """
     if end <= size:
         return size, gas
-    new = (end + 31) & (0 - u64(32))
-    if end > REACH_MAX or memory + new > machine.memory_end:
+    new_size = (end + 31) & (0 - u64(32))  # rounded up to whole words
+    if end > REACH_MAX or memory + new_size > machine.memory_end:
         return size, NO_GAS
-    cost = _price(new >> 5) - _price(size >> 5)
+    cost = _price(new_size >> 5) - _price(size >> 5)
     if gas < cost:
         return size, NO_GAS
-    fill(memory + size, 0, new - size)
-    return new, gas - cost
+    fill(memory + size, 0, new_size - size)
+    return new_size, gas - cost
 
 
 @inline
@@ -53,9 +58,9 @@ def words_of(count: u64) -> u64:
 def copy_padded(to: u64, source: u64, length: u64, offset: u256, count: u64) -> None:
     """Copy `count` bytes from `offset` in the `length` bytes at `source`, padding with zeros."""
     start = length if offset >= u256(length) else u64(offset)
-    there = length - start if length - start < count else count
-    copy(to, source + start, there)
-    fill(to + there, 0, count - there)
+    available = length - start if length - start < count else count
+    copy(to, source + start, available)
+    fill(to + available, 0, count - available)
 
 
 @inline
@@ -63,6 +68,6 @@ def word_at(source: u64, length: u64, offset: u256) -> u256:
     """Return the zero-padded word at `offset` in the `length` bytes at `source`."""
     if length >= 32 and offset <= u256(length - 32):
         return u256(swap_bytes(load256(source + u64(offset))))
-    whole = scratch(32)
-    copy_padded(whole, source, length, offset, 32)
-    return u256(swap_bytes(load256(whole)))
+    padded = scratch(32)
+    copy_padded(padded, source, length, offset, 32)
+    return u256(swap_bytes(load256(padded)))

@@ -1,4 +1,8 @@
-"""Pool of memory regions for the compiled EVM. They are reused, since allocating them costs more than a small block."""
+"""Pool of memory regions for the compiled EVM. They are reused, since allocating them costs more than a small block.
+
+A *machine* executes one block. Its compiled functions, the *kernels*, allocate no regions themselves: they find each
+region through fields of the `layout.Machine` record, and return to Python for `make_room` when one is nearly full.
+"""
 
 import ctypes
 from collections.abc import Callable
@@ -8,29 +12,32 @@ from raclette.ledgers.evm.native.layout import STEP_BYTES, Frame, Machine
 from raclette.ledgers.evm.native.regions import Region
 from raclette.ledgers.evm.schedule import DEPTH_MAX, HASHES_KEPT
 
-# All frames of a transaction together, with the code of those that create. A thousand million gas could not fill it:
+# Limit on the EVM memory and init code of all call frames of a transaction. A thousand million gas could not fill it:
 # 1,024 frames with 21,600 words each, and 100 kB for code.
 MEMORY_BYTES_MAX = 1 << 30
-_HASHES_BYTES = 64 * HASHES_KEPT
+_HASHES_BYTES = 64 * HASHES_KEPT  # each cached block hash takes 32 bytes, and 32 for its block number
 # Initial sizes. Regions grow on demand; those above _KEPT_BYTES_MAX are not reused.
 INDEX_BYTES = 1 << 15
 CHUNK_BYTES = 1 << 20
 LINE_BYTES = 1 << 18
 _KEPT_BYTES_MAX = 1 << 24
-# How much more than asked for each region has when it has grown: enough for some steps.
+# Free bytes that `make_room` ensures beyond those requested. STEP_BYTES is what one instruction requires.
 SPARE_BYTES = 4 * STEP_BYTES
 _IDLE_MAX = 4
 # Per-process secret of the index's hash function, against collision attacks; derived from Python's own hash seed.
 _SECRET = hash("the index of accounts and slots") & (1 << 64) - 1
 
+# The pool: memory that no machine is using.
 idle: list["MachineMemory"] = []
 
 
 class MachineMemory:
-    """Memory of one machine. `control` holds the machine's record at `address`, then block hashes and frames.
+    """Memory of one machine. `control` holds the machine's record at `address`, then block hashes and call frames.
 
-    Regions grow in three ways. *Lines* are copied to a larger region. *Chunks* get an additional region, because
-    entries and codes are referenced by address. The index is rebuilt.
+    Regions grow in three ways. A *line* is a contiguous buffer, which is copied to a larger region. *Chunks* hold
+    objects that are referenced by address and cannot move, so a further chunk is added: "arena" has the cached accounts
+    and storage slots, "codes" the newly created code. The *index*, a hash table of 8-byte pointers into the arena, is
+    rebuilt. The names of lines and chunks are those of their fields in the record.
     """
 
     def __init__(self) -> None:
@@ -41,21 +48,21 @@ class MachineMemory:
         self._lines = {name: Region(LINE_BYTES) for name in ("journal", "touched", "logs", "returned")}
         self._chunks = {name: [Region(CHUNK_BYTES)] for name in ("arena", "codes")}
         self._index = Region(INDEX_BYTES)
-        self._answer = Region(LINE_BYTES)
-        # How far each arena but the last is filled.
-        self._filled: list[int] = []
-        # Initial machine record; valid until a region changes.
-        self._blank = b""
+        self._output = Region(LINE_BYTES)  # shared by `put_answer` and `gather`
+        # Bytes used in each chunk of the arena but the last.
+        self._arena_bytes_used: list[int] = []
+        # Cached initial bytes of the machine's record; empty if they must be rebuilt because a region may have changed.
+        self._initial_record = b""
 
     @classmethod
     def take(cls) -> "MachineMemory":
         """Return clean memory, from the pool if possible."""
         try:
-            shop = idle.pop()
+            memory = idle.pop()
         except IndexError:  # checking first would race with other threads
-            shop = cls()
-        shop._clean()
-        return shop
+            memory = cls()
+        memory._clean()
+        return memory
 
     def give_back(self) -> None:
         """Return the memory to the pool."""
@@ -64,10 +71,10 @@ class MachineMemory:
             idle.append(self)
 
     def _clean(self) -> None:
-        if not self._blank:
+        if not self._initial_record:
             self._lay_out()
-            self._blank = bytes(self.control.bytes[: Machine.size])
-        self.write(0, self._blank)
+            self._initial_record = bytes(self.control.bytes[: Machine.size])
+        self.write(0, self._initial_record)
         ctypes.memset(self.address + Machine.size, 0, _HASHES_BYTES)
         self._index.clear(self._index.size)
 
@@ -80,11 +87,11 @@ class MachineMemory:
         for name, line in self._lines.items():
             if line.size > _KEPT_BYTES_MAX:
                 line = self._lines[name] = Region(LINE_BYTES)
-            self._lay(name, line, 0)
+            self._point_to_line(name, line, 0)
         for name, chunks in self._chunks.items():
             del chunks[1:]
-            self._open(name)
-        self._filled.clear()
+            self._point_to_last_chunk(name)
+        self._arena_bytes_used.clear()
         if self._index.size > _KEPT_BYTES_MAX:
             self._index = Region(INDEX_BYTES)
         self.set(index=self._index.address, mask=self._index.size // 8 - 1)
@@ -93,14 +100,14 @@ class MachineMemory:
 
     def get(self, name: str) -> int:
         """Read a 64-bit field of the machine."""
-        place = Machine.fields[name].offset
-        return int.from_bytes(self.control.bytes[place : place + 8], "little")
+        offset = Machine.fields[name].offset
+        return int.from_bytes(self.control.bytes[offset : offset + 8], "little")
 
     def set(self, **values: int) -> None:
         """Write 64-bit fields of the machine."""
         for name, value in values.items():
-            place = Machine.fields[name].offset
-            self.control.bytes[place : place + 8] = value.to_bytes(8, "little")
+            offset = Machine.fields[name].offset
+            self.control.bytes[offset : offset + 8] = value.to_bytes(8, "little")
 
     def write(self, offset: int, data: bytes) -> None:
         """Write packed fields of the machine."""
@@ -110,27 +117,33 @@ class MachineMemory:
 
     def put_answer(self, output: bytes) -> int:
         """Store a precompile's output until the kernels copy it; return its address."""
-        if len(output) > self._answer.size:
-            self._answer = Region(2 * len(output))
-        self._answer.write(self._answer.address, output)
-        return self._answer.address
+        if len(output) > self._output.size:
+            self._output = Region(2 * len(output))
+        self._output.write(self._output.address, output)
+        return self._output.address
 
     def gather(self, kernel: Callable[[int, int, int], int]) -> bytes:
-        """Run `kernel` over all accounts and slots and return its output."""
-        arenas, found = self._chunks["arena"], []
-        for arena, used in zip(arenas, [*self._filled, self.get("arena") - arenas[-1].address], strict=True):
-            if used > self._answer.size:
-                self._answer = Region(2 * used)
-            start = self._answer.address
+        """Run `kernel` over all accounts and slots and return its output.
+
+        `kernel(start, end, output)` scans one chunk and returns its output's end. It writes no more than it scans.
+        """
+        arenas, outputs = self._chunks["arena"], []
+        for arena, used in zip(arenas, [*self._arena_bytes_used, self.get("arena") - arenas[-1].address], strict=True):
+            if used > self._output.size:
+                self._output = Region(2 * used)
+            start = self._output.address
             end = kernel(arena.address, arena.address + used, start)
-            found.append(ctypes.string_at(start, end - start))
-        return b"".join(found)
+            outputs.append(ctypes.string_at(start, end - start))
+        return b"".join(outputs)
 
     # Room
 
     def make_room(self, wanted: int, reindex: Callable[[int, int, int], None]) -> None:
-        """Enlarge the regions so that each has `wanted` free bytes plus room for a step."""
-        self._blank = b""
+        """Enlarge the regions so that each has `wanted` plus SPARE_BYTES free bytes.
+
+        `reindex(machine, old_index, old_bucket_count)` is the kernel that moves the entries into a new index.
+        """
+        self._initial_record = b""
         needed = wanted + SPARE_BYTES
         for name, line in self._lines.items():
             used = self.get(f"{name}_next") - line.address
@@ -138,25 +151,27 @@ class MachineMemory:
                 larger = Region(2 * (used + needed))
                 ctypes.memmove(larger.address, line.address, used)
                 self._lines[name] = larger
-                self._lay(name, larger, used)
+                self._point_to_line(name, larger, used)
         for name, chunks in self._chunks.items():
             if self.get(f"{name}_end") - self.get(name) < needed:
                 if name == "arena":
-                    self._filled.append(self.get(name) - chunks[-1].address)
+                    self._arena_bytes_used.append(self.get(name) - chunks[-1].address)
                 chunks.append(Region(max(2 * chunks[-1].size, 2 * needed)))
-                self._open(name)
+                self._point_to_last_chunk(name)
+        # Keep the index at most half full. An entry takes over 128 bytes of arena, which bounds how many can be added.
+        # "count" is the number of entries, and "mask" the number of buckets minus one.
         if (self.get("count") + needed // 128) * 2 > self.get("mask"):
-            old, places = self._index, self._index.size // 8
-            while places < 4 * (self.get("count") + needed // 128):
-                places *= 2
-            self._index = Region(8 * places)
-            self.set(index=self._index.address, mask=places - 1)
+            old, buckets = self._index, self._index.size // 8
+            while buckets < 4 * (self.get("count") + needed // 128):
+                buckets *= 2
+            self._index = Region(8 * buckets)
+            self.set(index=self._index.address, mask=buckets - 1)
             reindex(self.address, old.address, old.size // 8)
 
-    def _lay(self, name: str, line: Region, used: int) -> None:
+    def _point_to_line(self, name: str, line: Region, used: int) -> None:
         values = {name: line.address, f"{name}_next": line.address + used, f"{name}_end": line.address + line.size}
         self.set(**values)
 
-    def _open(self, name: str) -> None:
+    def _point_to_last_chunk(self, name: str) -> None:
         chunk = self._chunks[name][-1]
         self.set(**{name: chunk.address, f"{name}_end": chunk.address + chunk.size})

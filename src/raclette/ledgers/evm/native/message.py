@@ -1,7 +1,12 @@
-"""Native kernels for a whole transaction: checks, payment, the outermost call and the settlement.
+"""One whole transaction in the compiled EVM: checks, payment, the outermost call and the settlement.
 
-The host re-enters `transact` until it returns DONE or a refusal. Source: Yellow Paper, section 6; EIP-1559, 3529, 3651,
-7623, 7702.
+These functions are compiled to machine code (`raclette.primitives.kernel`). Records are pointers, so `not u64(account)`
+tests for null. An `Order` is a packed transaction. A *free* one is a call without a fee, for which the sender's nonce,
+code and funds are not checked.
+
+When state is not loaded or a buffer lacks room, a function returns a request (ASK_*) to the *host*, the Python side.
+The host answers and calls `transact` again, which re-enters the current phase, until it returns DONE or a *refusal*: a
+code for why the transaction is invalid. Source: Yellow Paper, section 6; EIP-1559, 3529, 3651, 7623, 7702.
 """
 
 from __future__ import annotations
@@ -57,15 +62,15 @@ from raclette.ledgers.evm.native.state import (
 )
 from raclette.primitives.kernel import copy, exported, fill, inline, load64, scratch, store8, u64, u256
 
-# Phases of a transaction.
+# Values of `machine.phase`. `transact` matches them by number.
 ARRIVAL = 0
 CHECKS = 1
 FIRST_FRAME = 2
 FRAMES = 3
 SETTLEMENT = 4
-# Room for each account, slot or authorization that a transaction names: an entry, a code, steps of the journal.
+# Bytes reserved per access list item or authorization, for its cache entry, delegation code and undo records.
 NAMED_BYTES = 1_024
-GAS_PER_AUTHORITY_KNOWN = 12_500  # EIP-7702: what of the 25,000 comes back
+GAS_PER_AUTHORITY_KNOWN = 12_500  # EIP-7702: refund for an authorization whose account exists already
 
 
 @exported
@@ -73,23 +78,23 @@ def transact(machine: Machine, order: Order) -> u64:
     """Run a transaction until it ends or needs the host. `order` must not move in the meantime."""
     take_answer(machine)
     while True:
-        answer = CONTINUE
+        status = CONTINUE
         match machine.phase:
-            case 0:
+            case 0:  # ARRIVAL
                 _accept(machine, order)
-            case 1:
-                answer = _check(machine)
-            case 2:
-                answer = _call_first(machine)
-            case 3:
-                answer = _run(machine)
-            case _:
+            case 1:  # CHECKS
+                status = _check(machine)
+            case 2:  # FIRST_FRAME
+                status = _call_first(machine)
+            case 3:  # FRAMES
+                status = _run(machine)
+            case _:  # SETTLEMENT
                 _pay(machine)
                 _clear(machine)
                 machine.phase = ARRIVAL
                 return DONE
-        if answer != CONTINUE:
-            return answer
+        if status != CONTINUE:
+            return status
 
 
 @exported
@@ -122,14 +127,14 @@ def _begin(machine: Machine) -> None:
 
 def _accept(machine: Machine, order: Order) -> None:
     """Copy the transaction into the machine and compute its prices in this block."""
-    copy(u64(machine), u64(order), Order.size)
+    copy(u64(machine), u64(order), Order.size)  # a `Machine` begins with the fields of an `Order`
     machine.accesses = u64(order) + Order.size
     machine.delegations = machine.accesses + order.access_count * Access.size
     machine.blobs = machine.delegations + order.delegation_count * Delegation.size
     machine.data = machine.blobs + order.blob_count * 32
     # EIP-1559: the tip is limited to the fee cap minus the base fee.
-    room = order.max_fee - machine.base_fee if order.max_fee > machine.base_fee else 0
-    machine.price = machine.base_fee + order.max_priority_fee if order.max_priority_fee < room else order.max_fee
+    max_tip = order.max_fee - machine.base_fee if order.max_fee > machine.base_fee else 0
+    machine.price = machine.base_fee + order.max_priority_fee if order.max_priority_fee < max_tip else order.max_fee
     machine.blob_fee = u256(order.blob_gas) * machine.blob_base_fee
     machine.phase = CHECKS
 
@@ -141,7 +146,7 @@ def _check(machine: Machine) -> u64:
         return ask_room(machine, needed)
     sender, to = account_at(machine, machine.sender), account_at(machine, machine.to)
     if not u64(sender):
-        machine.wanted = machine.sender
+        machine.wanted = machine.sender  # `account_at` notes a missing address here, and `to` may have replaced it
         return ASK_ACCOUNT
     if not u64(to):
         return ASK_ACCOUNT
@@ -149,21 +154,23 @@ def _check(machine: Machine) -> u64:
         return ASK_ACCOUNT
     if has_code(sender) and not u64(sender.code):
         return ask_code(machine, sender)
-    asked = _find_named(machine)
-    if asked != CONTINUE:
-        return asked
+    status = _find_named(machine)
+    if status != CONTINUE:
+        return status
     if not machine.free:
         refusal = _obstacle(machine, sender)
         if refusal:
             machine.phase = ARRIVAL
             return refusal
+    # All requests of this phase are made, so the changes below happen only once.
     _begin(machine)
     if not machine.free:
         set_balance(machine, sender, sender.balance - u256(machine.gas) * machine.price - machine.blob_fee)
         sender.nonce += 1
-    else:  # a call without a fee, as in the plain machine
+    else:  # as in the Python interpreter (`evm.plain`), a free call's sender is given the value if it lacks it
         if sender.balance < machine.value:
             set_balance(machine, sender, machine.value)
+        # The sender's own authorizations are checked against its incremented nonce.
         if machine.delegation_count:
             set_balance(machine, sender, sender.balance)  # notes that the account changes
             sender.nonce += 1
@@ -178,9 +185,9 @@ def _obstacle(machine: Machine, sender: Account) -> u64:
     if machine.nonce != sender.nonce:
         return NONCE_TOO_LOW if machine.nonce < sender.nonce else NONCE_TOO_HIGH
     is_contract = has_code(sender) and (machine.fork < Fork.PRAGUE or not sender.code.delegates)
-    if is_contract and not machine.unlocked:  # EIP-3607
+    if is_contract and not machine.unlocked:  # EIP-3607, which `unlocked` waives for development
         return SENDER_HAS_CODE
-    return INSUFFICIENT_FUNDS if machine.most > sender.balance else 0
+    return INSUFFICIENT_FUNDS if machine.most > sender.balance else 0  # `most` is the maximum cost in wei
 
 
 def _find_named(machine: Machine) -> u64:
@@ -244,13 +251,14 @@ def _delegate(machine: Machine) -> None:
             authority.code_hash = EMPTY_HASH
             authority.code = Code(0)
         else:
-            place = scratch(32)
-            store8(place, 0xEF)
-            store8(place + 1, 1)
-            store8(place + 2, 0)
+            # The account's code becomes 0xef0100 followed by the delegate's address.
+            designator = scratch(32)
+            store8(designator, 0xEF)
+            store8(designator + 1, 1)
+            store8(designator + 2, 0)
             for byte in range(20):
-                store8(place + 3 + byte, u64(delegation.address >> u256(152 - 8 * byte)))
-            code = make_code(machine, place, 23)
+                store8(designator + 3 + byte, u64(delegation.address >> u256(152 - 8 * byte)))
+            code = make_code(machine, designator, 23)
             authority.code = code
             authority.code_hash = code.hash
 
@@ -259,11 +267,12 @@ def _delegate(machine: Machine) -> None:
 
 
 def _call_first(machine: Machine) -> u64:
+    """Set up and start the outermost frame; return CONTINUE or a request to the host."""
     to = account_at(machine, machine.to)
     if not machine.creates:
-        asked = code_of(machine, to)
-        if asked != CONTINUE:
-            return asked
+        status = code_of(machine, to)
+        if status != CONTINUE:
+            return status
     frame = Frame(machine.frames)
     fill(u64(frame), 0, Frame.size)
     frame.gas = machine.gas - machine.intrinsic
@@ -274,7 +283,7 @@ def _call_first(machine: Machine) -> u64:
     frame.account = to
     frame.caller = machine.sender
     frame.value = machine.value
-    mark(machine, frame)
+    mark(machine, frame)  # the checkpoint for a revert
     machine.frame = frame
     machine.phase = FRAMES
     sender = account_at(machine, machine.sender)
@@ -282,7 +291,7 @@ def _call_first(machine: Machine) -> u64:
         return begin_creation(machine, sender, machine.data, machine.data_length)
     frame.data = machine.data
     frame.data_length = machine.data_length
-    frame.code = runs(machine, to)
+    frame.code = runs(machine, to)  # follows a delegation
     if u64(frame.code) and to.code.delegates and machine.fork >= Fork.PRAGUE:
         warm_up(machine, account_at(machine, to.code.target))
     transfer(machine, sender, to, machine.value)
@@ -292,15 +301,15 @@ def _call_first(machine: Machine) -> u64:
 def _run(machine: Machine) -> u64:
     """Run frames until the outermost one ends or the host is needed."""
     while u64(machine.frame):
-        answer = machine.pending
-        if not answer:
-            answer = execute(machine, machine.frame)
-            if answer == ENTER:
-                answer = step(machine, machine.frame)
-        if answer >= STOPPED:
-            answer = finish(machine, answer)
-        if answer != CONTINUE:
-            return answer
+        status = machine.pending  # non-zero if the frame has ended, but had to wait for the host
+        if not status:
+            status = execute(machine, machine.frame)
+            if status == ENTER:  # a call, creation or SELFDESTRUCT
+                status = step(machine, machine.frame)
+        if status >= STOPPED:  # codes from STOPPED on say how the frame ended
+            status = finish(machine, status)
+        if status != CONTINUE:
+            return status
     machine.phase = SETTLEMENT
     return CONTINUE
 
@@ -312,9 +321,9 @@ def _pay(machine: Machine) -> None:
     """Refund unused gas and pay the beneficiary. A free call only reports its gas."""
     frame = Frame(machine.frames)
     used = machine.gas - frame.gas
-    most = used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
-    machine.gas_most = machine.floor if used < machine.floor else used
-    used -= most if machine.refund > most else machine.refund
+    max_refund = used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
+    machine.gas_most = machine.floor if used < machine.floor else used  # the gas before refunds
+    used -= max_refund if machine.refund > max_refund else machine.refund
     if used < machine.floor:  # EIP-7623
         used = machine.floor
     machine.gas_used = used
@@ -328,15 +337,16 @@ def _pay(machine: Machine) -> None:
 
 def _clear(machine: Machine) -> None:
     """Remove self-destructed accounts, and empty touched ones."""
-    place = machine.touched
-    while place < machine.touched_next:
-        account = Account(load64(place))
-        place += 8
-        is_met = account.touched == machine.transaction and machine.fork >= Fork.SPURIOUS
-        if account.destroyed == machine.transaction or (is_met and is_dead(account)):
+    cursor = machine.touched
+    while cursor < machine.touched_next:
+        account = Account(load64(cursor))
+        cursor += 8
+        # EIP-161. A reverted touch leaves the account in the list, but resets its `touched`.
+        remove_if_empty = account.touched == machine.transaction and machine.fork >= Fork.SPURIOUS
+        if account.destroyed == machine.transaction or (remove_if_empty and is_dead(account)):
             _remove(account)
             machine.storages += 1
-            account.storage = machine.storages
+            account.storage = machine.storages  # cached slots are keyed by this number, so a new one drops them
 
 
 def _remove(account: Account) -> None:
@@ -346,4 +356,4 @@ def _remove(account: Account) -> None:
     account.balance = 0
     account.code_hash = EMPTY_HASH
     account.wiped = 1
-    account.blank = 1
+    account.blank = 1  # slots now read as zero without a request to the host

@@ -1,4 +1,9 @@
-"""Packing of transactions for the native kernels. The result is cached on the message."""
+"""Packing of transactions into the bytes that the compiled EVM's functions (*kernels*) read.
+
+An *order* is a transaction (`Message`) in that form: a `layout.Order` record, then its access list, authorizations,
+blob hashes and data. The kernels use little-endian 32-byte *words*, so addresses and hashes are reversed. A *flaw* is a
+reason why a transaction is invalid in any state.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -15,7 +20,8 @@ from raclette.ledgers.evm.native.regions import packer, word
 _HEAD = packer(Layout, "sender", "data_length")[1]
 _ACCESS = packer(Access, "address", "is_slot")[1]
 _DELEGATION = packer(Delegation, "chain_id", "nonce")[1]
-_KEPT_AS = "native order"
+# The order is cached in the message's `__dict__`, since proposal and validation of a block use the same objects.
+_CACHE_KEY = "native order"
 
 
 class Order(NamedTuple):
@@ -29,23 +35,27 @@ class Order(NamedTuple):
 
 def order_of(message: Message, fork: Fork) -> Order:
     """Check and pack a message for this fork, or return the cached result."""
-    kept: Order | None = vars(message).get(_KEPT_AS)
-    if kept is None or kept.fork != fork:
-        kept = vars(message)[_KEPT_AS] = _make_order(message, fork)
-    return kept
+    order: Order | None = vars(message).get(_CACHE_KEY)
+    if order is None or order.fork != fork:
+        order = vars(message)[_CACHE_KEY] = _make_order(message, fork)
+    return order
 
 
 def _make_order(message: Message, fork: Fork) -> Order:
-    wrong = flaw(message, fork)
-    if wrong is not None:
-        return Order(fork, wrong, b"", None)
+    refusal = flaw(message, fork)
+    if refusal is not None:
+        return Order(fork, refusal, b"", None)
     created = None if message.to else created_address(message.sender, message.nonce)
     packed = pack(message, created, most_wei(message), intrinsic_gas(message, fork), floor_gas(message, fork))
     return Order(fork, None, packed, created)
 
 
 def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsic: int = 0, floor: int = 0) -> bytes:
-    """Serialise a message in the kernels' layout."""
+    """Serialise a message in the kernels' layout.
+
+    `created` is the address of the contract that it creates, and `most` its maximum cost in wei. `intrinsic` is the gas
+    charged before execution, and `floor` the minimum gas charged (EIP-7623).
+    """
     accesses = b"".join(_pack_accesses(message)) if message.access_list else b""
     delegations = b"".join(_pack_delegations(message)) if message.authorizations else b""
     blobs = b"".join([blob[::-1] for blob in message.blobs or ()])
@@ -74,6 +84,7 @@ def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsi
 
 
 def _pack_accesses(message: Message) -> Iterator[bytes]:
+    """Yield a record (address, slot, is_slot) for each address and each slot of the access list."""
     for address, slots in message.access_list:
         owner = address[::-1]
         yield _ACCESS.pack(owner, bytes(32), 0)
@@ -82,6 +93,7 @@ def _pack_accesses(message: Message) -> Iterator[bytes]:
 
 
 def _pack_delegations(message: Message) -> Iterator[bytes]:
+    """Yield the EIP-7702 authorizations, except those with a bad signature or a nonce or chain ID out of range."""
     for chain_id, address, nonce, authority in message.authorizations or ():
         if authority is not None and nonce < NONCE_END and chain_id.bit_length() <= 256:
             yield _DELEGATION.pack(word(chain_id), authority[::-1], address[::-1], nonce)

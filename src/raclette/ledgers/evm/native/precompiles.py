@@ -1,4 +1,9 @@
-"""Precompiles implemented as kernels, because Python, or even the call into it, is too slow for their gas price."""
+"""EVM precompiles that run as machine code, because Python, or even the call into it, is too slow for their gas price.
+
+They are identity, BN254 addition, multiplication and pairing, and BLAKE2 compression. The *host*, the Python side of
+the compiled EVM, runs all others. A precompile's *number* is its address. `_prices` runs as Python on import; the other
+functions are compiled (`raclette.primitives.kernel`), and their `data` is a raw pointer.
+"""
 
 from __future__ import annotations
 
@@ -11,78 +16,80 @@ from raclette.ledgers.evm.native.memory import copy_padded, words_of
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.primitives.kernel import fill, load8, load32, scratch, store8, swap_bytes, u32, u64
 
-_IDENTITY, _SUM, _PRODUCT, _PAIRING, _BLAKE2 = 4, 6, 7, 8, 9
+_IDENTITY, _EC_ADD, _EC_MUL, _PAIRING, _BLAKE2 = 4, 6, 7, 8, 9
 _BLAKE2_BYTES = 213
 _PAIR_BYTES = 192
 
 
 def _prices(number: int, data: bytes = b"") -> tuple[int, ...]:
-    """Return the gas of such a call in each fork."""
-    found = [precompiles_of(fork).get(number.to_bytes(20)) for fork in Fork]
-    return tuple(precompile.gas(data) if precompile else 0 for precompile in found)
+    """Return the gas for calling a precompile with `data`, indexed by fork; 0 where the fork lacks it."""
+    by_fork = [precompiles_of(fork).get(number.to_bytes(20)) for fork in Fork]
+    return tuple(precompile.gas(data) if precompile else 0 for precompile in by_fork)
 
 
-_IDENTITY_CALL = _prices(_IDENTITY)
-_IDENTITY_WORD = _prices(_IDENTITY, b"1")
-_SUM_CALL = _prices(_SUM)
-_PRODUCT_CALL = _prices(_PRODUCT)
-_PAIRING_CALL = _prices(_PAIRING)
-_PAIRING_ONE = _prices(_PAIRING, bytes(_PAIR_BYTES))
-# Minimum gas by fork and precompile number.
+# Gas by fork for an empty input, and for one of a single word or pair. The difference is the gas per word or pair.
+_IDENTITY_GAS = _prices(_IDENTITY)
+_ONE_WORD_GAS = _prices(_IDENTITY, b"1")
+_EC_ADD_GAS = _prices(_EC_ADD)
+_EC_MUL_GAS = _prices(_EC_MUL)
+_PAIRING_GAS = _prices(_PAIRING)
+_ONE_PAIR_GAS = _prices(_PAIRING, bytes(_PAIR_BYTES))
+# Minimum gas of the precompiles with numbers below _COUNT, at index fork * _COUNT + number.
 _COUNT = 18
-_LEAST = tuple(price for prices in zip(*map(_prices, range(_COUNT)), strict=True) for price in prices)
+_MIN_GAS = tuple(price for prices in zip(*map(_prices, range(_COUNT)), strict=True) for price in prices)
 
 
 def _price(fork: u64, number: u64, data: u64, length: u64) -> u64:
     match number:
         case 4:
-            return _IDENTITY_CALL[fork] + words_of(length) * (_IDENTITY_WORD[fork] - _IDENTITY_CALL[fork])
+            return _IDENTITY_GAS[fork] + words_of(length) * (_ONE_WORD_GAS[fork] - _IDENTITY_GAS[fork])
         case 6:
-            return _SUM_CALL[fork]
+            return _EC_ADD_GAS[fork]
         case 7:
-            return _PRODUCT_CALL[fork]
+            return _EC_MUL_GAS[fork]
         case 8:
-            return _PAIRING_CALL[fork] + length // _PAIR_BYTES * (_PAIRING_ONE[fork] - _PAIRING_CALL[fork])
-        case _:
+            return _PAIRING_GAS[fork] + length // _PAIR_BYTES * (_ONE_PAIR_GAS[fork] - _PAIRING_GAS[fork])
+        case _:  # _BLAKE2 costs one gas per round
             return _rounds(data) if length == _BLAKE2_BYTES else 0
 
 
 def _rounds(data: u64) -> u64:
+    """Return the number of BLAKE2 rounds: the input's first four bytes, big-endian."""
     return u64(swap_bytes(u32(load32(data))))
 
 
 def run_precompile(machine: Machine, frame: Frame, number: u64) -> u64:
-    """Run the frame's precompile; return its ending, or 0 if the host must run it."""
-    if number not in (_IDENTITY, _SUM, _PRODUCT, _PAIRING, _BLAKE2):
+    """Run the frame's precompile; return RETURNED, OUT_OF_GAS or PRECOMPILE_FAILED, or 0 if the host must run it."""
+    if number not in (_IDENTITY, _EC_ADD, _EC_MUL, _PAIRING, _BLAKE2):
         # A call that cannot pay the minimum fails without a request to the host.
-        return OUT_OF_GAS if number < _COUNT and frame.gas < _LEAST[machine.fork * _COUNT + number] else 0
+        return OUT_OF_GAS if number < _COUNT and frame.gas < _MIN_GAS[machine.fork * _COUNT + number] else 0
     data, length = frame.data, frame.data_length
     price = _price(machine.fork, number, data, length)
     if frame.gas < price:
         return OUT_OF_GAS
     frame.gas -= price
-    # There is always room for so much: see `finish`.
+    # The output goes straight to the buffer for return data, which is always larger than 64 bytes.
     frame.output = machine.returned
     frame.output_length = 64
-    words = scratch(128)
-    copy_padded(words, data, length, 0, 128)
-    is_right: bool = True
+    padded_input = scratch(128)
+    copy_padded(padded_input, data, length, 0, 128)
+    is_valid: bool = True
     match number:
-        case 4:
+        case 4:  # _IDENTITY
             frame.output = data
             frame.output_length = length
-        case 6:
-            is_right = add_points(words, frame.output)
-        case 7:
-            is_right = multiply_point(words, frame.output)
-        case 8:
-            found = check_pairing(data, length)
+        case 6:  # _EC_ADD
+            is_valid = add_points(padded_input, frame.output)
+        case 7:  # _EC_MUL
+            is_valid = multiply_point(padded_input, frame.output)
+        case 8:  # _PAIRING
+            verdict = check_pairing(data, length)  # 1 or 0 as the check's result, or 2 for invalid input
             fill(frame.output, 0, 32)
-            store8(frame.output + 31, found)
+            store8(frame.output + 31, verdict)
             frame.output_length = 32
-            is_right = found != 2
-        case _:
-            is_right = length == _BLAKE2_BYTES and load8(data + _BLAKE2_BYTES - 1) <= 1
-            if is_right:
+            is_valid = verdict != 2
+        case _:  # _BLAKE2, whose last input byte is a flag
+            is_valid = length == _BLAKE2_BYTES and load8(data + _BLAKE2_BYTES - 1) <= 1
+            if is_valid:
                 compress(_rounds(data), data + 4, frame.output)
-    return RETURNED if is_right else PRECOMPILE_FAILED
+    return RETURNED if is_valid else PRECOMPILE_FAILED

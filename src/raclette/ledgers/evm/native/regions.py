@@ -1,4 +1,8 @@
-"""Memory regions of the native kernels, and Python's access to the records in them."""
+"""Raw memory for the compiled EVM, and Python's access to the records in it.
+
+The compiled functions work on memory addresses. A `Record` describes a struct that they share with Python; a *word* is
+a 256-bit integer in 32 bytes.
+"""
 
 import ctypes
 import mmap
@@ -20,7 +24,7 @@ class Region:
 
     def __init__(self, size: int) -> None:
         self.bytes = self.allot(size)
-        self._pin = ctypes.c_char.from_buffer(self.bytes)
+        self._pin = ctypes.c_char.from_buffer(self.bytes)  # an exported buffer cannot be resized or closed
         self.address = ctypes.addressof(self._pin)
         self.size = size
 
@@ -47,13 +51,16 @@ class Region:
 
 
 def packer(record: type[Record], first: str, last: str) -> tuple[int, struct.Struct]:
-    """Return (offset, format) of the fields `first` to `last`: 64-bit integers, and bytes for wider fields."""
+    """Return the byte offset and struct format of the record's fields from `first` to `last`, inclusive.
+
+    Fields of up to 64 bits are packed from integers, wider ones from bytes.
+    """
     names = list(record.fields)
     chosen = names[names.index(first) : names.index(last) + 1]
-    return record.fields[first].offset, struct.Struct("<" + "".join(map(_letter, map(record.fields.get, chosen))))
+    return record.fields[first].offset, struct.Struct("<" + "".join(map(_format_code, map(record.fields.get, chosen))))
 
 
-def _letter(field: Field | None) -> str:
+def _format_code(field: Field | None) -> str:
     return "Q" if field is None or field.bits <= 64 else f"{field.bits // 8}s"
 
 

@@ -1,4 +1,13 @@
-"""Native cache of the accounts and slots that a block touches: one hash table, and a journal for reverts."""
+"""The compiled EVM's cache of the accounts and storage slots that a block uses, and its journal for reverts.
+
+Entries are allocated in the *arena* and found through the *index*, a hash table with linear probing. They are keyed by
+(key, *group*): accounts have group 0, and slots the number in their account's `storage`. Fields such as `warm`,
+`touched` and `since` hold a transaction's number, so they expire without a reset. `layout` describes all fields.
+
+These functions are compiled to machine code (`raclette.primitives.kernel`); records are pointers, and may be 0. Missing
+state and larger memory regions come from the *host*, the Python side: the caller returns a request (ASK_*) with its
+argument in `machine.wanted` and the owning account in `machine.about`, and `take_answer` stores the reply.
+"""
 
 from __future__ import annotations
 
@@ -34,16 +43,17 @@ from raclette.primitives.kernel import (
     u256,
 )
 
-# Transient storage (EIP-1153) stands in groups of its own.
+# This bit is set in the group of a transient slot (EIP-1153).
 TRANSIENT = 2**63
-ALWAYS = 2**64 - 1
+ALWAYS = 2**64 - 1  # `Account.warm` of a precompile: warm in every transaction
 # This precompile stays touched after running out of gas, as once happened on mainnet (EIP-161, addendum).
 RIPEMD160 = 3
 P256VERIFY = 0x100  # EIP-7951
 # EIP-2929: the cold access is charged separately.
 GAS_WRITE_WARM = GAS_WRITE - GAS_COLD_SLOT
-# Bytes of a journal entry: address, whether 256 bits (else 64), old value.
-_STEP = 48
+# A journal entry has the memory address (8 bytes), a flag for a 256-bit rather than 64-bit write (8), and the old
+# value.
+_JOURNAL_ENTRY_BYTES = 48
 
 
 @inline
@@ -64,12 +74,12 @@ def _fold(a: u64, b: u64) -> u64:
 
 def find(machine: Machine, key: u256, group: u64) -> u64:
     """Return the address of the entry, or 0."""
-    place = _place_of(machine, key, group)
+    bucket = _place_of(machine, key, group)
     while True:
-        entry = Entry(load64(machine.index + 8 * place))
+        entry = Entry(load64(machine.index + 8 * bucket))
         if u64(entry) == 0 or (entry.group == group and entry.key == key):
             return u64(entry)
-        place = (place + 1) & machine.mask
+        bucket = (bucket + 1) & machine.mask
 
 
 def add(machine: Machine, key: u256, group: u64, size: u64) -> u64:
@@ -85,17 +95,18 @@ def add(machine: Machine, key: u256, group: u64, size: u64) -> u64:
 
 
 def _enter(machine: Machine, entry: Entry) -> None:
-    place = _place_of(machine, entry.key, entry.group)
-    while load64(machine.index + 8 * place) != 0:
-        place = (place + 1) & machine.mask
-    store64(machine.index + 8 * place, u64(entry))
+    """Insert the entry into the index."""
+    bucket = _place_of(machine, entry.key, entry.group)
+    while load64(machine.index + 8 * bucket) != 0:
+        bucket = (bucket + 1) & machine.mask
+    store64(machine.index + 8 * bucket, u64(entry))
 
 
 @exported
 def reindex(machine: Machine, old: u64, count: u64) -> None:
     """Move the `count` positions of the `old` index into the new, empty one."""
-    for place in range(count):
-        entry = Entry(load64(old + 8 * place))
+    for bucket in range(count):
+        entry = Entry(load64(old + 8 * bucket))
         if u64(entry) != 0:
             _enter(machine, entry)
 
@@ -108,7 +119,10 @@ def is_tight(machine: Machine) -> bool:
 
 @inline
 def lacks(machine: Machine, count: u64) -> bool:
-    """Return whether a region has less than `count` bytes left. An entry takes more than 128 bytes."""
+    """Return whether a region has less than `count` bytes left, or the index could become half full.
+
+    An entry takes more than 128 bytes, so `count` bytes hold at most `count >> 7` new entries.
+    """
     return (
         machine.arena + count > machine.arena_end
         or machine.journal_next + count > machine.journal_end
@@ -126,36 +140,36 @@ def ask_room(machine: Machine, count: u64) -> u64:
 
 @inline
 def change64(machine: Machine, place: u64, value: u64) -> None:
-    """Write 64 bits and journal the old value for `undo`."""
-    step = machine.journal_next
-    store64(step, place)
-    store64(step + 8, 0)
-    store64(step + 16, load64(place))
-    machine.journal_next = step + _STEP
+    """Write 64 bits at the memory address `place`, and journal the old value for `undo`."""
+    entry = machine.journal_next
+    store64(entry, place)
+    store64(entry + 8, 0)
+    store64(entry + 16, load64(place))
+    machine.journal_next = entry + _JOURNAL_ENTRY_BYTES
     store64(place, value)
 
 
 @inline
 def change256(machine: Machine, place: u64, value: u256) -> None:
-    """Write 256 bits and journal the old value for `undo`."""
-    step = machine.journal_next
-    store64(step, place)
-    store64(step + 8, 1)
-    store256(step + 16, load256(place))
-    machine.journal_next = step + _STEP
+    """Write 256 bits at the memory address `place`, and journal the old value for `undo`."""
+    entry = machine.journal_next
+    store64(entry, place)
+    store64(entry + 8, 1)
+    store256(entry + 16, load256(place))
+    machine.journal_next = entry + _JOURNAL_ENTRY_BYTES
     store256(place, value)
 
 
 def undo(machine: Machine, mark: u64) -> None:
     """Revert all changes after the journal offset `mark`."""
-    first = machine.journal + mark
-    while machine.journal_next > first:
-        step = machine.journal_next - _STEP
-        if load64(step + 8) != 0:
-            store256(load64(step), load256(step + 16))
+    checkpoint = machine.journal + mark
+    while machine.journal_next > checkpoint:
+        entry = machine.journal_next - _JOURNAL_ENTRY_BYTES
+        if load64(entry + 8) != 0:
+            store256(load64(entry), load256(entry + 16))
         else:
-            store64(load64(step), load64(step + 16))
-        machine.journal_next = step
+            store64(load64(entry), load64(entry + 16))
+        machine.journal_next = entry
 
 
 # What has changed
@@ -163,7 +177,7 @@ def undo(machine: Machine, mark: u64) -> None:
 
 @exported
 def gather_accounts(at: u64, end: u64, to: u64) -> u64:
-    """Copy the changed accounts between `at` and `end` to `to`; return the end of the output."""
+    """Copy the changed accounts in the arena from `at` up to `end` to the buffer `to`; return the output's end."""
     while at < end:
         account = Account(at)
         if account.group != 0:
@@ -171,22 +185,22 @@ def gather_accounts(at: u64, end: u64, to: u64) -> u64:
             continue
         at += Account.size
         if account.changed:
-            found = WrittenAccount(to)
-            found.address = swap_bytes(account.key)
-            found.balance = account.balance
-            found.code_hash = swap_bytes(account.code_hash)
-            found.nonce = account.nonce
-            found.code = u64(account.code)
-            found.exists = account.exists
-            found.storage = account.storage
-            found.wiped = account.wiped
+            output = WrittenAccount(to)
+            output.address = swap_bytes(account.key)
+            output.balance = account.balance
+            output.code_hash = swap_bytes(account.code_hash)
+            output.nonce = account.nonce
+            output.code = u64(account.code)
+            output.exists = account.exists
+            output.storage = account.storage
+            output.wiped = account.wiped
             to += WrittenAccount.size
     return to
 
 
 @exported
 def gather_slots(at: u64, end: u64, to: u64) -> u64:
-    """Copy the changed slots between `at` and `end` to `to`; return the end of the output."""
+    """Copy the changed slots in the arena from `at` up to `end` to the buffer `to`; return the output's end."""
     while at < end:
         slot = Slot(at)
         if slot.group == 0:
@@ -194,10 +208,10 @@ def gather_slots(at: u64, end: u64, to: u64) -> u64:
             continue
         at += Slot.size
         if slot.value != slot.initial and slot.group < TRANSIENT:
-            found = WrittenSlot(to)
-            found.storage = slot.group
-            found.key = slot.key
-            found.value = slot.value
+            output = WrittenSlot(to)
+            output.storage = slot.group
+            output.key = slot.key
+            output.value = slot.value
             to += WrittenSlot.size
     return to
 
@@ -207,9 +221,9 @@ def gather_slots(at: u64, end: u64, to: u64) -> u64:
 
 def take_answer(machine: Machine) -> None:
     """Store the host's answer to the last request."""
-    asked, machine.answered = machine.answered, 0
-    match asked:
-        case 1:
+    request, machine.answered = machine.answered, 0
+    match request:
+        case 1:  # ASK_ACCOUNT
             account = Account(add(machine, machine.wanted, 0, Account.size))
             account.exists = machine.answer_exists
             account.nonce = machine.answer_nonce
@@ -220,22 +234,22 @@ def take_answer(machine: Machine) -> None:
             account.storage = machine.storages
             if is_precompile(machine, machine.wanted):
                 account.warm = ALWAYS
-        case 2:
+        case 2:  # ASK_CODE
             account_at(machine, machine.about).code = Code(u64(machine.answer))
-        case 3:
+        case 3:  # ASK_SLOT
             slot = Slot(find(machine, machine.wanted, account_at(machine, machine.about).storage))
             slot.value = machine.answer
             slot.initial = machine.answer
             slot.known = 1
-        case 4:
-            place = machine.hashes + 64 * (u64(machine.wanted) & 0xFF)
-            store256(place, machine.wanted + 1)
-            store256(place + 32, machine.answer)
-        case 5:
+        case 4:  # ASK_BLOCK_HASH
+            cache_entry = machine.hashes + 64 * (u64(machine.wanted) & 0xFF)
+            store256(cache_entry, machine.wanted + 1)  # the block number plus one, since 0 marks an unused entry
+            store256(cache_entry + 32, machine.answer)
+        case 5:  # ASK_PRECOMPILE
             machine.frame.gas = machine.call_gas
             machine.frame.output = machine.call_data
             machine.frame.output_length = machine.call_length
-            machine.pending = machine.call_ending
+            machine.pending = machine.call_ending  # how the frame ended, for `calls.finish`
 
 
 def ask_code(machine: Machine, account: Account) -> u64:
@@ -255,10 +269,10 @@ def is_precompile(machine: Machine, address: u256) -> bool:
 
 def account_at(machine: Machine, address: u256) -> Account:
     """Return the account's entry, or 0 after preparing a request to the host."""
-    found = find(machine, address, 0)
-    if found == 0:
+    entry = find(machine, address, 0)
+    if entry == 0:
         machine.wanted = address
-    return Account(found)
+    return Account(entry)
 
 
 @inline
@@ -279,10 +293,10 @@ def warm_up(machine: Machine, account: Account) -> None:
 
 @inline
 def touch(machine: Machine, account: Account) -> None:
-    """Mark an account for removal at the end of the transaction if it is empty then (EIP-161)."""
+    """Make an account exist, and mark it for removal if it is empty at the end of the transaction (EIP-161)."""
     if account.touched != machine.transaction:
         if account.key == RIPEMD160:
-            account.touched = machine.transaction
+            account.touched = machine.transaction  # set before it is journalled, so that a revert keeps it
         change64(machine, address_of(account.touched), machine.transaction)
         store64(machine.touched_next, u64(account))
         machine.touched_next += 8
@@ -328,7 +342,7 @@ def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
     if u64(slot) == 0:
         slot = Slot(add(machine, key, account.storage, Slot.size))
     if slot.known == 0:
-        if account.blank == 0:
+        if account.blank == 0:  # the unloaded slots of a blank account are known to be zero
             machine.wanted = key
             machine.about = account.key
             return Slot(0)
@@ -350,47 +364,47 @@ def visit_slot(machine: Machine, slot: Slot) -> u64:
 
 def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas: u64) -> u64:
     """Execute SSTORE; return the remaining gas, or NO_GAS."""
-    cold = visit_slot(machine, slot)
-    if cold:
-        cold += GAS_WARM  # a write's fixed gas includes no warm access
+    cold_gas = visit_slot(machine, slot)
+    if cold_gas:
+        cold_gas += GAS_WARM  # a write's fixed gas includes no warm access
     fork = machine.fork
-    now, original = slot.value, slot.original
+    current, original = slot.value, slot.original
     if fork >= Fork.ISTANBUL or fork == Fork.CONSTANTINOPLE:
-        cost = _cost_of_write(machine, now, original, value) + cold
+        cost = _cost_of_write(machine, current, original, value) + cold_gas
     else:
-        cost = GAS_WRITE_NEW if now == 0 and value != 0 else GAS_WRITE
-        if now != 0 and value == 0:
+        cost = GAS_WRITE_NEW if current == 0 and value != 0 else GAS_WRITE
+        if current != 0 and value == 0:
             machine.refund += 15_000
     if gas < cost:
         return NO_GAS
-    if now != value:
+    if current != value:
         change256(machine, address_of(slot.value), value)
         account.changed = 1
     return gas - cost
 
 
-def _cost_of_write(machine: Machine, now: u256, original: u256, value: u256) -> u64:
+def _cost_of_write(machine: Machine, current: u256, original: u256, value: u256) -> u64:
     """Return the gas by net metering and adjust the refund (EIP-1283, 2200, 2929, 3529)."""
     fork = machine.fork
-    look = GAS_WARM if fork >= Fork.BERLIN else (800 if fork >= Fork.ISTANBUL else 200)
-    reset = GAS_WRITE_WARM if fork >= Fork.BERLIN else GAS_WRITE
-    cleared = 4_800 if fork >= Fork.LONDON else 15_000
-    if now == value:
-        return look
-    if now == original:
+    read_gas = GAS_WARM if fork >= Fork.BERLIN else (800 if fork >= Fork.ISTANBUL else 200)
+    reset_gas = GAS_WRITE_WARM if fork >= Fork.BERLIN else GAS_WRITE
+    clear_refund = 4_800 if fork >= Fork.LONDON else 15_000
+    if current == value:
+        return read_gas
+    if current == original:
         if original == 0:
             return GAS_WRITE_NEW
         if value == 0:
-            machine.refund += cleared
-        return reset
+            machine.refund += clear_refund
+        return reset_gas
     if original != 0:
-        if now == 0:
-            machine.refund -= cleared
+        if current == 0:
+            machine.refund -= clear_refund
         if value == 0:
-            machine.refund += cleared
+            machine.refund += clear_refund
     if value == original:
-        machine.refund += (GAS_WRITE_NEW if original == 0 else reset) - look
-    return look
+        machine.refund += (GAS_WRITE_NEW if original == 0 else reset_gas) - read_gas
+    return read_gas
 
 
 def transient_at(machine: Machine, account: Account, key: u256) -> Slot:

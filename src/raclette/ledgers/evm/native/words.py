@@ -1,8 +1,11 @@
-"""256-bit arithmetic that LLVM has no good code for: division and powers.
+"""Division and powers of the EVM's 256-bit words, for which LLVM has no good code.
+
+These functions are compiled to machine code (`raclette.primitives.kernel`): integers are unsigned and wrap around, a
+shift by the full width gives 0, and `scratch` returns the address of a buffer on the stack.
 
 Division is Knuth's algorithm D (The Art of Computer Programming 2, 4.3.1) on digits of 64 bits. Dividing two digits by
 one takes two multiplications once the divisor's reciprocal is known: Möller and Granlund 2011, "Improved division by
-invariant integers", whose names are used here.
+invariant integers", to which "algorithm 3" and "algorithm 4" refer.
 """
 
 from __future__ import annotations
@@ -30,14 +33,14 @@ _GUESSES = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
 
 def reciprocal(divisor: u64) -> u64:
     """Return floor((2**128 - 1) / divisor) - 2**64 for a divisor with its highest bit set (algorithm 3)."""
-    guess = _GUESSES[(divisor >> 55) - 256]
+    v0 = _GUESSES[(divisor >> 55) - 256]  # v0 to v3 are ever closer approximations, as in the paper
     high40 = (divisor >> 24) + 1
-    second = (guess << 11) - ((guess * guess * high40) >> 40) - 1
-    third = (second << 13) + ((second * ((1 << 60) - second * high40)) >> 47)
+    v1 = (v0 << 11) - ((v0 * v0 * high40) >> 40) - 1
+    v2 = (v1 << 13) + ((v1 * ((1 << 60) - v1 * high40)) >> 47)
     odd = divisor & 1
-    error = ((third >> 1) & (0 - odd)) - third * ((divisor >> 1) + odd)
-    fourth = (third << 31) + (high_product(third, error) >> 1)
-    return fourth - u64((u128(fourth) * u128(divisor) + u128(divisor)) >> 64) - divisor
+    error = ((v2 >> 1) & (0 - odd)) - v2 * ((divisor >> 1) + odd)
+    v3 = (v2 << 31) + (high_product(v2, error) >> 1)
+    return v3 - u64((u128(v3) * u128(divisor) + u128(divisor)) >> 64) - divisor
 
 
 @inline
@@ -48,7 +51,10 @@ def high_product(left: u64, right: u64) -> u64:
 
 @inline
 def two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u64]:
-    """Divide two digits by one; return (quotient, remainder). Requires high < divisor (algorithm 4)."""
+    """Divide two digits by one; return (quotient, remainder). Requires high < divisor (algorithm 4).
+
+    The divisor's highest bit must be set, and `inverse` is its `reciprocal`.
+    """
     estimate = u128(inverse) * u128(high) + ((u128(high) << 64) | u128(low))
     quotient = u64(estimate >> 64) + 1
     rest = low - quotient * divisor
@@ -62,112 +68,119 @@ def two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u6
 
 
 def divide(place: u64, digits: u64, divisor: u256) -> u256:
-    """Replace the little-endian `digits` at `place` by their quotient and return the remainder.
+    """Replace the number at the address `place` by its quotient, and return the remainder.
 
-    `place` needs room for one more digit, and the divisor must not be zero.
+    The number has `digits` digits, lowest first, and needs room for one more. The divisor must not be zero.
     """
-    size = 4 - u64(leading_zeros(divisor) >> 6)
+    divisor_digits = 4 - u64(leading_zeros(divisor) >> 6)
     shift = u64(leading_zeros(divisor)) & 63
-    if size == 1:
+    if divisor_digits == 1:
         return u256(_divide_by_digit(place, digits, u64(divisor)))
+    # Normalise: shift both numbers until the divisor's top digit has its highest bit set (step D1).
     _shift_up(place, digits, shift)
-    scaled = scratch(32)
-    store256(scaled, divisor << shift)
-    top = load64(scaled + 8 * size - 8)
-    second = load64(scaled + 8 * size - 16)
+    divisor_at = scratch(32)
+    store256(divisor_at, divisor << shift)
+    top = load64(divisor_at + 8 * divisor_digits - 8)
+    second = load64(divisor_at + 8 * divisor_digits - 16)
     inverse = reciprocal(top)
+    # Each round reduces the digits from `window` to `at`. That frees the one at `at`, which takes the quotient digit.
     at = place + 8 * digits
-    while at >= place + 8 * size:
-        found = _estimate(at, top, second, inverse)
-        lowest = at - 8 * size
-        if _subtract(lowest, scaled, size, found) != 0:
-            _add_back(lowest, scaled, size)
-            found -= 1
-        store64(at, found)
+    while at >= place + 8 * divisor_digits:
+        quotient_digit = _estimate(at, top, second, inverse)
+        window = at - 8 * divisor_digits
+        if _subtract(window, divisor_at, divisor_digits, quotient_digit) != 0:
+            _add_back(window, divisor_at, divisor_digits)
+            quotient_digit -= 1
+        store64(at, quotient_digit)
         at -= 8
-    rest = _take_rest(place, size) >> shift
-    _move_down(place, digits, size)
+    rest = _take_rest(place, divisor_digits) >> shift
+    _move_down(place, digits, divisor_digits)
     return rest
 
 
-def _divide_by_digit(place: u64, digits: u64, divisor: u64) -> u64:
+def _divide_by_digit(number_at: u64, digits: u64, divisor: u64) -> u64:
+    """Divide in place like `divide`, by a divisor of one digit."""
     shift = leading_zeros(divisor)
-    scaled = divisor << shift
-    inverse = reciprocal(scaled)
-    _shift_up(place, digits, shift)
-    rest = load64(place + 8 * digits)
-    at = place + 8 * digits
-    while at > place:
+    normalised = divisor << shift
+    inverse = reciprocal(normalised)
+    _shift_up(number_at, digits, shift)
+    rest = load64(number_at + 8 * digits)
+    at = number_at + 8 * digits
+    while at > number_at:
         at -= 8
-        quotient, rest = two_by_one(rest, load64(at), scaled, inverse)
+        quotient, rest = two_by_one(rest, load64(at), normalised, inverse)
         store64(at, quotient)
-    store64(place + 8 * digits, 0)
+    store64(number_at + 8 * digits, 0)
     return rest >> shift
 
 
-def _shift_up(place: u64, digits: u64, shift: u64) -> None:
+def _shift_up(number_at: u64, digits: u64, shift: u64) -> None:
     """Shift all digits left by less than one digit, into one additional digit."""
     carry = 0
     for index in range(digits):
-        digit = load64(place + 8 * index)
-        store64(place + 8 * index, (digit << shift) | carry)
+        digit = load64(number_at + 8 * index)
+        store64(number_at + 8 * index, (digit << shift) | carry)
         carry = digit >> (64 - shift)
-    store64(place + 8 * digits, carry)
+    store64(number_at + 8 * digits, carry)
 
 
 @inline
 def _estimate(at: u64, top: u64, second: u64, inverse: u64) -> u64:
-    """Estimate the next quotient digit, at most one too large (Knuth's step D3)."""
+    """Estimate the next quotient digit, at most one too large (Knuth's step D3).
+
+    `at` points to the dividend's highest remaining digit; `top` and `second` are the divisor's two highest. After an
+    addition, `rest < top` means that the remainder has overflowed a digit, which ends the correction.
+    """
     high, middle, low = load64(at), load64(at - 8), load64(at - 16)
     if high >= top:
-        found, rest = ONES, middle + top
+        estimate, rest = ONES, middle + top
         if rest < top:
-            return found
+            return estimate
     else:
-        found, rest = two_by_one(high, middle, top, inverse)
-    while u128(found) * u128(second) > ((u128(rest) << 64) | u128(low)):
-        found -= 1
+        estimate, rest = two_by_one(high, middle, top, inverse)
+    while u128(estimate) * u128(second) > ((u128(rest) << 64) | u128(low)):
+        estimate -= 1
         rest += top
         if rest < top:
-            return found
-    return found
+            return estimate
+    return estimate
 
 
 @inline
-def _subtract(lowest: u64, scaled: u64, size: u64, factor: u64) -> u64:
+def _subtract(window: u64, divisor_at: u64, divisor_digits: u64, factor: u64) -> u64:
     """Subtract `factor` times the divisor; return non-zero on underflow (step D4)."""
     borrow = 0
-    for index in range(size):
-        product = u128(factor) * u128(load64(scaled + 8 * index)) + u128(borrow)
-        digit = load64(lowest + 8 * index)
-        store64(lowest + 8 * index, digit - u64(product))
+    for index in range(divisor_digits):
+        product = u128(factor) * u128(load64(divisor_at + 8 * index)) + u128(borrow)
+        digit = load64(window + 8 * index)
+        store64(window + 8 * index, digit - u64(product))
         borrow = u64(product >> 64) + (1 if digit < u64(product) else 0)
-    last = load64(lowest + 8 * size)
-    store64(lowest + 8 * size, last - borrow)
+    last = load64(window + 8 * divisor_digits)
+    store64(window + 8 * divisor_digits, last - borrow)
     return 1 if last < borrow else 0
 
 
 @inline
-def _add_back(lowest: u64, scaled: u64, size: u64) -> None:
+def _add_back(window: u64, divisor_at: u64, divisor_digits: u64) -> None:
     """Add the divisor back after an underflow (step D6)."""
     carry: u64 = 0
-    for index in range(size):
-        total = u128(load64(lowest + 8 * index)) + u128(load64(scaled + 8 * index)) + u128(carry)
-        store64(lowest + 8 * index, u64(total))
+    for index in range(divisor_digits):
+        total = u128(load64(window + 8 * index)) + u128(load64(divisor_at + 8 * index)) + u128(carry)
+        store64(window + 8 * index, u64(total))
         carry = u64(total >> 64)
 
 
 @inline
-def _take_rest(place: u64, size: u64) -> u256:
+def _take_rest(number_at: u64, size: u64) -> u256:
     """Return the lowest `size` digits."""
-    return load256(place) & ((u256(1) << (64 * size)) - 1)
+    return load256(number_at) & ((u256(1) << (64 * size)) - 1)
 
 
-def _move_down(place: u64, digits: u64, size: u64) -> None:
+def _move_down(number_at: u64, digits: u64, divisor_digits: u64) -> None:
     """Move the quotient's digits down over the remainder's."""
-    count = digits - size + 1
+    count = digits - divisor_digits + 1
     for index in range(digits + 1):
-        store64(place + 8 * index, load64(place + 8 * (index + size)) if index < count else 0)
+        store64(number_at + 8 * index, load64(number_at + 8 * (index + divisor_digits)) if index < count else 0)
 
 
 def quotient(left: u256, right: u256) -> u256:
@@ -178,10 +191,10 @@ def quotient(left: u256, right: u256) -> u256:
         return u256(u64(left) // u64(right))
     if left < right:
         return 0
-    place = scratch(80)
-    store256(place, left)
-    divide(place, 4, right)
-    return load256(place)
+    buffer = scratch(80)
+    store256(buffer, left)
+    divide(buffer, 4, right)
+    return load256(buffer)
 
 
 def remainder(left: u256, right: u256) -> u256:
@@ -192,9 +205,9 @@ def remainder(left: u256, right: u256) -> u256:
         return u256(u64(left) % u64(right))
     if left < right:
         return left
-    place = scratch(80)
-    store256(place, left)
-    return divide(place, 4, right)
+    buffer = scratch(80)
+    store256(buffer, left)
+    return divide(buffer, 4, right)
 
 
 @inline
@@ -205,22 +218,22 @@ def magnitude(value: u256) -> u256:
 
 def quotient_signed(left: u256, right: u256) -> u256:
     """Return the signed quotient, rounded towards zero."""
-    found = quotient(magnitude(left), magnitude(right))
-    return 0 - found if less_signed(left ^ right, 0) else found
+    unsigned = quotient(magnitude(left), magnitude(right))
+    return 0 - unsigned if less_signed(left ^ right, 0) else unsigned
 
 
 def remainder_signed(left: u256, right: u256) -> u256:
     """Return the remainder with the sign of `left`."""
-    found = remainder(magnitude(left), magnitude(right))
-    return 0 - found if less_signed(left, 0) else found
+    unsigned = remainder(magnitude(left), magnitude(right))
+    return 0 - unsigned if less_signed(left, 0) else unsigned
 
 
 def _remainder_wide(left: u512, digits: u64, right: u256) -> u256:
-    place = scratch(112)
-    store256(place, u256(left))
-    store256(place + 32, u256(left >> 256))
-    fill(place + 64, 0, 48)
-    return divide(place, digits, right)
+    buffer = scratch(112)
+    store256(buffer, u256(left))
+    store256(buffer + 32, u256(left >> 256))
+    fill(buffer + 64, 0, 48)
+    return divide(buffer, digits, right)
 
 
 def sum_modulo(left: u256, right: u256, modulus: u256) -> u256:
@@ -245,10 +258,10 @@ def product_modulo(left: u256, right: u256, modulus: u256) -> u256:
 
 def power(base: u256, exponent: u256) -> u256:
     """Return base ** exponent modulo 2**256, by repeated squaring."""
-    found: u256 = 1
+    result: u256 = 1
     while exponent != 0:
         if exponent & 1:
-            found *= base
+            result *= base
         base *= base
         exponent >>= 1
-    return found
+    return result
