@@ -1,4 +1,8 @@
-"""A contract's functions, events and errors, parsed from the ABI JSON that compilers write."""
+"""A contract's functions, events and errors, parsed from the ABI JSON that compilers write.
+
+The ABI is Ethereum's encoding of calls. `Interface.call` encodes call data, `asked` decodes it, and `answer` decodes a
+function's output. Invalid arguments from the caller raise Misuse.
+"""
 
 from collections.abc import Iterable, Mapping
 from functools import cached_property
@@ -65,7 +69,7 @@ class Decoded(NamedTuple):
     values: tuple[Value, ...]
 
     def __str__(self) -> str:
-        return f"{self.entry.name}({', '.join(map(_shown, self.values))})"
+        return f"{self.entry.name}({', '.join(map(_format_value, self.values))})"
 
 
 class Interface:
@@ -74,7 +78,7 @@ class Interface:
     def __init__(self, abi: Iterable[Mapping[str, Any]]) -> None:
         """Parse the ABI. Raises Misuse if it is malformed."""
         try:
-            self.entries = tuple(map(_entry, abi))
+            self.entries = tuple(map(_parse_entry, abi))
         except (KeyError, TypeError, AttributeError, RecursionError) as error:
             raise Misuse(f"invalid ABI: {type(error).__name__}: {error}") from error
 
@@ -83,12 +87,12 @@ class Interface:
     def function(self, name: str) -> Entry:
         """Find a function by name or signature. Raises Misuse."""
         functions = [entry for entry in self.entries if entry.kind == "function"]
-        found = [entry for entry in functions if name in (entry.name, entry.signature)]
-        if len(found) == 1:
-            return found[0]
-        accepted = ", ".join(entry.signature for entry in found or functions)
-        what = f"there are {len(found)} functions" if found else "there is no function"
-        raise Misuse(f"{what} {name!r}; accepted: {accepted}")
+        matches = [entry for entry in functions if name in (entry.name, entry.signature)]
+        if len(matches) == 1:
+            return matches[0]
+        accepted = ", ".join(entry.signature for entry in matches or functions)
+        problem = f"there are {len(matches)} functions" if matches else "there is no function"
+        raise Misuse(f"{problem} {name!r}; accepted: {accepted}")
 
     def call(self, name: str, *arguments: Value) -> bytes:
         """Encode the call data for a function. Raises Misuse."""
@@ -102,8 +106,8 @@ class Interface:
     @property
     def constructor(self) -> Entry:
         """Entry of the constructor; one without inputs if the ABI has none."""
-        none = Entry("constructor", "constructor", ())
-        return next((entry for entry in self.entries if entry.kind == "constructor"), none)
+        default = Entry("constructor", "constructor", ())
+        return next((entry for entry in self.entries if entry.kind == "constructor"), default)
 
     def answer(self, name: str, output: bytes) -> Value:
         """Decode a function's output: a value, a tuple of several, or None. Raises Misuse, DecodeError."""
@@ -112,7 +116,7 @@ class Interface:
 
     def asked(self, data: bytes) -> Decoded | None:
         """Decode call data; return None if it matches no function."""
-        return self._named("function", data)
+        return self._decode_by_selector("function", data)
 
     # Events and errors
 
@@ -120,11 +124,11 @@ class Interface:
         """Decode a log; return None if it matches no event."""
         entry = self._events.get(log.topics[0]) if log.topics else None
         if entry is None or len(log.topics) != 1 + sum(part.indexed for part in entry.inputs):
-            return None  # another contract's event may have the same name, and other topics
+            return None  # another contract's event may have the same signature but index other parameters
         topics = iter(log.topics[1:])
         try:
-            rest = iter(decode([part.type for part in entry.inputs if not part.indexed], log.data))
-            values = [_read_topic(part, next(topics)) if part.indexed else next(rest) for part in entry.inputs]
+            unindexed = iter(decode([part.type for part in entry.inputs if not part.indexed], log.data))
+            values = [_read_topic(part, next(topics)) if part.indexed else next(unindexed) for part in entry.inputs]
         except DecodeError:
             return None
         return Decoded(entry, tuple(values))
@@ -135,9 +139,10 @@ class Interface:
 
     def reason(self, output: bytes) -> str | None:
         """Decode a revert reason like `reason_of`, including the contract's custom errors."""
-        return str(named) if (named := self._named("error", output)) else reason_of(output)
+        return str(error) if (error := self._decode_by_selector("error", output)) else reason_of(output)
 
-    def _named(self, kind: str, data: bytes) -> Decoded | None:
+    def _decode_by_selector(self, kind: str, data: bytes) -> Decoded | None:
+        """Decode `data` as the function or error (`kind`) that its first four bytes select; None if that fails."""
         for entry in self.entries:
             if entry.kind == kind and entry.hash[:_SELECTOR_BYTES] == data[:_SELECTOR_BYTES]:
                 try:
@@ -162,34 +167,34 @@ def reason_of(output: bytes) -> str | None:
     return None
 
 
-def _entry(found: Mapping[str, Any]) -> Entry:
-    kind = found.get("type", "function")
-    inputs, outputs = (tuple(map(_parameter, found.get(side, ()))) for side in ("inputs", "outputs"))
-    return Entry(kind, found.get("name", kind), inputs, outputs, _mutability(found), found.get("anonymous", False))
+def _parse_entry(item: Mapping[str, Any]) -> Entry:
+    kind = item.get("type", "function")
+    inputs, outputs = (tuple(map(_parse_parameter, item.get(side, ()))) for side in ("inputs", "outputs"))
+    return Entry(kind, item.get("name", kind), inputs, outputs, _mutability(item), item.get("anonymous", False))
 
 
-def _mutability(found: Mapping[str, Any]) -> str:
+def _mutability(item: Mapping[str, Any]) -> str:
     """Return `stateMutability`, or derive it from `constant` and `payable`, which Solidity wrote before 0.4.16.
 
     Before 0.4.0 there was only `constant`, and every function took money.
     """
-    if stated := found.get("stateMutability"):
+    if stated := item.get("stateMutability"):
         return str(stated)
-    if found.get("constant"):
+    if item.get("constant"):
         return "view"
-    return "payable" if found.get("payable", "constant" in found) else "nonpayable"
+    return "payable" if item.get("payable", "constant" in item) else "nonpayable"
 
 
-def _parameter(found: Mapping[str, Any]) -> Parameter:
-    return Parameter(found.get("name", ""), type_called(_type_of(found)).name, found.get("indexed", False))
+def _parse_parameter(item: Mapping[str, Any]) -> Parameter:
+    return Parameter(item.get("name", ""), type_called(_type_of(item)).name, item.get("indexed", False))
 
 
-def _type_of(found: Mapping[str, Any]) -> str:
+def _type_of(item: Mapping[str, Any]) -> str:
     """Return the canonical type name, with a tuple's components in parentheses."""
-    name: str = found["type"]
+    name: str = item["type"]
     if not name.startswith("tuple"):
         return name
-    return f"({','.join(map(_type_of, found['components']))}){name.removeprefix('tuple')}"
+    return f"({','.join(map(_type_of, item['components']))}){name.removeprefix('tuple')}"
 
 
 def _encode(entry: Entry, arguments: tuple[Value, ...]) -> bytes:
@@ -198,15 +203,15 @@ def _encode(entry: Entry, arguments: tuple[Value, ...]) -> bytes:
     return encode([part.type for part in entry.inputs], arguments)
 
 
-def _read_topic(part: Parameter, topic: bytes) -> Value:
+def _read_topic(parameter: Parameter, topic: bytes) -> Value:
     """Decode an indexed value; a topic holds only the hash of a dynamic or composite value."""
-    is_hash = type_called(part.type).is_dynamic or part.type.endswith(("]", ")"))
-    return topic if is_hash else decode([part.type], topic)[0]
+    is_hash = type_called(parameter.type).is_dynamic or parameter.type.endswith(("]", ")"))
+    return topic if is_hash else decode([parameter.type], topic)[0]
 
 
-def _shown(value: Value) -> str:
+def _format_value(value: Value) -> str:
     if isinstance(value, bytes):
         return f"0x{value.hex()}"
     if isinstance(value, (list, tuple)):
-        return f"[{', '.join(map(_shown, value))}]"
+        return f"[{', '.join(map(_format_value, value))}]"
     return repr(value)

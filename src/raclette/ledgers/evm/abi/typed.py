@@ -1,4 +1,8 @@
-"""Parsing of function signatures and arguments from the command line, and formatting of results."""
+"""Parsing of function signatures and arguments from the command line, and formatting of results.
+
+*Typed* means entered by the user. A `kind` is the name of a type in Ethereum's contract ABI, such as `uint256`,
+`address[]` or `(bool,bytes)`. Values are only converted here; the encoder checks that they fit their types.
+"""
 
 import re
 from collections.abc import Awaitable, Callable, Sequence
@@ -15,7 +19,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import bare, parse_hex, parse_number
 
 Find = Callable[[str], Awaitable[bytes]]
-"""Whose address a name means."""
+"""Resolver from the user's text for an account, such as its name, to the address."""
 
 _FUNCTION = re.compile(r"(?:function )?([A-Za-z_$][\w$]*) ?(\(.*)")
 # Solidity's keywords between arguments and results.
@@ -25,27 +29,28 @@ _YES_OR_NO = {"true": True, "yes": True, "false": False, "no": False}
 
 def function_of(text: str) -> Entry:
     """Parse a signature such as `balanceOf(address)(uint256)`, or a Solidity declaration. Raises ConfigError."""
-    typed = " ".join(bare(text).split())
-    found = _FUNCTION.fullmatch(typed)
-    inputs, rest = _group(found[2]) if found else ("", "")
-    said, opened, returned = rest.partition("(")
-    returns, rest = _group(opened + returned) if opened else ("", "")
-    if found is None or not inputs or not _MODIFIERS.fullmatch(said) or rest.strip(" ;{}"):
+    signature = " ".join(bare(text).split())
+    match = _FUNCTION.fullmatch(signature)
+    inputs, rest = _split_group(match[2]) if match else ("", "")
+    modifiers, parenthesis, tail = rest.partition("(")
+    outputs, rest = _split_group(parenthesis + tail) if parenthesis else ("", "")
+    if match is None or not inputs or not _MODIFIERS.fullmatch(modifiers) or rest.strip(" ;{}"):
         raise ConfigError(f"{text[:80]!r} is not a function signature such as 'transfer(address,uint256)'")
-    return Entry("function", found[1], _parameters(inputs), _parameters(returns))
+    return Entry("function", match[1], _parameters(inputs), _parameters(outputs))
 
 
-def _group(text: str) -> tuple[str, str]:
+def _split_group(text: str) -> tuple[str, str]:
     """Split `text` after its leading parenthesised group; the group is empty if it is not closed."""
     depth = 0
-    for place, letter in enumerate(text):
+    for index, letter in enumerate(text):
         depth += (letter == "(") - (letter == ")")
         if not depth:
-            return text[: place + 1], text[place + 1 :]
+            return text[: index + 1], text[index + 1 :]
     return "", text
 
 
 def _parameters(group: str) -> tuple[Parameter, ...]:
+    """Parse a parenthesised parameter list, such as `(address to, bytes memory data)`."""
     parts = [part.strip() for part in split_types(group[1:-1])]
     if parts in ([], [""]):
         return ()
@@ -58,42 +63,43 @@ async def values_of(entry: Entry, typed: Sequence[str], find: Find) -> list[Valu
     """Parse a function's arguments from text. Raises ConfigError."""
     if len(typed) != len(entry.inputs):
         raise ConfigError(f"{entry.signature} takes {len(entry.inputs)} values, not {len(typed)}")
-    return [await _value(part.type, text, find) for part, text in zip(entry.inputs, typed, strict=True)]
+    return [await _parse_value(parameter.type, text, find) for parameter, text in zip(entry.inputs, typed, strict=True)]
 
 
-async def _value(kind: str, given: Any, find: Find) -> Value:
+async def _parse_value(kind: str, raw: Any, find: Find) -> Value:
     """Parse one argument from text, or from an element of a JSON list."""
     if kind.endswith(("]", ")")):
-        return await _several(kind, given, find)
+        return await _parse_array_or_tuple(kind, raw, find)
     if kind == "bool":
-        return given if isinstance(given, bool) else _YES_OR_NO.get(bare(str(given)).lower(), given)
-    if not isinstance(given, str) or kind == "string":
-        return given
+        return raw if isinstance(raw, bool) else _YES_OR_NO.get(bare(str(raw)).lower(), raw)
+    if not isinstance(raw, str) or kind == "string":
+        return raw
     if kind == "address":
-        return await find(given)
+        return await find(raw)
     if kind.startswith("bytes"):
         try:
-            return parse_hex(given)
+            return parse_hex(raw)
         except ValueError as error:
             raise ConfigError(f"{kind}: {error}") from None
-    number = parse_number(given)
-    return number if isinstance(number, int) else parse_amount(given, unit="wei")
+    # Only integer types remain. They also accept an amount with a unit.
+    number = parse_number(raw)
+    return number if isinstance(number, int) else parse_amount(raw, unit="wei")
 
 
-async def _several(kind: str, given: Any, find: Find) -> Value:
+async def _parse_array_or_tuple(kind: str, raw: Any, find: Find) -> Value:
     try:
-        items = orjson.loads(given) if isinstance(given, str) else given
+        items = orjson.loads(raw) if isinstance(raw, str) else raw
     except orjson.JSONDecodeError:
         items = None
     if not isinstance(items, list):
-        raise ConfigError(f"{given!r:.80} is no {kind}; accepted: a list in JSON, like '[1, 2]'")
+        raise ConfigError(f"{raw!r:.80} is no {kind}; accepted: a list in JSON, like '[1, 2]'")
     if kind.endswith(")"):
-        parts = list(split_types(kind[1:-1]))
-        if len(parts) != len(items):
-            raise ConfigError(f"{kind} has {len(parts)} values, not {len(items)}")
+        item_kinds = list(split_types(kind[1:-1]))
+        if len(item_kinds) != len(items):
+            raise ConfigError(f"{kind} has {len(item_kinds)} values, not {len(items)}")
     else:
-        parts = [kind[: kind.rindex("[")]] * len(items)
-    return [await _value(part, item, find) for part, item in zip(parts, items, strict=True)]
+        item_kinds = [kind[: kind.rindex("[")]] * len(items)
+    return [await _parse_value(item_kind, item, find) for item_kind, item in zip(item_kinds, items, strict=True)]
 
 
 def plain_value(kind: str, value: Value) -> Any:

@@ -1,7 +1,8 @@
 """ABI types with their encoders and decoders.
 
-Values are encoded in words of 32 bytes. A dynamic value (`bytes`, `string`, an array without a length) is represented
-by one word with its offset from the start of its group.
+Ethereum's contract ABI encodes values in words of 32 bytes. A *group* is the items of a tuple or array, encoded as all
+their *heads* and then all their *tails*. A static value is its own head. A dynamic value (`bytes`, `string`, an array
+without a length, or anything that contains one) is a tail, and its head is its offset from the start of the group.
 
 In Python an integer is `int`, an address and `bytesN` are `bytes`, an array is a list and a tuple a tuple. Invalid
 UTF-8 in a string becomes U+FFFD.
@@ -21,13 +22,13 @@ Value: TypeAlias = Any
 """int, bool, bytes, str, or a list or tuple of such."""
 
 WORD = 32
-# A function is an address and a selector.
-_BYTES = {"address": 20, "function": 24}
+# Sizes in bytes. A function is an address and a selector.
+_FIXED_SIZES = {"address": 20, "function": 24}
 # Maximum nesting of arrays and tuples, to protect Python's stack.
 _NESTING_MAX = 16
 # Maximum bytes read per byte of input. Values may overlap, but a short input must not expand to fill the memory.
 _READ_MAX = 8
-_PLAIN = re.compile(r"(uint|int|bytes|string)([1-9][0-9]{0,2})?")
+_ELEMENTARY = re.compile(r"(uint|int|bytes|string)([1-9][0-9]{0,2})?")
 _ARRAY = re.compile(r"(.+)\[([1-9][0-9]{0,8})?\]")
 
 
@@ -36,12 +37,12 @@ class _Reader:
 
     def __init__(self, data: bytes) -> None:
         self.data = data
-        self._left = _READ_MAX * len(data)
+        self._read_budget = _READ_MAX * len(data)
 
     def bytes(self, at: int, count: int) -> bytes:
         self.require(at, count)
-        self._left -= count
-        if self._left < 0:
+        self._read_budget -= count
+        if self._read_budget < 0:
             raise DecodeError("abi-overlap", "the same bytes stand for too many values")
         return self.data[at : at + count]
 
@@ -54,7 +55,7 @@ class _Reader:
 
 
 class Type(ABC):
-    """An ABI type with its canonical `name`. `head` is its size in a group: only an offset if `is_dynamic`."""
+    """An ABI type with its canonical `name`. `head` is the size of its head in bytes."""
 
     name: str
     head = WORD
@@ -68,7 +69,7 @@ class Type(ABC):
     def decode(self, reader: _Reader, at: int) -> Value:
         """Decode the value at offset `at`. Raises DecodeError."""
 
-    def _refuse(self, value: Value) -> Misuse:
+    def _type_error(self, value: Value) -> Misuse:
         text = repr(value)
         return Misuse(f"{text if len(text) < 100 else text[:100] + '…'} is no {self.name}")
 
@@ -76,17 +77,17 @@ class Type(ABC):
 class _Integer(Type):
     def __init__(self, bits: int, *, signed: bool) -> None:
         self.name = f"{'' if signed else 'u'}int{bits}"
-        self._least, self._end = (-(1 << bits - 1), 1 << bits - 1) if signed else (0, 1 << bits)
+        self._min, self._end = (-(1 << bits - 1), 1 << bits - 1) if signed else (0, 1 << bits)
         self._signed = signed
 
     def encode(self, value: Value) -> bytes:
-        if not isinstance(value, int) or isinstance(value, bool) or not self._least <= value < self._end:
-            raise self._refuse(value)
+        if not isinstance(value, int) or isinstance(value, bool) or not self._min <= value < self._end:
+            raise self._type_error(value)
         return value.to_bytes(WORD, signed=self._signed)
 
     def decode(self, reader: _Reader, at: int) -> int:
         value = int.from_bytes(reader.bytes(at, WORD), signed=self._signed)
-        if not self._least <= value < self._end:
+        if not self._min <= value < self._end:
             raise DecodeError("abi-range", f"{value} is no {self.name}")
         return value
 
@@ -96,7 +97,7 @@ class _Bool(Type):
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, bool):
-            raise self._refuse(value)
+            raise self._type_error(value)
         return value.to_bytes(WORD)
 
     def decode(self, reader: _Reader, at: int) -> bool:
@@ -116,7 +117,7 @@ class _FixedBytes(Type):
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, bytes) or len(value) != self._count:
-            raise self._refuse(value)
+            raise self._type_error(value)
         return (bytes(self._start) + value).ljust(WORD, b"\0")
 
     def decode(self, reader: _Reader, at: int) -> bytes:
@@ -137,11 +138,11 @@ class _Bytes(Type):
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, str if self.name == "string" else bytes):
-            raise self._refuse(value)
+            raise self._type_error(value)
         try:
             data = value.encode() if isinstance(value, str) else value
         except UnicodeEncodeError:
-            raise self._refuse(value) from None
+            raise self._type_error(value) from None
         return len(data).to_bytes(WORD) + data + bytes(-len(data) % WORD)
 
     def decode(self, reader: _Reader, at: int) -> bytes | str:
@@ -158,7 +159,7 @@ class _Array(Type):
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, (list, tuple)) or self._length not in (None, len(value)):
-            raise self._refuse(value)
+            raise self._type_error(value)
         prefix = len(value).to_bytes(WORD) if self._length is None else b""
         return prefix + _encode_group([self._item] * len(value), value)
 
@@ -167,6 +168,7 @@ class _Array(Type):
         if length is None:
             length = reader.number(at)
             at += WORD
+        # Check the untrusted length before a list of that size is allocated.
         reader.require(at, length * self._item.head)
         return list(_decode_group([self._item] * length, reader, at))
 
@@ -182,7 +184,7 @@ class Tuple(Type):
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, (list, tuple)) or len(value) != len(self._parts):
-            raise self._refuse(value)
+            raise self._type_error(value)
         return _encode_group(self._parts, value)
 
     def decode(self, reader: _Reader, at: int) -> tuple[Value, ...]:
@@ -190,13 +192,13 @@ class Tuple(Type):
 
 
 def _encode_group(kinds: Sequence[Type], values: Sequence[Value]) -> bytes:
-    heads, tails, end = [], [], sum(kind.head for kind in kinds)
+    heads, tails, tail_offset = [], [], sum(kind.head for kind in kinds)
     for kind, value in zip(kinds, values, strict=True):
         encoded = kind.encode(value)
         if kind.is_dynamic:
-            heads.append(end.to_bytes(WORD))
+            heads.append(tail_offset.to_bytes(WORD))
             tails.append(encoded)
-            end += len(encoded)
+            tail_offset += len(encoded)
         else:
             heads.append(encoded)
     return b"".join([*heads, *tails])
@@ -218,16 +220,16 @@ def type_called(name: str, nesting: int = 0) -> Type:
         return _Array(type_called(array[1], nesting + 1), int(array[2]) if array[2] else None)
     if name.startswith("(") and name.endswith(")"):
         return Tuple([type_called(part, nesting + 1) for part in split_types(name[1:-1])])
-    plain = _PLAIN.fullmatch(name)
-    kind, size = (plain[1], int(plain[2] or 0)) if plain else ("", 0)
+    match = _ELEMENTARY.fullmatch(name)
+    kind, size = (match[1], int(match[2] or 0)) if match else ("", 0)
     if kind in ("uint", "int") and size % 8 == 0 and size <= 256:
         return _Integer(size or 256, signed=kind == "int")
     if kind == "bytes" and 0 < size <= WORD:
         return _FixedBytes(name, size)
     if kind in ("bytes", "string") and not size:
         return _Bytes(kind)
-    if name in _BYTES:
-        return _FixedBytes(name, _BYTES[name])
+    if name in _FIXED_SIZES:
+        return _FixedBytes(name, _FIXED_SIZES[name])
     if name == "bool":
         return _Bool()
     raise Misuse(f"{name[:100]!r} is not a known ABI type")
@@ -236,11 +238,11 @@ def type_called(name: str, nesting: int = 0) -> Type:
 def split_types(names: str) -> Iterator[str]:
     """Split a list of types at the commas outside tuples."""
     depth = start = 0
-    for place, letter in enumerate(names):
+    for index, letter in enumerate(names):
         depth += (letter == "(") - (letter == ")")
         if letter == "," and not depth:
-            yield names[start:place]
-            start = place + 1
+            yield names[start:index]
+            start = index + 1
     yield names[start:]
 
 
