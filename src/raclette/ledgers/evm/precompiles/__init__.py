@@ -12,7 +12,7 @@ from raclette.ledgers.evm.precompiles import blake2f, bls12_381, bn254, hashes, 
 from raclette.ledgers.evm.precompiles.contract import Precompile, flat
 from raclette.ledgers.evm.precompiles.kzg import verify_point
 
-# By the fork that introduced or repriced it.
+# Precompiles by address, under the hard fork that introduced or changed them. Later entries override earlier ones.
 _TABLE: dict[Fork, dict[int, Precompile]] = {
     Fork.FRONTIER: {
         0x01: Precompile(flat(3_000), signatures.recover),
@@ -45,11 +45,11 @@ _TABLE: dict[Fork, dict[int, Precompile]] = {
 @cache
 def precompiles_of(fork: Fork) -> Mapping[bytes, Precompile]:
     """Return the fork's precompiles by address."""
-    found: dict[int, Precompile] = {}
+    by_number: dict[int, Precompile] = {}
     for since, precompiles in _TABLE.items():
         if fork >= since:
-            found |= precompiles
-    return {number.to_bytes(20): precompile for number, precompile in found.items()}
+            by_number |= precompiles
+    return {number.to_bytes(20): precompile for number, precompile in by_number.items()}
 
 
 __all__ = ["Precompile", "precompiles_of"]

@@ -7,11 +7,13 @@ words, and overflow is masked before it reaches the next word.
 from collections.abc import Sequence
 from struct import Struct
 
-# Behind the number of rounds: the state, a block, how much was hashed, and whether this is the last block.
+# The input after the 4-byte number of rounds: 8 state words, 16 message words, the count of hashed bytes in 2 words,
+# and the flag for the last block.
 _INPUT = Struct("<8Q16Q2QB")
 _INPUT_BYTES = 4 + _INPUT.size
-_ROOM = 128
-_WORD = 2**64 - 1
+_STRIDE_BITS = 128
+_WORD_MASK = 2**64 - 1
+# The initialisation vector (RFC 7693: IV).
 START = (
     0x6A09E667F3BCC908,
     0xBB67AE8584CAA73B,
@@ -22,7 +24,7 @@ START = (
     0x1F83D9ABFB41BD6B,
     0x5BE0CD19137E2179,
 )
-# In which order each round takes the block's 16 words; the eleventh begins anew.
+# The order in which each round takes the block's 16 words (RFC 7693: SIGMA). It repeats after ten rounds.
 ORDERS = [
     [int(word, 16) for word in order]
     for order in (
@@ -40,12 +42,13 @@ ORDERS = [
 ]
 
 
-def _row(words: Sequence[int]) -> int:
-    return sum(word << _ROOM * place for place, word in enumerate(words))
+def _pack_row(words: Sequence[int]) -> int:
+    return sum(word << _STRIDE_BITS * column for column, word in enumerate(words))
 
 
-_MASK = _row([_WORD] * 4)
-_ROW = (1 << 4 * _ROOM) - 1
+# The first mask keeps the four 64-bit words of a row; the second also keeps the spare bits above each word.
+_WORDS_MASK = _pack_row([_WORD_MASK] * 4)
+_ROW_MASK = (1 << 4 * _STRIDE_BITS) - 1
 
 
 def price(data: bytes) -> int:
@@ -57,43 +60,45 @@ def compress(data: bytes) -> bytes | None:
     """Return the state after this block; None for invalid input."""
     if len(data) != _INPUT_BYTES or data[-1] > 1:
         return None
-    *words, low, high, is_last = _INPUT.unpack_from(data, 4)
+    # t0 and t1 are the low and high word of the byte count; a to d below are the four rows.
+    *words, t0, t1, is_last = _INPUT.unpack_from(data, 4)
     rounds, block = int.from_bytes(data[:4]), words[8:]
-    upper, lower = _row(words[:4]), _row(words[4:8])
-    a, b, c, d = upper, lower, _row(START[:4]), _row(START[4:]) ^ _row((low, high, _WORD * is_last, 0))
-    # Of each round, the words for the columns and for the diagonals: the first of each pair, and the second.
-    shares = [
-        [_row([block[word] for word in order[at : at + 8 : 2]]) for at in (0, 1, 8, 9)] for order in ORDERS[:rounds]
+    upper, lower = _pack_row(words[:4]), _pack_row(words[4:8])
+    a, b, c, d = upper, lower, _pack_row(START[:4]), _pack_row(START[4:]) ^ _pack_row((t0, t1, _WORD_MASK * is_last, 0))
+    # For each round, four rows of message words: G's inputs x and y for the columns, then for the diagonals.
+    message_rows = [
+        [_pack_row([block[word] for word in order[at : at + 8 : 2]]) for at in (0, 1, 8, 9)]
+        for order in ORDERS[:rounds]
     ]
     for number in range(rounds):
-        first, second, third, fourth = shares[number % 10]
-        a, b, c, d = _mix(a, b, c, d, first, second)
-        a, b, c, d = _mix(a, _roll(b, 1), _roll(c, 2), _roll(d, 3), third, fourth)
-        b, c, d = _roll(b, 3), _roll(c, 2), _roll(d, 1)
+        column_x, column_y, diagonal_x, diagonal_y = message_rows[number % 10]
+        a, b, c, d = _mix(a, b, c, d, column_x, column_y)
+        a, b, c, d = _mix(a, _rotate_row(b, 1), _rotate_row(c, 2), _rotate_row(d, 3), diagonal_x, diagonal_y)
+        b, c, d = _rotate_row(b, 3), _rotate_row(c, 2), _rotate_row(d, 1)
     return b"".join(
-        (row >> _ROOM * place & _WORD).to_bytes(8, "little")
+        (row >> _STRIDE_BITS * column & _WORD_MASK).to_bytes(8, "little")
         for row in (upper ^ a ^ c, lower ^ b ^ d)
-        for place in range(4)
+        for column in range(4)
     )
 
 
-def _roll(row: int, places: int) -> int:
+def _rotate_row(row: int, places: int) -> int:
     """Rotate a row by `places` words, to turn diagonals into columns."""
-    return (row >> _ROOM * places | row << _ROOM * (4 - places)) & _ROW
+    return (row >> _STRIDE_BITS * places | row << _STRIDE_BITS * (4 - places)) & _ROW_MASK
 
 
-def _mix(a: int, b: int, c: int, d: int, first: int, second: int) -> tuple[int, int, int, int]:
+def _mix(a: int, b: int, c: int, d: int, x: int, y: int) -> tuple[int, int, int, int]:
     """Mix all four columns, each with two block words (RFC 7693, 3.1: G)."""
-    a = (a + b + first) & _MASK
+    a = (a + b + x) & _WORDS_MASK
     d ^= a
-    d = (d >> 32 | d << 32) & _MASK
-    c = (c + d) & _MASK
+    d = (d >> 32 | d << 32) & _WORDS_MASK
+    c = (c + d) & _WORDS_MASK
     b ^= c
-    b = (b >> 24 | b << 40) & _MASK
-    a = (a + b + second) & _MASK
+    b = (b >> 24 | b << 40) & _WORDS_MASK
+    a = (a + b + y) & _WORDS_MASK
     d ^= a
-    d = (d >> 16 | d << 48) & _MASK
-    c = (c + d) & _MASK
+    d = (d >> 16 | d << 48) & _WORDS_MASK
+    c = (c + d) & _WORDS_MASK
     b ^= c
-    b = (b >> 63 | b << 1) & _MASK
+    b = (b >> 63 | b << 1) & _WORDS_MASK
     return a, b, c, d

@@ -2,6 +2,9 @@
 
 A field element takes 64 bytes, of which the first 16 are zero; a point is x and y, all zeros for infinity. Arkworks
 does the arithmetic and validates points.
+
+The helpers raise ValueError for invalid input. Their `group` is the class of points, G1 or G2, and `size` is a length
+in bytes of the padded encoding.
 """
 
 from collections.abc import Callable
@@ -13,12 +16,12 @@ from raclette.ledgers.evm.precompiles.contract import Precompile, flat
 
 Point = TypeVar("Point", G1Point, G2Point)
 
-_GAP = bytes(16)
-_FIELD = 64
-_G1_BYTES, _G2_BYTES, _SCALAR_BYTES = 2 * _FIELD, 4 * _FIELD, 32
+_PADDING = bytes(16)
+_FIELD_BYTES = 64
+_G1_BYTES, _G2_BYTES, _SCALAR_BYTES = 2 * _FIELD_BYTES, 4 * _FIELD_BYTES, 32
 _PAIR_BYTES = _G1_BYTES + _G2_BYTES
-_G1_PRODUCT, _G2_PRODUCT = 12_000, 22_500
-# Discount per mille for 1, 2, 3 ... multiplications; constant beyond 128.
+_G1_MUL_GAS, _G2_MUL_GAS = 12_000, 22_500
+# Thousandths of the full price that are charged for 1, 2, 3 ... multiplications; constant beyond 128.
 # fmt: off
 _G1_DISCOUNTS = (
     1000, 949, 848, 797, 764, 750, 738, 728, 719, 712, 705, 698, 692, 687, 682, 677, 673, 669, 665, 661, 658, 654,
@@ -39,16 +42,17 @@ _G2_DISCOUNTS = (
 # fmt: on
 
 
-def _narrow(data: bytes) -> bytes:
+def _unpad(data: bytes) -> bytes:
     """Strip the padding of field elements. Raises ValueError if it is not zero."""
-    places = range(0, len(data), _FIELD)
-    if not all(data.startswith(_GAP, at) for at in places):
+    offsets = range(0, len(data), _FIELD_BYTES)
+    if not all(data.startswith(_PADDING, at) for at in offsets):
         raise ValueError("too large for the field")
-    return b"".join([data[at + len(_GAP) : at + _FIELD] for at in places])
+    return b"".join([data[at + len(_PADDING) : at + _FIELD_BYTES] for at in offsets])
 
 
-def _wide(data: bytes) -> bytes:
-    return b"".join([_GAP + data[at : at + 48] for at in range(0, len(data), 48)])
+def _pad(data: bytes) -> bytes:
+    """Pad each of Arkworks' 48-byte field elements to 64 bytes."""
+    return b"".join([_PADDING + data[at : at + 48] for at in range(0, len(data), 48)])
 
 
 def _pieces(data: bytes, size: int) -> list[bytes]:
@@ -58,53 +62,57 @@ def _pieces(data: bytes, size: int) -> list[bytes]:
     return [data[at : at + size] for at in range(0, len(data), size)]
 
 
-def _only(data: bytes, size: int) -> bytes:
+def _unpad_exact(data: bytes, size: int) -> bytes:
     if len(data) != size:
         raise ValueError("another length")
-    return _narrow(data)
+    return _unpad(data)
 
 
-def _add(kind: type[Point], size: int) -> Callable[[bytes], bytes]:
+def _add(group: type[Point], size: int) -> Callable[[bytes], bytes]:
     """Build the addition precompile, which needs no subgroup check."""
 
     def run(data: bytes) -> bytes:
-        points = _only(data, 2 * size)
+        points = _unpad_exact(data, 2 * size)
         first, second = points[: len(points) // 2], points[len(points) // 2 :]
-        return _wide(
-            (kind.from_xy_bytes_unchecked_be(first) + kind.from_xy_bytes_unchecked_be(second)).to_xy_bytes_be()
+        return _pad(
+            (group.from_xy_bytes_unchecked_be(first) + group.from_xy_bytes_unchecked_be(second)).to_xy_bytes_be()
         )
 
     return run
 
 
-def _sum_products(kind: type[Point], size: int) -> Callable[[bytes], bytes]:
+def _msm(group: type[Point], size: int) -> Callable[[bytes], bytes]:
+    """Build the precompile for multi-scalar multiplication: the sum of point * scalar over the input's pairs."""
+
     def run(data: bytes) -> bytes:
         pieces = _pieces(data, size + _SCALAR_BYTES)
-        points = [kind.from_xy_bytes_be(_narrow(piece[:size])) for piece in pieces]
-        factors = [Scalar.from_be_bytes_mod_order(piece[size:]) for piece in pieces]
-        # One product alone takes two thirds of the time that a sum of one has.
-        total = kind.multiexp_unchecked(points, factors) if len(points) > 1 else points[0] * factors[0]
-        return _wide(total.to_xy_bytes_be())
+        points = [group.from_xy_bytes_be(_unpad(piece[:size])) for piece in pieces]
+        scalars = [Scalar.from_be_bytes_mod_order(piece[size:]) for piece in pieces]
+        # For a single point, a plain multiplication takes two thirds of the time of `multiexp_unchecked`.
+        total = group.multiexp_unchecked(points, scalars) if len(points) > 1 else points[0] * scalars[0]
+        return _pad(total.to_xy_bytes_be())
 
     return run
 
 
 def _check_pairing(data: bytes) -> bytes:
     pieces = _pieces(data, _PAIR_BYTES)
-    ones = [G1Point.from_xy_bytes_be(_narrow(piece[:_G1_BYTES])) for piece in pieces]
-    twos = [G2Point.from_xy_bytes_be(_narrow(piece[_G1_BYTES:])) for piece in pieces]
-    return int(GT.pairing_check(ones, twos)).to_bytes(32)
+    g1_points = [G1Point.from_xy_bytes_be(_unpad(piece[:_G1_BYTES])) for piece in pieces]
+    g2_points = [G2Point.from_xy_bytes_be(_unpad(piece[_G1_BYTES:])) for piece in pieces]
+    return int(GT.pairing_check(g1_points, g2_points)).to_bytes(32)
 
 
-def _price(size: int, product: int, discounts: tuple[int, ...]) -> Callable[[bytes], int]:
+def _msm_gas(size: int, mul_gas: int, discounts: tuple[int, ...]) -> Callable[[bytes], int]:
     def gas(data: bytes) -> int:
         count = len(data) // (size + _SCALAR_BYTES)
-        return count * product * discounts[min(count, len(discounts)) - 1] // 1000 if count else 0
+        return count * mul_gas * discounts[min(count, len(discounts)) - 1] // 1000 if count else 0
 
     return gas
 
 
-def _or_fail(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
+def _or_none(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
+    """Wrap `run` so that invalid input returns None, which makes the precompile's call fail."""
+
     def guarded(data: bytes) -> bytes | None:
         try:
             return run(data)
@@ -115,15 +123,17 @@ def _or_fail(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
 
 
 PRECOMPILES = {
-    0x0B: Precompile(flat(375), _or_fail(_add(G1Point, _G1_BYTES))),
-    0x0C: Precompile(_price(_G1_BYTES, _G1_PRODUCT, _G1_DISCOUNTS), _or_fail(_sum_products(G1Point, _G1_BYTES))),
-    0x0D: Precompile(flat(600), _or_fail(_add(G2Point, _G2_BYTES))),
-    0x0E: Precompile(_price(_G2_BYTES, _G2_PRODUCT, _G2_DISCOUNTS), _or_fail(_sum_products(G2Point, _G2_BYTES))),
-    0x0F: Precompile(lambda data: 37_700 + 32_600 * (len(data) // _PAIR_BYTES), _or_fail(_check_pairing)),
+    0x0B: Precompile(flat(375), _or_none(_add(G1Point, _G1_BYTES))),
+    0x0C: Precompile(_msm_gas(_G1_BYTES, _G1_MUL_GAS, _G1_DISCOUNTS), _or_none(_msm(G1Point, _G1_BYTES))),
+    0x0D: Precompile(flat(600), _or_none(_add(G2Point, _G2_BYTES))),
+    0x0E: Precompile(_msm_gas(_G2_BYTES, _G2_MUL_GAS, _G2_DISCOUNTS), _or_none(_msm(G2Point, _G2_BYTES))),
+    0x0F: Precompile(lambda data: 37_700 + 32_600 * (len(data) // _PAIR_BYTES), _or_none(_check_pairing)),
     0x10: Precompile(
-        flat(5_500), _or_fail(lambda data: _wide(G1Point.map_from_fp_be(_only(data, _FIELD)).to_xy_bytes_be()))
+        flat(5_500),
+        _or_none(lambda data: _pad(G1Point.map_from_fp_be(_unpad_exact(data, _FIELD_BYTES)).to_xy_bytes_be())),
     ),
     0x11: Precompile(
-        flat(23_800), _or_fail(lambda data: _wide(G2Point.map_from_fp2_be(_only(data, 2 * _FIELD)).to_xy_bytes_be()))
+        flat(23_800),
+        _or_none(lambda data: _pad(G2Point.map_from_fp2_be(_unpad_exact(data, 2 * _FIELD_BYTES)).to_xy_bytes_be())),
     ),
 }

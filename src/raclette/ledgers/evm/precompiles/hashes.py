@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 
 def per_word(first: int, word: int) -> Callable[[bytes], int]:
-    """Build a gas function with a base price and a price per 32 bytes."""
+    """Build a gas function with the base price `first` and the price `word` per 32 bytes, rounded up."""
     return lambda data: first + word * ((len(data) + 31) >> 5)
 
 
@@ -15,7 +15,7 @@ def sha256(data: bytes) -> bytes:
 
 
 def ripemd160(data: bytes) -> bytes:
-    """Return the RIPEMD-160 digest as a word. Uses pycryptodome where OpenSSL, and so hashlib, lacks it."""
+    """Return the RIPEMD-160 digest padded to 32 bytes. Uses pycryptodome where hashlib's OpenSSL lacks it."""
     try:
         digest = hashlib.new("ripemd160", data).digest()
     except ValueError:

@@ -2,7 +2,7 @@
 
 The commitment is [p(tau)] on BLS12-381, for a secret tau. If p(z) = y, then x - z divides p(x) - y, and the proof
 commits to the quotient: a pairing compares (tau - z) * quotient(tau) with p(tau) - y. That needs one point of the
-trusted setup; the library ckzg would load all 4,096.
+trusted setup; the library ckzg would load all 4,096. [n] stands for n times a group's generator.
 
 Source: Kate, Zaverucha, Goldberg, Constant-Size Commitments to Polynomials and Their Applications (ASIACRYPT 2010).
 """
@@ -19,11 +19,12 @@ _TAU = G2Point.from_compressed_bytes(
         "185cbfee53492714734429b7b38608e23926c911cceceac9a36851477ba4c60b087041de621000edc98edada20c1def2"
     )
 )
+# The generators of the two groups.
 _G1, _G2 = G1Point(), G2Point()
 _ORDER = 0x73EDA753299D7D483339D80809A1D80553BDA402FFFE5BFEFFFFFFFF00000001
 _VERSION = b"\x01"
 # Output on success: the number of field elements in a blob, and their modulus.
-_ANSWER = (4096).to_bytes(32) + _ORDER.to_bytes(32)
+_SUCCESS_OUTPUT = (4096).to_bytes(32) + _ORDER.to_bytes(32)
 
 
 def verify_point(data: bytes) -> bytes | None:
@@ -39,8 +40,9 @@ def verify_point(data: bytes) -> bytes | None:
         polynomial, quotient = _point(commitment), _point(proof)
     except ValueError:
         return None
-    rest = polynomial + G1Point.multiexp_unchecked([quotient, _G1], [Scalar.from_be_bytes(z), -Scalar.from_be_bytes(y)])
-    return _ANSWER if GT.pairing_check([rest, -quotient], [_G2, _TAU]) else None
+    # The equation, rearranged: p(tau) + z * quotient(tau) - y = tau * quotient(tau).
+    left = polynomial + G1Point.multiexp_unchecked([quotient, _G1], [Scalar.from_be_bytes(z), -Scalar.from_be_bytes(y)])
+    return _SUCCESS_OUTPUT if GT.pairing_check([left, -quotient], [_G2, _TAU]) else None
 
 
 def _point(data: bytes) -> G1Point:

@@ -1,5 +1,6 @@
 """Modular exponentiation precompile (EIP-198). Its input is three lengths, then base, exponent and modulus.
 
+The lengths take 32 bytes each, so the base starts at offset 96. The gas formulas are named after their hard forks.
 Short input is padded with zeros, but only after the call has been paid for.
 """
 
@@ -9,7 +10,7 @@ from typing import SupportsInt, cast
 
 from raclette.ledgers.evm.precompiles.contract import numbers
 
-# EIP-7823: since Osaka none of the three may be longer, in bytes.
+# EIP-7823: since Osaka the maximum length of base, exponent and modulus, in bytes.
 _LENGTH_MAX = 1024
 
 
@@ -18,7 +19,7 @@ def _powmod() -> Callable[[int, int, int], SupportsInt]:
     """Return GMP's modular power. Its import takes 15 ms, and few chains call this contract."""
     try:
         from gmpy2 import powmod
-    except ImportError:  # in an environment older than this requirement: ten times as slow
+    except ImportError:  # an older installation may lack gmpy2; Python's `pow` is ten times as slow
         return pow
     return cast(Callable[[int, int, int], SupportsInt], powmod)
 
@@ -52,19 +53,19 @@ def gas_byzantium(data: bytes) -> int:
     base_size, exponent_size, modulus_size = numbers(data, 3)
     longest = max(base_size, modulus_size)
     if longest <= 64:
-        product = longest**2
+        complexity = longest**2
     elif longest <= 1024:
-        product = longest**2 // 4 + 96 * longest - 3_072
+        complexity = longest**2 // 4 + 96 * longest - 3_072
     else:
-        product = longest**2 // 16 + 480 * longest - 199_680
-    return product * _steps(data, base_size, exponent_size, 8) // 20
+        complexity = longest**2 // 16 + 480 * longest - 199_680
+    return complexity * _iteration_count(data, base_size, exponent_size, 8) // 20
 
 
 def gas_berlin(data: bytes) -> int:
     """Return the gas by EIP-2565."""
     base_size, exponent_size, modulus_size = numbers(data, 3)
     words = (max(base_size, modulus_size) + 7) // 8
-    return max(200, words**2 * _steps(data, base_size, exponent_size, 8) // 3)
+    return max(200, words**2 * _iteration_count(data, base_size, exponent_size, 8) // 3)
 
 
 def gas_osaka(data: bytes) -> int:
@@ -72,11 +73,11 @@ def gas_osaka(data: bytes) -> int:
     base_size, exponent_size, modulus_size = numbers(data, 3)
     longest = max(base_size, modulus_size)
     words = (longest + 7) // 8
-    product = 16 if longest <= 32 else 2 * words**2
-    return max(500, product * _steps(data, base_size, exponent_size, 16))
+    complexity = 16 if longest <= 32 else 2 * words**2
+    return max(500, complexity * _iteration_count(data, base_size, exponent_size, 16))
 
 
-def _steps(data: bytes, base_size: int, exponent_size: int, per_byte: int) -> int:
+def _iteration_count(data: bytes, base_size: int, exponent_size: int, per_byte: int) -> int:
     """Estimate the squarings: one per bit of the exponent's first 32 bytes, and `per_byte` for each further byte."""
     head = _number(data, 96 + base_size, min(exponent_size, 32))
     return max(1, per_byte * max(exponent_size - 32, 0) + max(head.bit_length() - 1, 0))

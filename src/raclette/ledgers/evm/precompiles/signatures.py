@@ -1,4 +1,8 @@
-"""Signature precompiles: secp256k1 address recovery and P-256 verification."""
+"""Signature precompiles: secp256k1 address recovery and P-256 verification.
+
+Each function takes a call's input, which consists of 32-byte *words*: (digest, v, r, s) for `recover`, and (digest, r,
+s, public key's x, y) for `verify_p256`.
+"""
 
 from raclette.ledgers.evm.precompiles.contract import numbers
 from raclette.primitives.errors import DecodeError

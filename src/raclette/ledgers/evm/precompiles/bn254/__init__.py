@@ -1,7 +1,10 @@
 """BN254 (alt_bn128) precompiles: point addition, scalar multiplication and pairing check (EIP-196, EIP-197).
 
 Implemented here because py-ecc takes 1.6 s for a pairing of 79,000 gas, a hundred times longer. This code is the
-reference for the kernels in `native`.
+reference for the compiled versions in the interpreter `evm.native`.
+
+Inputs and outputs consist of 32-byte words. A pairing takes a point of the curve (group G1, two words) and a point of
+its *twist* over the extension field Fp2 (group G2, four words).
 """
 
 from collections.abc import Callable
@@ -56,7 +59,7 @@ def multiply(data: bytes) -> bytes | None:
 
 
 def pairing_gas(first: int, pair: int) -> Callable[[bytes], int]:
-    """Build a gas function with a base price and a price per pair."""
+    """Build a gas function with the base price `first` and the price `pair` for each pair of points."""
     return lambda data: first + pair * (len(data) // _PAIR_BYTES)
 
 
@@ -67,10 +70,11 @@ def check_pairing(data: bytes) -> bytes | None:
     pairs = []
     try:
         for at in range(0, len(data), _PAIR_BYTES):
-            x, y, *others = numbers(data[at : at + _PAIR_BYTES], 6)
-            one, two = _point(x, y), _twist(*others)
-            if one is not None and two is not None:
-                pairs.append((one, two))
+            x, y, *g2_words = numbers(data[at : at + _PAIR_BYTES], 6)
+            g1_point, g2_point = _point(x, y), _twist(*g2_words)
+            # A pairing with the point at infinity (None) is one, and does not change the product.
+            if g1_point is not None and g2_point is not None:
+                pairs.append((g1_point, g2_point))
     except ValueError:
         return None
     return int(is_product_one(pairs)).to_bytes(32)

@@ -28,8 +28,9 @@ def add(a: Point, b: Point) -> Point:
 
 
 def multiply(point: Point, factor: int) -> Point:
-    """Double and add in Jacobian coordinates (x = X / Z**2, y = Y / Z**3), which need only one inversion.
+    """Return factor * point.
 
+    Doubles and adds in Jacobian coordinates (x = X / Z**2, y = Y / Z**3), which need only one inversion.
     Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl.
     """
     factor %= ORDER
@@ -37,20 +38,23 @@ def multiply(point: Point, factor: int) -> Point:
         return None
     px, py = point
     x, y, z = px, py, 1
+    # Skip "0b" and the leading 1, which the initial value accounts for.
     for bit in bin(factor)[3:]:
-        square = y * y % PRIME
-        middle = 4 * x * square % PRIME
+        # Double (x, y, z). `scaled_x` is the old x over the new denominator, and `slope` the tangent's numerator.
+        y2 = y * y % PRIME
+        scaled_x = 4 * x * y2 % PRIME
         slope = 3 * x * x % PRIME
         z = 2 * y * z % PRIME
-        x = (slope * slope - 2 * middle) % PRIME
-        y = (slope * (middle - x) - 8 * square * square) % PRIME
+        x = (slope * slope - 2 * scaled_x) % PRIME
+        y = (slope * (scaled_x - x) - 8 * y2 * y2) % PRIME
         if bit == "1":
+            # Add (px, py). The order is prime and `factor` is below it, so the points are never equal or opposite.
             z2 = z * z % PRIME
             run, rise = (px * z2 - x) % PRIME, (py * z2 * z - y) % PRIME
             run2 = run * run % PRIME
-            run3, middle = run2 * run % PRIME, x * run2 % PRIME
+            run3, scaled_x = run2 * run % PRIME, x * run2 % PRIME
             z = z * run % PRIME
-            x = (rise * rise - run3 - 2 * middle) % PRIME
-            y = (rise * (middle - x) - y * run3) % PRIME
+            x = (rise * rise - run3 - 2 * scaled_x) % PRIME
+            y = (rise * (scaled_x - x) - y * run3) % PRIME
     inverse = pow(z, -1, PRIME)
     return x * inverse**2 % PRIME, y * inverse**3 % PRIME

@@ -1,4 +1,4 @@
-"""Arithmetic in BN254's extension fields Fp2 and Fp12.
+"""Arithmetic in BN254's extension fields Fp2 and Fp12, for the EVM's pairing precompile.
 
 An `Fp2` (a, b) is a + b*i with i * i = -1. An `Fp12` is six `Fp2`: the coefficients of 1, w, w**2 ... w**5, where w**6
 = 9 + i. Results are reduced; arguments may be negative or a few times the prime.
@@ -44,8 +44,8 @@ def scale(a: Fp2, factor: int) -> Fp2:
 
 def invert(a: Fp2) -> Fp2:
     """Return 1 / a. Raises ValueError for zero."""
-    norm = pow(a[0] * a[0] + a[1] * a[1], -1, PRIME)
-    return a[0] * norm % PRIME, -a[1] * norm % PRIME
+    inverse_norm = pow(a[0] * a[0] + a[1] * a[1], -1, PRIME)
+    return a[0] * inverse_norm % PRIME, -a[1] * inverse_norm % PRIME
 
 
 def conjugate(a: Fp2) -> Fp2:
@@ -73,22 +73,22 @@ ROOT_POWERS = _root_powers()
 def multiply_fp12(a: Fp12, b: Fp12) -> Fp12:
     """Return a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
     real, imaginary = [0] * 11, [0] * 11
-    for start, (a0, a1) in enumerate(a):
+    for a_degree, (a0, a1) in enumerate(a):
         if not (a0 or a1):
             continue
-        for place, (b0, b1) in enumerate(b, start):
-            real[place] += a0 * b0 - a1 * b1
-            imaginary[place] += a0 * b1 + a1 * b0
-    for place in range(5):
-        above_0, above_1 = real[place + 6], imaginary[place + 6]
-        real[place] += 9 * above_0 - above_1
-        imaginary[place] += 9 * above_1 + above_0
-    return tuple((real[place] % PRIME, imaginary[place] % PRIME) for place in range(6))
+        for degree, (b0, b1) in enumerate(b, a_degree):
+            real[degree] += a0 * b0 - a1 * b1
+            imaginary[degree] += a0 * b1 + a1 * b0
+    for degree in range(5):
+        high_real, high_imaginary = real[degree + 6], imaginary[degree + 6]
+        real[degree] += 9 * high_real - high_imaginary
+        imaginary[degree] += 9 * high_imaginary + high_real
+    return tuple((real[degree] % PRIME, imaginary[degree] % PRIME) for degree in range(6))
 
 
 def conjugate_fp12(a: Fp12) -> Fp12:
     """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
-    return tuple(((-a0 % PRIME, -a1 % PRIME) if place & 1 else (a0, a1)) for place, (a0, a1) in enumerate(a))
+    return tuple(((-a0 % PRIME, -a1 % PRIME) if degree & 1 else (a0, a1)) for degree, (a0, a1) in enumerate(a))
 
 
 def frobenius(a: Fp12, times: int = 1) -> Fp12:
@@ -105,15 +105,19 @@ def invert_fp12(a: Fp12) -> Fp12:
     """
     conjugated = conjugate_fp12(a)
     even = multiply_fp12(a, conjugated)
-    others = multiply_fp12(frobenius(even, 2), frobenius(even, 4))
-    norm = invert(multiply_fp12(even, others)[0])
-    return tuple(multiply(part, norm) for part in multiply_fp12(conjugated, others))
+    other_conjugates = multiply_fp12(frobenius(even, 2), frobenius(even, 4))
+    inverse_norm = invert(multiply_fp12(even, other_conjugates)[0])
+    return tuple(multiply(part, inverse_norm) for part in multiply_fp12(conjugated, other_conjugates))
 
 
 def square_of_norm_one(a: Fp12) -> Fp12:
-    """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
-    first, second, third = _square_half(a[0], a[3]), _square_half(a[1], a[4]), _square_half(a[2], a[5])
-    # Times w**3, whose square is 9 + i.
+    """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010).
+
+    The element is read as A + B * w + C * w**2, with A, B and C of the form u + v * w**3 (the field Fp4). Each
+    coefficient of the result is 3 times one of A**2, B**2 or C**2 * w**3, plus or minus 2 times the old coefficient.
+    """
+    first, second, third = _square_fp4(a[0], a[3]), _square_fp4(a[1], a[4]), _square_fp4(a[2], a[5])
+    # Multiply C**2 by w**3, whose square is 9 + i.
     third = ((9 * third[1][0] - third[1][1], 9 * third[1][1] + third[1][0]), third[0])
     return tuple(
         ((3 * square[0] + sign * old[0]) % PRIME, (3 * square[1] + sign * old[1]) % PRIME)
@@ -128,7 +132,7 @@ def square_of_norm_one(a: Fp12) -> Fp12:
     )
 
 
-def _square_half(a: Fp2, b: Fp2) -> tuple[Fp2, Fp2]:
+def _square_fp4(a: Fp2, b: Fp2) -> tuple[Fp2, Fp2]:
     """Square a + b * w**3, without reduction."""
     a0, a1 = a
     b0, b1 = b

@@ -1,7 +1,8 @@
 """The optimal ate pairing on BN254, and the group of its second argument.
 
 Points of that group lie on the twist y**2 = x**3 + 3 / (9 + i), over Fp2; (x * w**2, y * w**3) takes them to the curve
-itself. Coordinates are affine: an inversion costs Python no more than a few products.
+itself. Coordinates are affine: an inversion costs Python no more than a few products. `field` defines Fp2, Fp12, their
+generators i and w, and the curve's parameter X. The EVM's pairing precompile (EIP-197) uses this module.
 
 Source: Vercauteren, Optimal Pairings (IEEE Transactions on Information Theory, 2010), section IV.
 """
@@ -30,6 +31,7 @@ from raclette.ledgers.evm.precompiles.bn254.field import (
 
 Twist: TypeAlias = tuple[Fp2, Fp2]
 
+# The constant term of the twist's equation.
 B = multiply((3, 0), invert((9, 1)))
 
 
@@ -43,6 +45,7 @@ def _signed_digits(number: int) -> list[int]:
     return digits[::-1]
 
 
+# The digits (-1, 0 or 1) over which the Miller loop runs.
 LOOP = _signed_digits(6 * X + 2)
 X_DIGITS = _signed_digits(X)
 
@@ -62,7 +65,7 @@ def _frobenius(point: Twist) -> Twist:
     return multiply(conjugate(point[0]), ROOT_POWERS[2]), multiply(conjugate(point[1]), ROOT_POWERS[3])
 
 
-def _step(a: Twist, b: Twist) -> tuple[Twist, Fp2]:
+def _add_with_slope(a: Twist, b: Twist) -> tuple[Twist, Fp2]:
     """Return (a + b, the slope of their line). Raises ValueError if vertical, which subgroup points never cause."""
     (ax, ay), (bx, by) = a, b
     if a == b:
@@ -82,47 +85,52 @@ def is_in_subgroup(point: Twist) -> bool:
     try:
         total = point
         for digit in LOOP:
-            total, _ = _step(total, total)
+            total, _ = _add_with_slope(total, total)
             if digit:
-                total, _ = _step(total, point if digit > 0 else _negate(point))
+                total, _ = _add_with_slope(total, point if digit > 0 else _negate(point))
         first = _frobenius(point)
         second = _frobenius(first)
-        total, _ = _step(total, first)
-        total, _ = _step(total, _negate(second))
+        total, _ = _add_with_slope(total, first)
+        total, _ = _add_with_slope(total, _negate(second))
     except ValueError:
         return False
     return total == _negate(_frobenius(second))
 
 
 def _times_line(value: Fp12, at: Twist, slope: Fp2, x: int, y: int) -> Fp12:
-    """Multiply `value` by the line through `at`, at (x, y): y - slope * x * w + (slope * at.x - at.y) * w**3."""
+    """Multiply `value` by the line with this slope through the twist's point `at`, evaluated at (x, y).
+
+    The line's value is y - slope * x * w + (slope * at.x - at.y) * w**3.
+    """
     zero: Fp2 = (0, 0)
-    rest = subtract(multiply(slope, at[0]), at[1])
-    return multiply_fp12(((y, 0), scale(slope, -x), zero, rest), value)
+    w3_coefficient = subtract(multiply(slope, at[0]), at[1])
+    return multiply_fp12(((y, 0), scale(slope, -x), zero, w3_coefficient), value)
 
 
 def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
     """Return whether the product of all pairings is one. The points must be valid and not infinity."""
+    # One Miller loop serves all pairs. They share `value`, and each has a running multiple of its twist point.
     value = ONE
-    points = [second for _, second in pairs]
+    multiples = [twist_point for _, twist_point in pairs]
 
     def advance(index: int, other: Twist) -> None:
+        """Add `other` to the pair's running point, and multiply `value` by the line through the two."""
         nonlocal value
-        (x, y), at = pairs[index][0], points[index]
-        points[index], slope = _step(at, other)
+        (x, y), at = pairs[index][0], multiples[index]
+        multiples[index], slope = _add_with_slope(at, other)
         value = _times_line(value, at, slope, x, y)
 
     for digit in LOOP:
         value = multiply_fp12(value, value)
-        for index, (_, second) in enumerate(pairs):
-            advance(index, points[index])
+        for index, (_, twist_point) in enumerate(pairs):
+            advance(index, multiples[index])
             if digit:
-                advance(index, second if digit > 0 else _negate(second))
-    for index, (_, second) in enumerate(pairs):
-        once = _frobenius(second)
-        advance(index, once)
-        advance(index, _negate(_frobenius(once)))
-    return _final_power(value) == ONE
+                advance(index, twist_point if digit > 0 else _negate(twist_point))
+    for index, (_, twist_point) in enumerate(pairs):
+        mapped = _frobenius(twist_point)
+        advance(index, mapped)
+        advance(index, _negate(_frobenius(mapped)))
+    return _final_exponentiation(value) == ONE
 
 
 def _power_x(value: Fp12) -> Fp12:
@@ -135,20 +143,22 @@ def _power_x(value: Fp12) -> Fp12:
     return result
 
 
-def _final_power(value: Fp12) -> Fp12:
+def _final_exponentiation(value: Fp12) -> Fp12:
     """Apply the final exponentiation, by a multiple of (PRIME**12 - 1) / ORDER.
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """
+    # The easy part: raise to (PRIME**6 - 1) * (PRIME**2 + 1). After it, conjugation inverts.
     value = multiply_fp12(conjugate_fp12(value), invert_fp12(value))
     value = multiply_fp12(frobenius(value, 2), value)
-    twice = square_of_norm_one(_power_x(value))
-    six = multiply_fp12(square_of_norm_one(twice), twice)
-    six_squared = _power_x(six)
-    cubed = _power_x(square_of_norm_one(six_squared))
-    a = multiply_fp12(multiply_fp12(cubed, six_squared), six)
-    b = multiply_fp12(a, conjugate_fp12(twice))
-    result = multiply_fp12(multiply_fp12(a, six_squared), value)
+    # The hard part. The names give the exponents: `power_6x2` is value ** (6 * X**2).
+    power_2x = square_of_norm_one(_power_x(value))
+    power_6x = multiply_fp12(square_of_norm_one(power_2x), power_2x)
+    power_6x2 = _power_x(power_6x)
+    power_12x3 = _power_x(square_of_norm_one(power_6x2))
+    a = multiply_fp12(multiply_fp12(power_12x3, power_6x2), power_6x)
+    b = multiply_fp12(a, conjugate_fp12(power_2x))
+    result = multiply_fp12(multiply_fp12(a, power_6x2), value)
     result = multiply_fp12(result, frobenius(b))
     result = multiply_fp12(result, frobenius(a, 2))
     return multiply_fp12(result, frobenius(multiply_fp12(b, conjugate_fp12(value)), 3))
