@@ -1,13 +1,13 @@
-"""Contract code with padding and jump destination analysis, for the plain interpreter."""
+"""Contract code with padding and jump destination analysis, for the EVM interpreter in plain Python."""
 
 from functools import cached_property, lru_cache
 
-# Contracts whose jump destinations stay known between machines; at worst about 3 MB each.
+# Size of the cache of analysed contracts; an entry takes at worst about 3 MB.
 CODES_KEPT_MAX = 32
 _JUMPDEST = 0x5B
 _PUSH1, _PUSH32 = 0x60, 0x7F
-# How far it is from an opcode to the next: data of a PUSH is no code.
-_STEPS = [opcode - _PUSH1 + 2 if _PUSH1 <= opcode <= _PUSH32 else 1 for opcode in range(256)]
+# Each instruction's length by opcode, including the operand of a PUSH.
+_INSTRUCTION_BYTES = [opcode - _PUSH1 + 2 if _PUSH1 <= opcode <= _PUSH32 else 1 for opcode in range(256)]
 
 
 class Code:
@@ -20,19 +20,19 @@ class Code:
     @cached_property
     def jumps(self) -> frozenset[int]:
         """Valid jump destinations: each JUMPDEST outside PUSH data (Yellow Paper, 9.4.3)."""
-        raw, end, at = self.raw, len(self.raw), 0
-        found = []
-        while at < end:
-            opcode = raw[at]
+        raw, end, offset = self.raw, len(self.raw), 0
+        destinations = []
+        while offset < end:
+            opcode = raw[offset]
             if opcode == _JUMPDEST:
-                found.append(at)
-            at += _STEPS[opcode]
-        return frozenset(found)
+                destinations.append(offset)
+            offset += _INSTRUCTION_BYTES[opcode]
+        return frozenset(destinations)
 
 
 @lru_cache(CODES_KEPT_MAX)
 def stored_code(raw: bytes) -> Code:
-    """Return an account's code, shared between machines: finding its jump destinations can cost more than a call."""
+    """Return an account's code, cached across interpreters: finding jump destinations can cost more than a call."""
     return Code(raw)
 
 

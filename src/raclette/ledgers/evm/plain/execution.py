@@ -1,6 +1,9 @@
 """Execution of a call and its nested calls (Yellow Paper, 7 and 8).
 
 Waiting frames are kept in a list, so a call depth of 1,024 needs no recursion in Python.
+
+This is part of the EVM interpreter in plain Python. A `Frame` runs one call's opcodes until it returns either its
+`CallResult` or a nested `Call`. The *world* is the journalled state that all frames share.
 """
 
 from raclette.chain.receipt import CREATE, CREATE2, TRANSFER, Move
@@ -10,8 +13,9 @@ from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 from raclette.ledgers.evm.schedule import GAS_CODE_BYTE
 
 # EIP-3541: kept free for other formats of code.
-_RESERVED = b"\xef"
-_MOVES = {"CALL": TRANSFER, "CREATE": CREATE, "CREATE2": CREATE2}
+_RESERVED_PREFIX = b"\xef"
+# A `Move` records a nested call's value transfer or contract creation for the receipt.
+_MOVE_KINDS = {"CALL": TRANSFER, "CREATE": CREATE, "CREATE2": CREATE2}
 
 
 class _Precompiled(Frame):
@@ -20,16 +24,16 @@ class _Precompiled(Frame):
     __slots__ = ()
 
     def run(self) -> CallResult:
-        gas, function = self.context.precompiles[self.call.code_address]
-        left = self.gas - gas(self.call.data)
-        if left < 0:
+        price_of, function = self.context.precompiles[self.call.code_address]
+        gas_left = self.gas - price_of(self.call.data)
+        if gas_left < 0:
             return CallResult("out-of-gas", 0, b"")
         output = function(self.call.data)
-        return CallResult("bad-input", 0, b"") if output is None else CallResult(None, left, output)
+        return CallResult("bad-input", 0, b"") if output is None else CallResult(None, gas_left, output)
 
 
 class _NotStarted(Frame):
-    """Frame of a call that cannot start. Its gas is returned, except on an address collision."""
+    """Frame of a call that fails at once with the error `call.obstacle`. Only an address collision consumes its gas."""
 
     __slots__ = ()
 
@@ -49,22 +53,23 @@ def execute(context: TransactionContext, call: Call, watcher: ExecutionObserver 
             outcome = frames[-1].run()
             continue
         frame = frames.pop()
-        ending = _leave(frame, outcome)
+        result = _leave(frame, outcome)
         if watcher is not None:
-            watcher.leave(frame, ending)
+            watcher.leave(frame, result)
         if not frames:
-            return ending
-        frames[-1].resume(frame.call, ending)
+            return result
+        frames[-1].resume(frame.call, result)
         outcome = frames[-1].run()
 
 
 def _enter(context: TransactionContext, call: Call) -> Frame:
+    """Create a call's frame, which takes a checkpoint of the state, then transfer the value and begin any creation."""
     if call.obstacle is not None:
         return _NotStarted(context, call)
     frame = (_Precompiled if call.code_address in context.precompiles else Frame)(context, call)
     world = context.world
     if call.depth and (call.creates or (call.kind == "CALL" and call.value)):
-        world.moves.append(Move(_MOVES[call.kind], call.sender, call.address, call.value))
+        world.moves.append(Move(_MOVE_KINDS[call.kind], call.sender, call.address, call.value))
     if call.paid:
         world.debit(call.sender, call.value)
         world.credit(call.address, call.value)
@@ -75,24 +80,25 @@ def _enter(context: TransactionContext, call: Call) -> Frame:
     return frame
 
 
-def _leave(frame: Frame, ending: CallResult) -> CallResult:
-    if frame.call.creates and ending.error is None:
-        ending = _deposit(frame, ending)
-    if ending.error is not None:
+def _leave(frame: Frame, result: CallResult) -> CallResult:
+    """Finish a call: store a new contract's code, and on any failure revert to the frame's checkpoint."""
+    if frame.call.creates and result.error is None:
+        result = _deposit_code(frame, result)
+    if result.error is not None:
         frame.world.undo(frame.mark)
-    return ending
+    return result
 
 
-def _deposit(frame: Frame, ending: CallResult) -> CallResult:
+def _deposit_code(frame: Frame, result: CallResult) -> CallResult:
     """Validate, charge and store the output of init code as the contract's code."""
-    fork, code_max, code = frame.context.fork, frame.context.prices.code_max, ending.output
-    left = ending.gas - GAS_CODE_BYTE * len(code)
-    if left < 0:
-        # EIP-2: before, the contract was made without code.
-        return CallResult(None, ending.gas, b"") if fork < Fork.HOMESTEAD else CallResult("out-of-gas", 0, b"")
+    fork, code_max, code = frame.context.fork, frame.context.prices.code_max, result.output
+    gas_left = result.gas - GAS_CODE_BYTE * len(code)
+    if gas_left < 0:
+        # Before Homestead (EIP-2), such a creation succeeds and leaves a contract without code.
+        return CallResult(None, result.gas, b"") if fork < Fork.HOMESTEAD else CallResult("out-of-gas", 0, b"")
     if code_max is not None and len(code) > code_max:  # EIP-170
         return CallResult("code-size", 0, b"")
-    if fork >= Fork.LONDON and code.startswith(_RESERVED):
+    if fork >= Fork.LONDON and code.startswith(_RESERVED_PREFIX):
         return CallResult("reserved-code", 0, b"")
     frame.world.change(frame.call.address, code=code)
-    return CallResult(None, left, code)
+    return CallResult(None, gas_left, code)

@@ -1,7 +1,8 @@
-"""Call frame of the plain interpreter: the call's inputs and the machine state (Yellow Paper, 9.3 and 9.4.1).
+"""Call frame of the EVM interpreter in plain Python: a call's inputs and machine state (Yellow Paper, 9.3 and 9.4.1).
 
-An operation changes its frame and stack. It returns None to continue, an `CallResult` to finish the call, or a `Call`
-for which the frame waits.
+An *operation* is the function that implements an opcode, by changing its frame and stack. It returns None to continue,
+a `CallResult` to finish the call, or a nested `Call`. `execution` runs that call and then resumes the frame. The
+*world* is the journalled state of accounts and storage that all frames share.
 """
 
 from collections.abc import Callable, Mapping
@@ -87,10 +88,10 @@ class TransactionContext:
     steps: tuple[Step, ...]
     precompiles: Mapping[bytes, Precompile]
     block_hash: Callable[[int], bytes]
-    origin: bytes
+    origin: bytes  # the transaction's sender
     gas_price: int
-    blobs: tuple[bytes, ...]
-    may_create: bool = True
+    blobs: tuple[bytes, ...]  # versioned hashes (EIP-4844)
+    may_create: bool = True  # False if the sender lacks the permission to deploy contracts
 
 
 class Frame:
@@ -101,7 +102,7 @@ class Frame:
     def __init__(self, context: TransactionContext, call: Call) -> None:
         self.context = context
         self.world = context.world
-        self.mark = context.world.mark()
+        self.mark = context.world.mark()  # the checkpoint to which a failure of this call reverts
         self.call = call
         self.code = call.code
         self.gas = call.gas
@@ -116,9 +117,9 @@ class Frame:
         outcome: Outcome = None
         try:
             while outcome is None:
-                operation, gas, least, most = steps[code[self.pc]]
-                if not least <= len(stack) <= most:
-                    raise Halt("stack-underflow" if len(stack) < least else "stack-overflow")
+                operation, gas, stack_min, stack_max = steps[code[self.pc]]
+                if not stack_min <= len(stack) <= stack_max:
+                    raise Halt("stack-underflow" if len(stack) < stack_min else "stack-overflow")
                 self.gas -= gas
                 if self.gas < 0:
                     raise Halt("out-of-gas")
@@ -129,7 +130,7 @@ class Frame:
         return outcome
 
     def resume(self, call: Call, ending: CallResult) -> None:
-        """Continue with the result of the nested call."""
+        """Take over unused gas, output and status from `ending`, the result of the nested `call`."""
         succeeded = ending.error is None
         self.gas += ending.gas
         if call.creates:
@@ -172,7 +173,7 @@ class Frame:
             self.memory.put(target, data[offset : offset + size].ljust(size, b"\0"))
 
     def warm(self, key: bytes | tuple[bytes, int]) -> bool:
-        """Warm an address or slot; return whether it was cold (EIP-2929)."""
+        """Mark an address or (address, slot) as accessed; return whether it was cold, which costs more (EIP-2929)."""
         if self.context.fork < Fork.BERLIN or self.world.warm[key]:
             return False
         self.world.put(self.world.warm, key, True)

@@ -1,4 +1,9 @@
-"""Transaction execution of the plain EVM interpreter (Yellow Paper, 6)."""
+"""Transaction execution of the plain EVM interpreter (Yellow Paper, 6).
+
+A *machine* executes one block: it validates each transaction, charges its fee and starts its outermost call. Writes
+collect in the *world*, the journalled state, until `changes` returns them. A *flaw* makes a transaction invalid in any
+state, and an *obstacle* in the current one; either is returned as a `Refusal`, a reason code.
+"""
 
 from collections.abc import Mapping
 
@@ -41,7 +46,7 @@ SYSTEM_GAS = 30_000_000
 class PlainMachine:
     """EVM interpreter in plain Python. Implements `raclette.ledgers.evm.contract.Machine`."""
 
-    is_quick = False
+    is_quick = False  # not compiled, unlike the native machine
     flaw = staticmethod(flaw)
 
     def __init__(
@@ -74,14 +79,15 @@ class PlainMachine:
             return refusal
         if self._is_interrupted:
             raise Misuse(INTERRUPTED)
-        self._is_interrupted = True  # until it has ended, as in the native machine
-        found = self._transact(message)
+        # If an exception leaves the state half changed, this flag stays set and prevents further transactions.
+        self._is_interrupted = True
+        outcome = self._transact(message)
         self._is_interrupted = False
-        return found
+        return outcome
 
     def _transact(self, message: Message) -> Result | Refusal:
         if message.free:
-            return self._answer(message)
+            return self._transact_free(message)
         world, fork, environment = self._world, self._fork, self._environment
         sender = world.account(message.sender)
         refusal = obstacle(message, fork, environment, sender, world.code(message.sender).raw, self._gas_left)
@@ -94,16 +100,16 @@ class PlainMachine:
         self._warm_up(message)
         for authorization in message.authorizations or ():
             self._authorize(authorization)
-        ending = self._call(message, price)
-        used, most = self._used(message, ending)
+        result = self._call(message, price)
+        used, before_refunds = self._gas_used(message, result)
         world.credit(message.sender, (message.gas - used) * price)
         world.credit(environment.beneficiary, used * (price - environment.base_fee if environment.burns else price))
         world.finish()
         self._gas_left -= used
-        return self._result(message, ending, used, most)
+        return self._result(message, result, used, before_refunds)
 
-    def _answer(self, message: Message) -> Result:
-        """Execute a call that pays nothing. The sender gets the value that it lacks."""
+    def _transact_free(self, message: Message) -> Result:
+        """Execute a message without a fee, as for `eth_call`. A sender that cannot afford the value is topped up."""
         world = self._world
         world.begin()
         sender = world.account(message.sender)
@@ -116,19 +122,19 @@ class PlainMachine:
         self._warm_up(message)
         for authorization in message.authorizations or ():
             self._authorize(authorization)
-        ending = self._call(message, min(message.max_fee, self._environment.base_fee + message.max_priority_fee))
+        result = self._call(message, min(message.max_fee, self._environment.base_fee + message.max_priority_fee))
         world.finish()
-        return self._result(message, ending, *self._used(message, ending))
+        return self._result(message, result, *self._gas_used(message, result))
 
-    def _result(self, message: Message, ending: CallResult, used: int, most: int) -> Result:
-        world, succeeded = self._world, ending.error is None
+    def _result(self, message: Message, result: CallResult, used: int, before_refunds: int) -> Result:
+        world, succeeded = self._world, result.error is None
         created = created_address(message.sender, message.nonce) if message.to is None and succeeded else None
         logs, moves = tuple(world.logs), tuple(world.moves)
-        return Result(succeeded, used, ending.output, logs, created, ending.error, moves, most)
+        return Result(succeeded, used, result.output, logs, created, result.error, moves, before_refunds)
 
-    def _used(self, message: Message, ending: CallResult) -> tuple[int, int]:
+    def _gas_used(self, message: Message, result: CallResult) -> tuple[int, int]:
         """Return the gas charged, and the gas before refunds."""
-        used = message.gas - ending.gas
+        used = message.gas - result.gas
         refund = min(self._world.refund, used // self._prices.refund_divisor)
         floor = floor_gas(message, self._fork)
         return max(used - refund, floor), max(used, floor)

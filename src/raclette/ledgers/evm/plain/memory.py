@@ -1,4 +1,4 @@
-"""Memory of a call frame, which grows in 32-byte words at a quadratic price (Yellow Paper, H.1: C_mem)."""
+"""Memory of an EVM call frame, which grows in 32-byte words at a quadratic price (Yellow Paper, H.1: C_mem)."""
 
 from raclette.ledgers.evm.schedule import GAS_MEMORY_WORD
 
@@ -8,8 +8,8 @@ def words(size: int) -> int:
     return (size + 31) >> 5
 
 
-def _price(count: int) -> int:
-    return GAS_MEMORY_WORD * count + (count * count >> 9)
+def _price(word_count: int) -> int:
+    return GAS_MEMORY_WORD * word_count + (word_count * word_count >> 9)
 
 
 class Memory(bytearray):

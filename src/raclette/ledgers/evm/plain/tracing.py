@@ -1,4 +1,8 @@
-"""Tracing hooks of the plain interpreter, for call trees and opcode logs. They cost nothing when unused."""
+"""Tracing hooks of the plain interpreter, for call trees and opcode logs. They cost nothing when unused.
+
+The plain interpreter is the EVM in Python. It dispatches through a table with one `Step` per opcode: the function, its
+fixed gas, and the `least` and `most` stack items that it allows. Tracing replaces that table.
+"""
 
 from typing import Protocol
 
@@ -24,7 +28,7 @@ def watched(
 ) -> tuple[Step, ...]:
     """Wrap the steps so that each is reported to the watcher first."""
 
-    def tell(step: Step, opcode: Opcode | None) -> Step:
+    def wrap(step: Step, opcode: Opcode | None) -> Step:
         def operation(frame: Frame, stack: list[int]) -> Outcome:
             watcher.step(frame, opcode)
             frame.require(len(stack) >= step.least, "stack-underflow")
@@ -32,6 +36,7 @@ def watched(
             frame.charge(step.gas)
             return step.operation(frame, stack)
 
+        # The wrapper checks gas and stack itself, so that the watcher also sees an opcode that fails these checks.
         return Step(operation, 0, 0, STACK_MAX)
 
-    return tuple(map(tell, steps, opcodes))
+    return tuple(map(wrap, steps, opcodes))

@@ -1,7 +1,10 @@
 """Journalled state of the plain interpreter during a block.
 
-All mutable state is in tables, and `put` journals each old value. One loop therefore reverts a failed call of any depth
-(Yellow Paper, 6.1 and 8: the checkpoint state).
+Accounts, storage and flags are in tables, and `put` journals each old value. One loop therefore reverts them after a
+failed call of any depth (Yellow Paper, 6.1 and 8: the checkpoint state).
+
+The plain interpreter is the EVM in Python. It calls `begin` and `finish` around each transaction, and takes a
+checkpoint (`mark`) at each call. Nothing is written to the chain's state: `changes` returns the block's differences.
 """
 
 from collections.abc import Callable
@@ -48,7 +51,7 @@ class Table(dict[Key, Value]):
 
 
 class Checkpoint(NamedTuple):
-    """A checkpoint for `undo`."""
+    """The point to which `undo` reverts: the lengths of the journal, logs and moves, and the refund counter."""
 
     journal: int
     logs: int
@@ -67,22 +70,26 @@ class World:
         self._codes: Table[bytes, Code] = Table(lambda code_hash: stored_code(reader.code(code_hash)))
         self._codes[EMPTY_CODE_HASH] = NO_CODE
         self._new_codes: dict[bytes, bytes] = {}
+        # Accounts deleted in this block, whose earlier storage no longer counts.
         self._wiped: set[bytes] = set()
+        # (table, key, old value) for each `put` of the current transaction.
         self._journal: list[tuple[Table[Any, Any], Any, Any]] = []
         self.begin()
 
     def begin(self) -> None:
         """Reset the substate for a new transaction."""
         self._journal.clear()
+        # For each written (address, slot), its value at the start of the transaction.
         self._originals: dict[tuple[bytes, int], int] = {}
         self.logs: list[Log] = []
-        self.moves: list[Move] = []
-        self.refund = 0
-        # Of addresses; `warm` of (address, slot) as well (EIP-2929).
-        self.warm: Table[bytes | tuple[bytes, int], bool] = Table(_no)
-        self.touched: Table[bytes, bool] = Table(_no)
-        self.created: Table[bytes, bool] = Table(_no)
-        self.destroyed: Table[bytes, bool] = Table(_no)
+        self.moves: list[Move] = []  # internal transfers and creations, for the receipt
+        self.refund = 0  # in gas
+        # Four sets of addresses, kept as tables of flags so that `undo` covers them. `warm` holds what the transaction
+        # has accessed, including (address, slot) pairs (EIP-2929).
+        self.warm: Table[bytes | tuple[bytes, int], bool] = Table(_false)
+        self.touched: Table[bytes, bool] = Table(_false)
+        self.created: Table[bytes, bool] = Table(_false)
+        self.destroyed: Table[bytes, bool] = Table(_false)
         self.transient: Table[tuple[bytes, int], int] = Table(_zero)  # EIP-1153
 
     def put(self, table: Table[Key, Value], key: Key, value: Value) -> None:
@@ -126,7 +133,7 @@ class World:
             if self.accounts[address] is None:
                 self.put(self.accounts, address, EMPTY)
         elif address == _RIPEMD160:
-            self.touched[address] = True
+            self.touched[address] = True  # not journalled, so `undo` keeps it
         else:
             self.put(self.touched, address, True)
 
@@ -182,9 +189,9 @@ class World:
 
     def finish(self) -> None:
         """End the transaction: delete self-destructed accounts, and empty touched ones (EIP-161)."""
-        gone = [address for address, is_so in self.destroyed.items() if is_so]
-        gone += [address for address, is_so in self.touched.items() if is_so and self.accounts[address] == EMPTY]
-        for address in gone:
+        deleted = [address for address, flag in self.destroyed.items() if flag]
+        deleted += [address for address, flag in self.touched.items() if flag and self.accounts[address] == EMPTY]
+        for address in deleted:
             self.accounts[address] = None
             self._storage[address] = Table(_zero)
             self._wiped.add(address)
@@ -207,7 +214,7 @@ class World:
         return Changes(accounts, codes)
 
 
-def _no(_: object) -> bool:
+def _false(_: object) -> bool:
     return False
 
 

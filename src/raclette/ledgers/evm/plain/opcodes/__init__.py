@@ -1,4 +1,4 @@
-"""Opcode implementations of the plain interpreter, and the dispatch table of each fork."""
+"""Opcode implementations of the EVM interpreter in plain Python, and the dispatch table of each hard fork."""
 
 from functools import cache
 
@@ -22,7 +22,11 @@ def _invalid(_: Frame, __: list[int]) -> None:
 
 @cache
 def steps_of(fork: Fork) -> tuple[Step, ...]:
-    """Return the fork's dispatch table, indexed by opcode."""
+    """Return the fork's dispatch table, indexed by opcode.
+
+    A `Step` is (function, fixed gas, minimum stack size, maximum stack size). The sizes are checked before the opcode,
+    which pops `takes` items and pushes `leaves`.
+    """
     return tuple(
         Step(_invalid, 0, 0, STACK_MAX)
         if opcode is None

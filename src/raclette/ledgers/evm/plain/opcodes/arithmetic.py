@@ -1,4 +1,8 @@
-"""Arithmetic, comparison and bit opcodes: modulo 2**256, signed as two's complement (Yellow Paper, H.2: 0s, 10s)."""
+"""Arithmetic, comparison and bit opcodes: modulo 2**256, signed as two's complement (Yellow Paper, H.2: 0s, 10s).
+
+Each function implements the EVM opcode of its name on a stack of 256-bit words, whose top is the first operand.
+`Frame.run` has already checked the stack's size and charged the fixed gas.
+"""
 
 from raclette.ledgers.evm.plain.frame import Frame, Operation
 

@@ -1,4 +1,9 @@
-"""Call and creation opcodes, with their gas costs and gas forwarding (Yellow Paper, H.2: f0s)."""
+"""Call and creation opcodes, with their gas costs and gas forwarding (Yellow Paper, H.2: f0s).
+
+Each EVM opcode here returns a `Call`, which `execution` runs while the calling frame waits. `Frame.run` has already
+checked the stack's size and charged the fixed gas. A call's *obstacle* is the reason why it cannot start: unlike a
+failed `frame.require`, it fails only the nested call, and the caller continues.
+"""
 
 from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.addresses import created_address, delegate_of, salted_address
@@ -18,51 +23,55 @@ from raclette.ledgers.evm.schedule import (
 
 
 def _call(frame: Frame, _: list[int]) -> Outcome:
-    gas, to, value, *places = frame.pop(7)
+    gas, to, value, *ranges = frame.pop(7)
     if value:
         frame.require_writable()
     address = address_of(to)
-    return _begin(frame, "CALL", gas, places, frame.call.address, address, address, value)
+    return _prepare_call(frame, "CALL", gas, ranges, frame.call.address, address, address, value)
 
 
 def _call_code(frame: Frame, _: list[int]) -> Outcome:
     """Run another account's code on the caller's storage; the value goes from the caller to itself."""
-    gas, to, value, *places = frame.pop(7)
-    me = frame.call.address
-    return _begin(frame, "CALLCODE", gas, places, me, me, address_of(to), value)
+    gas, to, value, *ranges = frame.pop(7)
+    own_address = frame.call.address
+    return _prepare_call(frame, "CALLCODE", gas, ranges, own_address, own_address, address_of(to), value)
 
 
 def _delegate_call(frame: Frame, _: list[int]) -> Outcome:
     """Run like CALLCODE, keeping the caller's sender and value (EIP-7)."""
-    gas, to, *places = frame.pop(6)
+    gas, to, *ranges = frame.pop(6)
     call = frame.call
-    return _begin(frame, "DELEGATECALL", gas, places, call.sender, call.address, address_of(to), call.value)
+    return _prepare_call(frame, "DELEGATECALL", gas, ranges, call.sender, call.address, address_of(to), call.value)
 
 
 def _static_call(frame: Frame, _: list[int]) -> Outcome:
     """Call with state changes forbidden, also in nested calls (EIP-214)."""
-    gas, to, *places = frame.pop(6)
+    gas, to, *ranges = frame.pop(6)
     address = address_of(to)
-    return _begin(frame, "STATICCALL", gas, places, frame.call.address, address, address, 0)
+    return _prepare_call(frame, "STATICCALL", gas, ranges, frame.call.address, address, address, 0)
 
 
-def _begin(
-    frame: Frame, kind: str, gas: int, places: list[int], sender: bytes, address: bytes, code_address: bytes, value: int
+def _prepare_call(
+    frame: Frame, kind: str, gas: int, ranges: list[int], sender: bytes, address: bytes, code_address: bytes, value: int
 ) -> Outcome:
-    input_at, input_size, output_at, output_size = places
-    world, fork, paid = frame.world, frame.context.fork, kind != "DELEGATECALL"
+    """Charge for a call and build it: the code of `code_address` will run on the storage and balance of `address`.
+
+    `gas` is the amount that the caller asks to forward, and `ranges` locate input and output in its memory.
+    """
+    input_at, input_size, output_at, output_size = ranges
+    world, fork, transfers_value = frame.world, frame.context.fork, kind != "DELEGATECALL"
     data = frame.read(input_at, input_size)
     frame.expand_memory(output_at, output_size)
     frame.charge_access(code_address)
-    code = _code_behind(frame, code_address)
-    sent = value if paid else 0
+    code = _resolve_code(frame, code_address)
+    sent = value if transfers_value else 0
     if sent:
         frame.charge(GAS_CALL_VALUE)
-    # EIP-161: a call without value creates no account.
+    # EIP-161: a call without value creates no account. A dead account is an absent or empty one.
     if kind == "CALL" and world.is_dead(address) and (value or fork < Fork.SPURIOUS):
         frame.charge(GAS_NEW_ACCOUNT)
     if fork >= Fork.TANGERINE:
-        gas = min(gas, _most(frame))
+        gas = min(gas, _forwardable_gas(frame))
     frame.charge(gas)
     if sent:
         gas += STIPEND
@@ -76,7 +85,7 @@ def _begin(
         value,
         gas,
         depth=frame.call.depth + 1,
-        paid=paid,
+        paid=transfers_value,
         static=frame.call.static or kind == "STATICCALL",
         output_at=output_at,
         output_size=output_size,
@@ -84,7 +93,7 @@ def _begin(
     )
 
 
-def _code_behind(frame: Frame, address: bytes) -> Code:
+def _resolve_code(frame: Frame, address: bytes) -> Code:
     """Return the code that a call of `address` runs, following a delegation (EIP-7702)."""
     code = frame.world.code(address)
     delegate = delegate_of(code.raw) if frame.context.fork >= Fork.PRAGUE else None
@@ -95,7 +104,7 @@ def _code_behind(frame: Frame, address: bytes) -> Code:
     return frame.world.code(delegate)
 
 
-def _most(frame: Frame) -> int:
+def _forwardable_gas(frame: Frame) -> int:
     """Return the most gas that a call can forward: all but 1/64, which limits the call depth by gas (EIP-150)."""
     return frame.gas - frame.gas // 64
 
@@ -109,32 +118,35 @@ def _obstacle(frame: Frame, sent: int) -> str | None:
 
 def _create(frame: Frame, _: list[int]) -> Outcome:
     value, offset, size = frame.pop(3)
-    return _initialise(frame, "CREATE", value, offset, size, None)
+    return _prepare_creation(frame, "CREATE", value, offset, size, None)
 
 
 def _create2(frame: Frame, _: list[int]) -> Outcome:
     """Create a contract at an address derived from salt and init code (EIP-1014)."""
     value, offset, size, salt = frame.pop(4)
-    return _initialise(frame, "CREATE2", value, offset, size, salt)
+    return _prepare_creation(frame, "CREATE2", value, offset, size, salt)
 
 
-def _initialise(frame: Frame, kind: str, value: int, offset: int, size: int, salt: int | None) -> Outcome:
+def _prepare_creation(frame: Frame, kind: str, value: int, offset: int, size: int, salt: int | None) -> Outcome:
+    """Charge for a creation and build the call of its init code, which is in memory. `salt` is None for CREATE."""
     frame.require_writable()
     frame.require(frame.context.may_create, "creation-not-permitted")
-    world, prices, me = frame.world, frame.context.prices, frame.call.address
+    world, prices, creator = frame.world, frame.context.prices, frame.call.address
     frame.charge(words(size) * (prices.initcode_word + (0 if salt is None else GAS_KECCAK_WORD)))
     initcode = frame.read(offset, size)
     frame.require(prices.initcode_max is None or size <= prices.initcode_max, "initcode-size")  # EIP-3860
-    gas = _most(frame) if frame.context.fork >= Fork.TANGERINE else frame.gas
+    gas = _forwardable_gas(frame) if frame.context.fork >= Fork.TANGERINE else frame.gas
     frame.charge(gas)
-    nonce = world.account(me).nonce
-    address = created_address(me, nonce) if salt is None else salted_address(me, salt, initcode)
+    nonce = world.account(creator).nonce
+    address = created_address(creator, nonce) if salt is None else salted_address(creator, salt, initcode)
     obstacle = _obstacle(frame, value) or ("nonce-max" if nonce > NONCE_MAX else None)
     if obstacle is None:
-        world.change(me, nonce=nonce + 1)
+        world.change(creator, nonce=nonce + 1)
         frame.warm(address)
         obstacle = "address-taken" if world.is_taken(address) else None
-    return Call(kind, me, address, address, Code(initcode), b"", value, gas, frame.call.depth + 1, obstacle=obstacle)
+    return Call(
+        kind, creator, address, address, Code(initcode), b"", value, gas, frame.call.depth + 1, obstacle=obstacle
+    )
 
 
 OPERATIONS: dict[str, Operation] = {

@@ -1,4 +1,8 @@
-"""Opcodes that read the call, other accounts and the block, and KECCAK256 (Yellow Paper, H.2: 20s to 40s)."""
+"""Opcodes that read the call, other accounts and the block, and KECCAK256 (Yellow Paper, H.2: 20s to 40s).
+
+Each function implements an EVM opcode; `Frame.run` has already checked the stack's size and charged the fixed gas. The
+copying opcodes pop the memory offset, the source offset and the size, in that order.
+"""
 
 from collections.abc import Callable
 
@@ -16,11 +20,11 @@ def address_of(word: int) -> bytes:
     return (word & _ADDRESS_MAX).to_bytes(20)
 
 
-def _tells(answer: Callable[[Frame], int]) -> Operation:
+def _pushes(value_of: Callable[[Frame], int]) -> Operation:
     """Build an operation that pushes one value and pops nothing."""
 
     def operation(frame: Frame, stack: list[int]) -> None:
-        stack.append(answer(frame))
+        stack.append(value_of(frame))
 
     return operation
 
@@ -84,9 +88,9 @@ def _return_data_copy(frame: Frame, stack: list[int]) -> None:
 
 
 def _block_hash(frame: Frame, stack: list[int]) -> None:
-    wanted, now = stack.pop(), frame.context.environment.number
-    is_known = max(now - HASHES_KEPT, 0) <= wanted < now
-    stack.append(int.from_bytes(frame.context.block_hash(wanted)) if is_known else 0)
+    number, current = stack.pop(), frame.context.environment.number
+    is_known = max(current - HASHES_KEPT, 0) <= number < current
+    stack.append(int.from_bytes(frame.context.block_hash(number)) if is_known else 0)
 
 
 def _blob_hash(frame: Frame, stack: list[int]) -> None:
@@ -97,31 +101,31 @@ def _blob_hash(frame: Frame, stack: list[int]) -> None:
 
 OPERATIONS: dict[str, Operation] = {
     "KECCAK256": _keccak256,
-    "ADDRESS": _tells(lambda frame: int.from_bytes(frame.call.address)),
+    "ADDRESS": _pushes(lambda frame: int.from_bytes(frame.call.address)),
     "BALANCE": _balance,
-    "ORIGIN": _tells(lambda frame: int.from_bytes(frame.context.origin)),
-    "CALLER": _tells(lambda frame: int.from_bytes(frame.call.sender)),
-    "CALLVALUE": _tells(lambda frame: frame.call.value),
+    "ORIGIN": _pushes(lambda frame: int.from_bytes(frame.context.origin)),
+    "CALLER": _pushes(lambda frame: int.from_bytes(frame.call.sender)),
+    "CALLVALUE": _pushes(lambda frame: frame.call.value),
     "CALLDATALOAD": _call_data_load,
-    "CALLDATASIZE": _tells(lambda frame: len(frame.call.data)),
+    "CALLDATASIZE": _pushes(lambda frame: len(frame.call.data)),
     "CALLDATACOPY": _call_data_copy,
-    "CODESIZE": _tells(lambda frame: len(frame.code.raw)),
+    "CODESIZE": _pushes(lambda frame: len(frame.code.raw)),
     "CODECOPY": _code_copy,
-    "GASPRICE": _tells(lambda frame: frame.context.gas_price),
+    "GASPRICE": _pushes(lambda frame: frame.context.gas_price),
     "EXTCODESIZE": _ext_code_size,
     "EXTCODECOPY": _ext_code_copy,
-    "RETURNDATASIZE": _tells(lambda frame: len(frame.returned)),
+    "RETURNDATASIZE": _pushes(lambda frame: len(frame.returned)),
     "RETURNDATACOPY": _return_data_copy,
     "EXTCODEHASH": _ext_code_hash,
     "BLOCKHASH": _block_hash,
-    "COINBASE": _tells(lambda frame: int.from_bytes(frame.context.environment.beneficiary)),
-    "TIMESTAMP": _tells(lambda frame: frame.context.environment.timestamp),
-    "NUMBER": _tells(lambda frame: frame.context.environment.number),
-    "PREVRANDAO": _tells(_random),
-    "GASLIMIT": _tells(lambda frame: frame.context.environment.gas_limit),
-    "CHAINID": _tells(lambda frame: frame.context.environment.chain_id),
-    "SELFBALANCE": _tells(lambda frame: frame.world.account(frame.call.address).balance),
-    "BASEFEE": _tells(lambda frame: frame.context.environment.base_fee),
+    "COINBASE": _pushes(lambda frame: int.from_bytes(frame.context.environment.beneficiary)),
+    "TIMESTAMP": _pushes(lambda frame: frame.context.environment.timestamp),
+    "NUMBER": _pushes(lambda frame: frame.context.environment.number),
+    "PREVRANDAO": _pushes(_random),
+    "GASLIMIT": _pushes(lambda frame: frame.context.environment.gas_limit),
+    "CHAINID": _pushes(lambda frame: frame.context.environment.chain_id),
+    "SELFBALANCE": _pushes(lambda frame: frame.world.account(frame.call.address).balance),
+    "BASEFEE": _pushes(lambda frame: frame.context.environment.base_fee),
     "BLOBHASH": _blob_hash,
-    "BLOBBASEFEE": _tells(lambda frame: frame.context.environment.blob_base_fee),
+    "BLOBBASEFEE": _pushes(lambda frame: frame.context.environment.blob_base_fee),
 }

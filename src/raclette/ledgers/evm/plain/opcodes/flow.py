@@ -1,4 +1,8 @@
-"""The plain EVM's stack, memory, jump and halting opcodes (Yellow Paper, H.2)."""
+"""The plain EVM's stack, memory, jump and halting opcodes (Yellow Paper, H.2).
+
+Before an operation runs, `Frame.run` has checked the stack's size, charged the fixed gas and moved `frame.pc` past the
+opcode. A halting operation returns a `CallResult`: (error or None, remaining gas, output).
+"""
 
 from raclette.ledgers.evm.plain.frame import CallResult, Frame, Operation
 from raclette.ledgers.evm.plain.memory import words

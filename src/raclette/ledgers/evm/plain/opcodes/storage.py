@@ -1,4 +1,9 @@
-"""Opcodes for storage, transient storage, logs and SELFDESTRUCT."""
+"""Opcodes for storage, transient storage, logs and SELFDESTRUCT.
+
+Each function implements an EVM opcode; `Frame.run` has already checked the stack's size and charged the fixed gas.
+`frame.world` is the journalled state. `frame.warm` marks an address or slot as accessed, and returns True if it was
+*cold*: this is the transaction's first access, which costs more (EIP-2929).
+"""
 
 from raclette.chain.receipt import SELF_DESTRUCT
 from raclette.ledgers.evm.contract import Log, Move
@@ -30,34 +35,41 @@ def _store(frame: Frame, stack: list[int]) -> None:
     slot, new = stack.pop(), stack.pop()
     # EIP-2200: a frame with no more than the stipend may not write, whatever the write costs.
     frame.require(context.fork < Fork.ISTANBUL or frame.gas > STIPEND, "out-of-gas")
-    cold = GAS_COLD_SLOT if frame.warm((address, slot)) else 0
-    now = world.slots(address)[slot]
+    cold_gas = GAS_COLD_SLOT if frame.warm((address, slot)) else 0
+    current = world.slots(address)[slot]
+    # Constantinople has net metering, Petersburg does not, and all forks from Istanbul on do.
     if context.fork >= Fork.ISTANBUL or context.fork == Fork.CONSTANTINOPLE:
-        gas, refund = _net_price(context.fork, world.original(address, slot), now, new, context.prices.refund_clearing)
+        gas, refund = _net_price(
+            context.fork, world.original(address, slot), current, new, context.prices.refund_clearing
+        )
     else:
-        gas = GAS_WRITE if now or not new else GAS_WRITE_NEW
-        refund = context.prices.refund_clearing if now and not new else 0
-    frame.charge(cold + gas)
+        gas = GAS_WRITE if current or not new else GAS_WRITE_NEW
+        refund = context.prices.refund_clearing if current and not new else 0
+    frame.charge(cold_gas + gas)
     world.refund += refund
     world.write(address, slot, new)
 
 
-def _net_price(fork: Fork, original: int, now: int, new: int, clearing: int) -> tuple[int, int]:
-    """Return (gas, refund) by net metering, which charges a transaction's net change (EIP-1283, 2200, 2929, 3529)."""
-    touched = GAS_WARM if fork >= Fork.BERLIN else 800 if fork >= Fork.ISTANBUL else 200
-    write = GAS_WRITE - GAS_COLD_SLOT if fork >= Fork.BERLIN else GAS_WRITE
-    if now == new:
-        return touched, 0
-    if now == original:
+def _net_price(fork: Fork, original: int, current: int, new: int, clear_refund: int) -> tuple[int, int]:
+    """Return (gas, refund) by net metering, which charges a transaction's net change (EIP-1283, 2200, 2929, 3529).
+
+    `original` is the slot's value at the start of the transaction. A negative refund takes back an earlier one.
+    """
+    read_gas = GAS_WARM if fork >= Fork.BERLIN else 800 if fork >= Fork.ISTANBUL else 200
+    write_gas = GAS_WRITE - GAS_COLD_SLOT if fork >= Fork.BERLIN else GAS_WRITE
+    if current == new:
+        return read_gas, 0
+    if current == original:
         if not original:
             return GAS_WRITE_NEW, 0
-        return write, 0 if new else clearing
+        return write_gas, 0 if new else clear_refund
+    # An earlier write of this transaction has paid for changing the slot, so only the refunds need correcting.
     refund = 0
     if original:
-        refund += (clearing if not new else 0) - (clearing if not now else 0)
+        refund += (clear_refund if not new else 0) - (clear_refund if not current else 0)
     if new == original:
-        refund += (write if original else GAS_WRITE_NEW) - touched
-    return touched, refund
+        refund += (write_gas if original else GAS_WRITE_NEW) - read_gas
+    return read_gas, refund
 
 
 def _load_transient(frame: Frame, stack: list[int]) -> None:
@@ -81,17 +93,20 @@ def _log(topics: int) -> Operation:
 
 
 def _self_destruct(frame: Frame, stack: list[int]) -> CallResult:
-    """Send the balance away and schedule the account's deletion; since EIP-6780 only if created just now."""
+    """Send the balance to a beneficiary, and schedule the account's deletion.
+
+    Since Cancun (EIP-6780), the account is deleted only if this transaction created it.
+    """
     frame.require_writable()
     fork, world, address = frame.context.fork, frame.world, frame.call.address
-    heir, balance = address_of(stack.pop()), world.account(address).balance
-    if frame.warm(heir):
+    beneficiary, balance = address_of(stack.pop()), world.account(address).balance
+    if frame.warm(beneficiary):
         frame.charge(GAS_COLD_ACCOUNT)
-    # EIP-150, EIP-161
-    if fork >= Fork.TANGERINE and world.is_dead(heir) and (balance or fork < Fork.SPURIOUS):
+    # Creating the beneficiary's account costs gas (EIP-150); since EIP-161 only if it receives money.
+    if fork >= Fork.TANGERINE and world.is_dead(beneficiary) and (balance or fork < Fork.SPURIOUS):
         frame.charge(GAS_NEW_ACCOUNT)
-    world.moves.append(Move(SELF_DESTRUCT, address, heir, balance))
-    world.credit(heir, balance)
+    world.moves.append(Move(SELF_DESTRUCT, address, beneficiary, balance))
+    world.credit(beneficiary, balance)
     world.debit(address, balance)
     if fork < Fork.CANCUN or world.created[address]:
         # An account that names itself as beneficiary burns its balance.
