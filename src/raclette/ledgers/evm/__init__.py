@@ -3,6 +3,9 @@
 `contract` defines the interpreters' interface and `forks` the supported rule sets. `plain` follows the Yellow Paper;
 it is the reference, and the fallback where `native` cannot be compiled. The functions here import on call, since many
 commands need only a small module of this package.
+
+A *ledger* is the application that executes a chain's transactions; `traits` and these functions are what the rest of
+Raclette looks up in a ledger's package. The *sample market* is two tokens and an exchange in genesis (`market`).
 """
 
 from typing import TYPE_CHECKING, Any
@@ -37,12 +40,12 @@ def make_ledger(chain_id: int, **options: Any) -> "Ledger":
 
 
 def sample_transactions(genesis: "Genesis", demand: "Demand") -> list[bytes]:
-    """Sign the demanded calls, or else random transactions on the sample market."""
+    """Sign a workload: the calls that `demand` lists, or else random transactions on the sample market."""
     from raclette.ledgers.evm import samples
 
     return samples.sample_transactions(genesis, demand)
 
 
 def sample_parameters(accounts: int, count: int) -> dict[str, Any]:
-    """Return the genesis parameters that create the sample market."""
+    """Return the genesis parameters of a sample market with `accounts` traders, for any `count` of transactions."""
     return {"market": accounts}

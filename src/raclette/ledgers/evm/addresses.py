@@ -5,7 +5,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.rlp import int_to_bytes
 
-# EIP-7702: an account whose code is this and an address runs what is there.
+# EIP-7702: an account whose code is this prefix followed by an address runs the code at that address.
 DELEGATION = b"\xef\x01\x00"
 
 

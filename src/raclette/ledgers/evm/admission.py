@@ -1,6 +1,9 @@
 """Validity checks and intrinsic gas of a transaction, shared by both interpreters.
 
 `flaw` checks the transaction alone, `obstacle` checks it against block and state. Both return a reason code or None.
+`authorization_flaw` and `authority_obstacle` divide the checks of an EIP-7702 authorization in the same way.
+
+A message's `surcharge` is extra gas for a request to the ledger's name directory or validator registry.
 
 Source: Ethereum Yellow Paper, 6.2, and the EIPs named.
 """
@@ -24,7 +27,7 @@ from raclette.ledgers.permissions import DEPLOY, NOT_PERMITTED, explain_refusal
 
 # Maximum balance.
 WEI_MAX = 2**256 - 1
-# EIP-4844: what a blob's hash begins with.
+# EIP-4844: the first byte of a blob's versioned hash.
 _BLOB_VERSION = 1
 
 
@@ -61,14 +64,18 @@ def most_wei(message: Message) -> int:
 
 
 def flaw(message: Message, fork: Fork, code_max: int = 0) -> Refusal | None:
-    """Return the reason code if the transaction is invalid in any state, else None. `code_max`: see `Environment`."""
+    """Return the reason code if the transaction is invalid in any state, else None.
+
+    `code_max`, unless 0, replaces the fork's limit on a contract's size in bytes.
+    """
     prices = prices_of(fork, code_max)
     if message.nonce > NONCE_MAX:
         return "nonce-max"
     if message.max_priority_fee > message.max_fee:
         return "tip-above-cap"
-    is_trial = message.free or message.unlocked
-    if prices.gas_per_transaction is not None and message.gas > prices.gas_per_transaction and not is_trial:
+    # Read-only calls (`free`) and those of impersonated senders (`unlocked`) may exceed the gas cap of EIP-7825.
+    is_exempt = message.free or message.unlocked
+    if prices.gas_per_transaction is not None and message.gas > prices.gas_per_transaction and not is_exempt:
         return "gas-per-transaction"
     if message.to is None and prices.initcode_max is not None and len(message.data) > prices.initcode_max:
         return "initcode-size"
@@ -81,11 +88,11 @@ def flaw(message: Message, fork: Fork, code_max: int = 0) -> Refusal | None:
     return None if message.blobs is None else _flaw_of_blobs(message, prices.blobs_per_transaction)
 
 
-def _flaw_of_blobs(message: Message, most: int) -> Refusal | None:
+def _flaw_of_blobs(message: Message, blobs_max: int) -> Refusal | None:
     blobs = message.blobs or ()
     if message.to is None:
         return "no-creation"
-    if not blobs or len(blobs) > most:
+    if not blobs or len(blobs) > blobs_max:
         return "too-many-blobs" if blobs else "no-blobs"
     return None if all(blob[0] == _BLOB_VERSION for blob in blobs) else "blob-version"
 
@@ -105,7 +112,7 @@ def obstacle(
         return "blob-fee-below-base"
     if message.nonce != sender.nonce:
         return "nonce-too-low" if message.nonce < sender.nonce else "nonce-too-high"
-    # EIP-3607, and EIP-7702, whose accounts still have a key.
+    # An account with code cannot send (EIP-3607), unless that code is only a delegation (EIP-7702).
     if code and not message.unlocked and (fork < Fork.PRAGUE or delegate_of(code) is None):
         return "sender-has-code"
     return "insufficient-funds" if most_wei(message) > sender.balance else None
@@ -114,20 +121,20 @@ def obstacle(
 def explain(reason: str, message: Message, fork: Fork, code_max: int = 0) -> str:
     """Return geth's message for a reason code; wallets display it."""
     prices = prices_of(fork, code_max)
-    least = max(intrinsic_gas(message, fork), floor_gas(message, fork))
-    words = {
+    gas_min = max(intrinsic_gas(message, fork), floor_gas(message, fork))
+    texts = {
         "nonce-max": "nonce has max value",
         "tip-above-cap": "max priority fee per gas higher than max fee per gas: "
         f"maxPriorityFeePerGas: {message.max_priority_fee}, maxFeePerGas: {message.max_fee}",
         "gas-per-transaction": f"transaction gas limit too high (cap: {prices.gas_per_transaction}, tx: {message.gas})",
         "initcode-size": f"max initcode size exceeded: code size {len(message.data)} limit {prices.initcode_max}",
-        "intrinsic-gas": f"intrinsic gas too low: gas {message.gas}, minimum needed {least}",
+        "intrinsic-gas": f"intrinsic gas too low: gas {message.gas}, minimum needed {gas_min}",
         "type-not-supported": f"transaction type not supported: the next block has the rules of {fork.name.lower()}",
         "no-creation": "input string too short for common.Address, decoding into (types.SetCodeTx).To",
         "no-authorizations": "set code tx must have at least one authorization tuple",
         NOT_PERMITTED: explain_refusal(message.sender, DEPLOY),
     }
-    return words.get(reason, reason)
+    return texts.get(reason, reason)
 
 
 def authorization_flaw(authorization: Authorization, chain_id: int) -> str | None:

@@ -1,6 +1,9 @@
 """The contract that keeps a chain's last 8,191 block hashes. Source of address and code: EIP-2935.
 
 From Prague on, every block calls it with its parent's hash. On a chain without the contract, that call does nothing.
+
+This module puts the contract into a genesis `alloc` (the initial accounts), and reproduces its storage write so that an
+empty block needs no EVM interpreter.
 """
 
 from collections.abc import Mapping
@@ -28,18 +31,18 @@ _CODE_HASH = keccak256(bytes.fromhex(HISTORY_CODE[2:]))
 
 def history_alloc(parameters: Mapping[str, Any]) -> dict[str, Mapping[str, str]]:
     """Return the contract as a genesis `alloc`, if this `config.ledger` reaches Prague. Raises ConfigError."""
-    last = timetable_of(parameters.get("fork", ASSUMED_FORK.name)).forks[0]
-    return {HISTORY: {"code": HISTORY_CODE}} if last >= Fork.PRAGUE else {}
+    newest_fork = timetable_of(parameters.get("fork", ASSUMED_FORK.name)).forks[0]
+    return {HISTORY: {"code": HISTORY_CODE}} if newest_fork >= Fork.PRAGUE else {}
 
 
 def without_history(accounts: Mapping[str, Any]) -> dict[str, Any]:
     """Return another chain's accounts without the standard contract, whose hashes are wrong on any other chain."""
-    return {text: entry for text, entry in accounts.items() if not _is_history(text, entry)}
+    return {address: entry for address, entry in accounts.items() if not _is_history(address, entry)}
 
 
 def _is_history(address: str, entry: Any) -> bool:
-    is_there = address.lower().removeprefix("0x") == HISTORY_ADDRESS.hex()
-    return is_there and isinstance(entry, Mapping) and entry.get("code") == HISTORY_CODE
+    has_address = address.lower().removeprefix("0x") == HISTORY_ADDRESS.hex()
+    return has_address and isinstance(entry, Mapping) and entry.get("code") == HISTORY_CODE
 
 
 def has_standard_history(state: StateReader) -> bool:
@@ -53,7 +56,11 @@ def history_entry(number: int, block_hash: bytes) -> tuple[bytes, bytes]:
 
 
 def record_parent(context: BlockContext, state: StateWriter) -> bool:
-    """Write what a block's system call would. Return False, without a write, if only an interpreter can tell."""
+    """Store the parent's hash as the block's system call would, and return whether that call is now dealt with.
+
+    False means that nothing was written and the caller must run the call on an interpreter: the address has
+    non-standard code, or the block is genesis or has a parent hash of zero.
+    """
     account = read_account(state, HISTORY_ADDRESS)
     if account.code_hash == EMPTY_CODE_HASH:
         return True

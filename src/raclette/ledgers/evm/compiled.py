@@ -1,4 +1,9 @@
-"""Loading of compiled contracts (creation code and ABI) from files or from the bundled set."""
+"""Loading of compiled contracts (creation code and ABI) from files or from the bundled set.
+
+The argument `what` is the user's reference to a contract: FILE, FILE:NAME, or the name of a *bundled* contract, which
+is an example that comes with Raclette (`contracts`). Hex code that contains "__" is *unlinked*: it still has a
+placeholder for a library's address.
+"""
 
 from collections.abc import Mapping
 from pathlib import Path, PurePath
@@ -17,7 +22,7 @@ from raclette.store.text_files import read_text
 
 # Enough for solc's complete output of a whole project.
 FILE_BYTES_MAX = 64 * MEBIBYTE
-_HERE = Path()
+_CURRENT_FOLDER = Path()
 
 
 class Compiled(NamedTuple):
@@ -34,18 +39,18 @@ class Compiled(NamedTuple):
     runtime: RuntimePattern = RuntimePattern()
 
 
-def compiled_in(what: str, folder: Path = _HERE) -> Compiled:
+def compiled_in(what: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
     """Return the contract in a file (FILE:NAME if it has several), or a bundled one. Raises ConfigError.
 
     A relative path starts at `folder`.
     """
     file, name = _split(what, folder)
     if not (folder / file).exists():
-        return _known(what, file)
-    found = _read(folder, file)
-    with_code = [one for one in found if one.code]
-    if found and not with_code:
-        names = ", ".join(one.name for one in found)
+        return _bundled_or_raise(what, file)
+    contracts = _read(folder, file)
+    with_code = [contract for contract in contracts if contract.code]
+    if contracts and not with_code:
+        names = ", ".join(contract.name for contract in contracts)
         raise ConfigError(f"{file}: {names} has no code: it is an interface, an abstract contract, or a failed build")
     chosen = _choose(with_code, name, file)
     if "__" in chosen.code:
@@ -53,16 +58,16 @@ def compiled_in(what: str, folder: Path = _HERE) -> Compiled:
     return _compiled(chosen, file)
 
 
-def interface_in(what: str, folder: Path = _HERE) -> Compiled:
+def interface_in(what: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
     """Return the contract in a file as `compiled_in` does. An ABI alone will do; `code` is empty then."""
     file, name = _split(what, folder)
     if not (folder / file).exists():
-        return _known(what, file)
+        return _bundled_or_raise(what, file)
     return _compiled(_choose(_read(folder, file), name, file), file)
 
 
 def _compiled(parsed: ParsedContract, file: str) -> Compiled:
-    code = b"" if "__" in parsed.code else _code(parsed.code, file)
+    code = b"" if "__" in parsed.code else _parse_code(parsed.code, file)
     runtime = RuntimePattern.of(parse_unlinked(parsed.code), parse_unlinked(parsed.runtime_code))
     return Compiled(parsed.name, code, _interface(parsed, file), runtime=runtime)
 
@@ -89,7 +94,7 @@ def _split(what: str, folder: Path) -> tuple[str, str]:
     return what, ""
 
 
-def _known(what: str, file: str) -> Compiled:
+def _bundled_or_raise(what: str, file: str) -> Compiled:
     if what in NAMES:
         return bundled(what)
     hint = did_you_mean(what, NAMES)
@@ -106,19 +111,20 @@ def _read(folder: Path, file: str) -> list[ParsedContract]:
         raise ConfigError(f"{file} {error}") from None
 
 
-def _choose(found: list[ParsedContract], name: str, file: str) -> ParsedContract:
-    chosen = [one for one in found if name in ("", one.name, one.full_name)]
+def _choose(contracts: list[ParsedContract], name: str, file: str) -> ParsedContract:
+    """Return the only contract that `name` matches; an empty name matches all. Raises ConfigError."""
+    chosen = [entry for entry in contracts if name in ("", entry.name, entry.full_name)]
     if len(chosen) == 1:
         return chosen[0]
-    names = [one.name for one in found]
-    said = [one.full_name if names.count(one.name) > 1 else one.name for one in found]
-    hint = f"; say which: {file}:{said[0]}" if found else ""
-    raise ConfigError(f"{file} has {len(found)} contracts with code: {', '.join(said) or 'none'}{hint}")
+    names = [entry.name for entry in contracts]
+    labels = [entry.full_name if names.count(entry.name) > 1 else entry.name for entry in contracts]
+    hint = f"; say which: {file}:{labels[0]}" if contracts else ""
+    raise ConfigError(f"{file} has {len(contracts)} contracts with code: {', '.join(labels) or 'none'}{hint}")
 
 
-def _interface(found: ParsedContract, file: str) -> Interface:
+def _interface(contract: ParsedContract, file: str) -> Interface:
     try:
-        return Interface(found.abi)
+        return Interface(contract.abi)
     except Misuse as error:
         raise ConfigError(f"{file}: {error}") from None
 
@@ -130,26 +136,26 @@ def contracts_in(text: str, file: str) -> list[Compiled]:
     except TextError as error:
         raise error.within(file) from None
     sources = _sources(parsed)
-    found = []
-    for one in contracts_of(parsed, PurePath(file).stem):
-        if one.code:
-            metadata = one.entry.get("rawMetadata") or one.entry.get("metadata") or ""
+    contracts = []
+    for contract in contracts_of(parsed, PurePath(file).stem):
+        if contract.code:
+            metadata = contract.entry.get("rawMetadata") or contract.entry.get("metadata") or ""
             metadata = metadata if isinstance(metadata, str) else ""
-            found.append(_compiled(one, file)._replace(metadata=metadata, sources=sources))
-    return found
+            contracts.append(_compiled(contract, file)._replace(metadata=metadata, sources=sources))
+    return contracts
 
 
 def _sources(parsed: Any) -> Mapping[str, str]:
     """Return the source texts by name from the compiler input, which Hardhat stores beside the output."""
-    given = parsed.get("input", parsed) if isinstance(parsed, dict) else {}
-    sources = given.get("sources") if isinstance(given, dict) else None
+    compiler_input = parsed.get("input", parsed) if isinstance(parsed, dict) else {}
+    sources = compiler_input.get("sources") if isinstance(compiler_input, dict) else None
     if not isinstance(sources, dict):
         return {}
-    texts = {name: one.get("content") for name, one in sources.items() if isinstance(one, dict)}
+    texts = {name: entry.get("content") for name, entry in sources.items() if isinstance(entry, dict)}
     return {name: text for name, text in texts.items() if isinstance(text, str)}
 
 
-def _code(text: str, file: str) -> bytes:
+def _parse_code(text: str, file: str) -> bytes:
     try:
         return parse_hex("".join(text.split()))
     except ValueError as error:

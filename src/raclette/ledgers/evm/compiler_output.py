@@ -1,6 +1,8 @@
 """Parsers for the output of contract compilers: JSON in several shapes, solc's and Vyper's text, or bare code.
 
 Supports solc (all versions), Vyper, Foundry, Hardhat, Truffle, Brownie, Ape, Remix and Etherscan's responses.
+
+A ConfigError raised here has a message without a subject ("is empty: ..."); the caller prepends the file's name.
 """
 
 import re
@@ -14,7 +16,7 @@ from raclette.primitives.text import STEERING, TextError, parse_json
 # Deepest nesting of a contract in a file: Hardhat's build info has `output`, `contracts`, source and name.
 _DEPTH_MAX = 4
 # JSON paths of the creation code, most reliable first.
-_PLACES = (
+_CREATION_PATHS = (
     ("bytecode", "object"),
     ("bytecode", "bytecode"),
     ("bytecode",),
@@ -26,7 +28,7 @@ _PLACES = (
     ("code",),
 )
 # JSON paths of the runtime code.
-_RUNTIME_PLACES = (
+_RUNTIME_PATHS = (
     ("deployedBytecode", "object"),
     ("deployedBytecode",),
     ("bin-runtime",),
@@ -44,7 +46,7 @@ _SOURCE = re.compile(
     r"^\s*(// SPDX|pragma |import |from |(abstract )?contract \w|interface \w|library \w|@external|@deploy|def )",
     re.MULTILINE,
 )
-_WORDS_MAX = 400
+_QUOTED_CHARACTERS_MAX = 400
 
 
 class ParsedContract(NamedTuple):
@@ -54,6 +56,7 @@ class ParsedContract(NamedTuple):
     source: str
     code: str
     abi: list[Any]
+    # The contract's whole JSON object, if the file has one.
     entry: Mapping[str, Any] = {}
 
     @property
@@ -64,11 +67,11 @@ class ParsedContract(NamedTuple):
     @property
     def runtime_code(self) -> str:
         """Runtime code in the form of `code`; empty if the file has none."""
-        return _code_of(self.entry, _RUNTIME_PLACES)
+        return _code_of(self.entry, _RUNTIME_PATHS)
 
 
 def read_contracts(text: str, name: str) -> list[ParsedContract]:
-    """List the contracts of a file's text, interfaces too. `name` is for one that has none. Raises ConfigError."""
+    """List the contracts and interfaces in a file's text; unnamed ones get `name`. Raises ConfigError."""
     stripped = text.strip()
     if not stripped:
         raise ConfigError("is empty: an interface has no code, and a failed build leaves none")
@@ -103,41 +106,43 @@ def contracts_of(parsed: Any, name: str) -> list[ParsedContract]:
         return []
     if parsed.keys() >= {"status", "result"}:
         return _in_explorers_answer(parsed, name)
-    found = list(_within(parsed, name, ""))
-    if not found:
+    contracts = list(_find_contracts(parsed, name, ""))
+    if not contracts:
         _check_errors(parsed)
-    return found
+    return contracts
 
 
 def _in_explorers_answer(answer: Mapping[str, Any], name: str) -> list[ParsedContract]:
     """Parse Etherscan's `getabi` response, whose result is the ABI as text or an error message."""
     result = answer["result"]
     if isinstance(result, str) and not result.lstrip().startswith("["):
-        raise ConfigError(f"has an explorer's refusal: {_plain(result)}")
+        raise ConfigError(f"has an explorer's refusal: {_printable(result)}")
     return [ParsedContract(name, "", "", _abi_of(result))]
 
 
-def _within(found: Any, name: str, source: str, depth: int = 0) -> Iterator[ParsedContract]:
-    if not isinstance(found, dict) or depth > _DEPTH_MAX:
+def _find_contracts(node: Any, name: str, source: str, depth: int = 0) -> Iterator[ParsedContract]:
+    """Yield each object with an "abi" at or below a JSON node. `name` and `source` come from the keys above it."""
+    if not isinstance(node, dict) or depth > _DEPTH_MAX:
         return
-    if "abi" in found:
-        own = found.get("contractName") or (PurePath(name).stem if _is_file(name) else name)
-        yield ParsedContract(str(own), source, _code_of(found, _PLACES), _abi_of(found["abi"]), found)
+    if "abi" in node:
+        contract_name = node.get("contractName") or (PurePath(name).stem if _is_file(name) else name)
+        yield ParsedContract(str(contract_name), source, _code_of(node, _CREATION_PATHS), _abi_of(node["abi"]), node)
         return
-    for key, inner in found.items():
-        path, _, last = key.rpartition(":")
-        # Either "src/a.sol:Token", or the source and the contract's name one within the other.
-        yield from _within(inner, last, path or (name if depth and _is_file(name) else source), depth + 1)
+    for key, inner in node.items():
+        path, _, inner_name = key.rpartition(":")
+        # A key is either "src/a.sol:Token", or the two are nested: {"src/a.sol": {"Token": ...}}.
+        yield from _find_contracts(inner, inner_name, path or (name if depth and _is_file(name) else source), depth + 1)
 
 
 def _is_file(name: str) -> bool:
     return name.endswith((".sol", ".vy", ".vyi", ".yul", ".json"))
 
 
-def _code_of(entry: Mapping[str, Any], places: Sequence[Sequence[str]]) -> str:
-    for place in places:
+def _code_of(entry: Mapping[str, Any], paths: Sequence[Sequence[str]]) -> str:
+    """Return the hex code at the first JSON path that holds a string; empty if there is none or it is only "0x"."""
+    for path in paths:
         value: Any = entry
-        for key in place:
+        for key in path:
             value = value.get(key) if isinstance(value, dict) else None
         if isinstance(value, str):
             return value if value.strip().removeprefix("0x") else ""
@@ -156,14 +161,15 @@ def _abi_of(value: Any) -> list[Any]:
 def _check_errors(parsed: Mapping[str, Any]) -> None:
     """Raise ConfigError with the compiler's message if the build failed."""
     errors = parsed.get("errors")
-    for each in errors if isinstance(errors, list) else []:
-        if isinstance(each, dict) and each.get("severity") == "error":
-            said = each.get("formattedMessage") or each.get("message") or "no reason given"
-            raise ConfigError(f"is from a build that failed: {_plain(str(said))}")
+    for error in errors if isinstance(errors, list) else []:
+        if isinstance(error, dict) and error.get("severity") == "error":
+            message = error.get("formattedMessage") or error.get("message") or "no reason given"
+            raise ConfigError(f"is from a build that failed: {_printable(str(message))}")
 
 
-def _plain(text: str) -> str:
-    return STEERING.sub(" ", text).strip()[:_WORDS_MAX]
+def _printable(text: str) -> str:
+    """Shorten a file's text for an error message, with spaces in place of control characters."""
+    return STEERING.sub(" ", text).strip()[:_QUOTED_CHARACTERS_MAX]
 
 
 def _in_solc_text(text: str) -> Iterator[ParsedContract]:

@@ -3,6 +3,9 @@
 A machine reads accounts, code and storage through a `Reader` and buffers its writes until `changes` returns them. The
 caller has verified encoding and signatures; the machine checks what depends on the state. Addresses have 20 bytes,
 hashes 32.
+
+"Contract" in this module's name means that interface. The interpreters `plain` (Python) and `native` (compiled)
+implement it. A *fork* is one of Ethereum's rule sets, such as Paris or Osaka.
 """
 
 from collections.abc import Mapping
@@ -50,6 +53,8 @@ class Authorization(NamedTuple):
 
 
 class _Message(NamedTuple):
+    """Fields of `Message`, which subclasses this tuple to have an instance dictionary."""
+
     sender: bytes
     nonce: int
     to: bytes | None
@@ -71,10 +76,13 @@ class _Message(NamedTuple):
 class Message(_Message):
     """A transaction as the interpreter receives it. Amounts are in wei, fees in wei per gas.
 
-    `to` None creates a contract from `data`. A legacy gas price fills both fee fields. `blobs` are versioned hashes
-    (EIP-4844). `surcharge` is extra intrinsic gas for the ledger's own services. A `free` message is a read-only call:
-    it pays nothing, and the sender's nonce, code and funds are not checked. For development, an `unlocked` message may
-    come from a contract and exceed Osaka's gas cap. Without `may_create`, CREATE and CREATE2 halt their frame.
+    If `to` is None, `data` creates a contract. A legacy gas price fills both fee fields. `authorizations` (EIP-7702)
+    and `blobs` (versioned hashes, EIP-4844) are None unless the transaction's type has them. `surcharge` is extra
+    intrinsic gas for a request to the ledger's name directory or validator registry.
+
+    A `free` message is a read-only call: it pays nothing, and the sender's nonce, code and funds are not checked. For
+    development, an `unlocked` message may come from a contract and exceed Osaka's gas cap. Without `may_create`, CREATE
+    and CREATE2 halt their frame.
 
     Proposal and validation use the same objects, so an interpreter may cache derived data in `vars(message)`.
     """
@@ -136,7 +144,7 @@ class Reader(Protocol):
 
 
 Refusal: TypeAlias = str
-"""Why a transaction cannot be in the block at this place: a slug such as "nonce-too-low". Nothing has changed then."""
+"""Reason code, such as "nonce-too-low", why a transaction cannot come next in the block. The state is unchanged."""
 
 
 class Changes(NamedTuple):

@@ -1,4 +1,8 @@
-"""Enforcement of the permission `deploy` within a transaction: its sender decides, whichever contract creates."""
+"""Enforcement of the permission `deploy`, which limits the accounts that may create contracts.
+
+The state lists the permission's holders (`ledgers.permissions`). Only the transaction's sender counts, even if a
+contract that it calls does the creation. The check wraps a `Machine`, the EVM interpreter of one block.
+"""
 
 from raclette.chain.ledger import StateReader
 from raclette.ledgers.evm.contract import Changes, Machine, Message, Refusal, Result
@@ -14,6 +18,8 @@ class _RestrictedMachine:
     def transact(self, message: Message) -> Result | Refusal:
         if self._rules.allows(DEPLOY, message.sender, self._state):
             return self._machine.transact(message)
+        # Refuse a direct creation, and EIP-7702 authorizations, which also set an account's code. Any other transaction
+        # runs, but CREATE and CREATE2 fail in it.
         if message.to is None or message.authorizations:
             return NOT_PERMITTED
         return self._machine.transact(message._replace(may_create=False))
@@ -29,5 +35,5 @@ class _RestrictedMachine:
 
 
 def restrict_creations(machine: Machine, rules: Permissions | None, state: StateReader) -> Machine:
-    """Return a machine that applies the lists of `state`; `machine` itself if the chain does not restrict `deploy`."""
+    """Wrap `machine` to check senders against the holders in `state`, unless the chain does not restrict `deploy`."""
     return machine if rules is None or DEPLOY not in rules.names else _RestrictedMachine(machine, rules, state)

@@ -18,7 +18,7 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import LOW_S_MAX, recover_address
 
-_SINCE = {
+_FIRST_FORK_BY_TYPE = {
     LEGACY: Fork.FRONTIER,
     ACCESS_LIST: Fork.BERLIN,  # EIP-2930
     DYNAMIC_FEE: Fork.LONDON,  # EIP-1559
@@ -31,11 +31,14 @@ _MAGIC = b"\x05"
 
 def types_of(fork: Fork) -> tuple[int, ...]:
     """Return the transaction types that the fork supports."""
-    return tuple(kind for kind, since in _SINCE.items() if fork >= since)
+    return tuple(kind for kind, since in _FIRST_FORK_BY_TYPE.items() if fork >= since)
 
 
 def message_of(sender: bytes, transaction: EthereumTransaction, surcharge: int = 0) -> Message:
-    """Build the message. Recovers the signer of each authorization, in about 50 us each."""
+    """Build the message. Recovers the signer of each authorization, in about 50 us each.
+
+    `surcharge` is extra intrinsic gas for a request to the ledger's name directory or validator registry.
+    """
     kind = transaction.type
     return Message(
         sender,
@@ -47,14 +50,15 @@ def message_of(sender: bytes, transaction: EthereumTransaction, surcharge: int =
         transaction.max_fee,
         transaction.max_priority_fee,
         transaction.access_list,
-        tuple(map(_authorize, transaction.authorizations)) if kind == SET_CODE else None,
+        tuple(map(_recover_authorization, transaction.authorizations)) if kind == SET_CODE else None,
         transaction.blobs if kind == BLOB else None,
         transaction.max_blob_fee,
         surcharge,
     )
 
 
-def _authorize(signed: SignedAuthorization) -> Authorization:
+def _recover_authorization(signed: SignedAuthorization) -> Authorization:
+    """Recover the signer (`authority`) of chain id, address and nonce; it is None if the signature is invalid."""
     chain_id, address, nonce, y_parity, r, s = signed
     authority = None
     if s <= LOW_S_MAX:

@@ -17,10 +17,10 @@ _LIMIT_PARTS = 1024
 
 def next_base_fee(parent: Header) -> int:
     """Return the next base fee: higher after a block above its gas target, lower after one below."""
-    fee, aim = parent.base_fee, parent.gas_limit // _ELASTICITY
-    if parent.gas_used > aim:
-        return fee + max(fee * (parent.gas_used - aim) // aim // _FEE_PARTS, 1)
-    return fee - fee * (aim - parent.gas_used) // aim // _FEE_PARTS
+    fee, gas_target = parent.base_fee, parent.gas_limit // _ELASTICITY
+    if parent.gas_used > gas_target:
+        return fee + max(fee * (parent.gas_used - gas_target) // gas_target // _FEE_PARTS, 1)
+    return fee - fee * (gas_target - parent.gas_used) // gas_target // _FEE_PARTS
 
 
 def next_gas_limit(limit: int, target: int) -> int:

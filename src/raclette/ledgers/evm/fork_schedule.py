@@ -1,4 +1,4 @@
-"""Fork schedule of a chain: one fork for all blocks, or activation blocks and times as in geth's `config`.
+"""Hard fork schedule of a chain: one fork for all blocks, or activation blocks and times as in geth's `config`.
 
     {"homesteadBlock": 0, …, "londonBlock": 0, "shanghaiTime": 0, "cancunTime": 1767225600}
 
@@ -17,7 +17,8 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 
-_BEGINS = {
+# Oldest fork first: `timetable_of` checks the activations against this order.
+_FORK_BY_KEY = {
     "homesteadBlock": Fork.HOMESTEAD,
     "eip150Block": Fork.TANGERINE,
     "eip158Block": Fork.SPURIOUS,
@@ -38,9 +39,9 @@ _BEGINS = {
     "osakaTime": Fork.OSAKA,
 }
 # A value of 0 means that the merge is active from the start.
-_MERGED = "terminalTotalDifficulty"
+_MERGE_KEY = "terminalTotalDifficulty"
 # Forks without effect on contracts: bomb delays, blob limits, and EIP-155, which always applies here.
-_UNNOTICED = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime", re.IGNORECASE)
+_IGNORED_KEYS = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime", re.IGNORECASE)
 
 
 class Activation(NamedTuple):
@@ -58,41 +59,50 @@ class ForkSchedule:
         """Take each fork's first block number and timestamp."""
         first = max((fork for fork, begin in begins.items() if begin == (0, 0)), default=Fork.FRONTIER)
         later = sorted((fork for fork in begins if fork > first), reverse=True)
-        self._steps = [*(Activation(fork, *begins[fork]) for fork in later), Activation(first, 0, 0)]
+        self._activations = [*(Activation(fork, *begins[fork]) for fork in later), Activation(first, 0, 0)]
         self.forks = (*later, first)
 
     @property
     def begins(self) -> tuple[Activation, ...]:
         """Activations, oldest first."""
-        return tuple(reversed(self._steps))
+        return tuple(reversed(self._activations))
 
     def at(self, number: int, timestamp: int) -> Fork:
         """Return the fork of a block."""
-        return next(fork for fork, start, since in self._steps if number >= start and timestamp >= since)
+        return next(fork for fork, start, since in self._activations if number >= start and timestamp >= since)
 
 
 def timetable_of(said: Any) -> ForkSchedule:
-    """Parse a fork name (in any case) or geth's keys. Raises ConfigError."""
+    """Parse `said`, the genesis parameter `fork`: a fork's name or a mapping with geth's keys.
+
+    Letter case is ignored. Raises ConfigError.
+    """
     if not isinstance(said, Mapping):
         return ForkSchedule({fork_called(said, "config.ledger.fork"): (0, 0)})
-    said = respelled(said, _BEGINS)
-    places = {key: quantity(said[key], f"config.{key}") for key in _BEGINS if said.get(key) is not None}
+    said = respelled(said, _FORK_BY_KEY)
+    # Each key's block number or Unix time.
+    starts = {key: quantity(said[key], f"config.{key}") for key in _FORK_BY_KEY if said.get(key) is not None}
     for key in said:
-        if key not in _BEGINS and key != _MERGED and not _UNNOTICED.fullmatch(key):
-            question = did_you_mean(key, _BEGINS)
-            raise ConfigError(f"config.{key} is unknown; {question}accepted: {', '.join(_BEGINS)}")
+        if key not in _FORK_BY_KEY and key != _MERGE_KEY and not _IGNORED_KEYS.fullmatch(key):
+            question = did_you_mean(key, _FORK_BY_KEY)
+            raise ConfigError(f"config.{key} is unknown; {question}accepted: {', '.join(_FORK_BY_KEY)}")
     begins: dict[Fork, tuple[int, int]] = {}
     for unit in ("Block", "Time"):
-        keys = [key for key in places if key.endswith(unit)]
+        keys = [key for key in starts if key.endswith(unit)]
         for before, key in pairwise(keys):
-            if places[key] < places[before]:
+            if starts[key] < starts[before]:
                 raise ConfigError(
-                    f"config.{key} is {places[key]}, but config.{before} {places[before]}; accepted: forks in order"
+                    f"config.{key} is {starts[key]}, but config.{before} {starts[before]}; accepted: forks in order"
                 )
-        begins |= {_BEGINS[key]: (places[key], 0) if unit == "Block" else (0, places[key]) for key in keys}
+        begins |= {_FORK_BY_KEY[key]: (starts[key], 0) if unit == "Block" else (0, starts[key]) for key in keys}
+    # As in geth, Petersburg by default begins with Constantinople, whose faulty EIP-1283 it removes.
     if Fork.PETERSBURG not in begins and Fork.CONSTANTINOPLE in begins:
-        begins[Fork.PETERSBURG] = begins[Fork.CONSTANTINOPLE]  # as geth: the faulty one was never in use
-    if Fork.LONDON in begins and said.get(_MERGED) is not None and not quantity(said[_MERGED], f"config.{_MERGED}"):
+        begins[Fork.PETERSBURG] = begins[Fork.CONSTANTINOPLE]
+    if (
+        Fork.LONDON in begins
+        and said.get(_MERGE_KEY) is not None
+        and not quantity(said[_MERGE_KEY], f"config.{_MERGE_KEY}")
+    ):
         begins.setdefault(Fork.PARIS, begins[Fork.LONDON])
     return ForkSchedule(begins)
 
@@ -100,7 +110,7 @@ def timetable_of(said: Any) -> ForkSchedule:
 def fork_called(name: Any, setting: str) -> Fork:
     """Return the fork of this name, in any case. Raises ConfigError, which names the `setting` that has the name."""
     known = {fork.name.lower(): fork for fork in Fork}
-    plain = str(name).strip().lower()
-    if plain not in known:
-        raise ConfigError(f"{setting} is {name!r}; {did_you_mean(plain, known)}accepted: {', '.join(known)}")
-    return known[plain]
+    normalised = str(name).strip().lower()
+    if normalised not in known:
+        raise ConfigError(f"{setting} is {name!r}; {did_you_mean(normalised, known)}accepted: {', '.join(known)}")
+    return known[normalised]

@@ -15,7 +15,7 @@ class Fork(IntEnum):
     TANGERINE = 2  # EIP-150: what state access costs, and 63/64 of the gas for a call
     SPURIOUS = 3  # EIP-155, 158, 160, 161, 170
     BYZANTIUM = 4
-    CONSTANTINOPLE = 5  # with EIP-1283, which the next took back
+    CONSTANTINOPLE = 5  # with EIP-1283, which Petersburg removed
     PETERSBURG = 6
     ISTANBUL = 7
     BERLIN = 8

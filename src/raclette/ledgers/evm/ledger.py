@@ -5,6 +5,11 @@ on `plain`, with equal results. The base fee can move and be burnt as on Ethereu
 target (`fees`). A waiting transaction below a moving base fee stays in the mempool until the fee falls.
 
 One record beyond Ethereum's state counts destroyed money, so that the supply can still be audited.
+
+A *ledger* executes a chain's transactions; `bank` is the one with accounts and payments only. A *machine* is an EVM
+interpreter for one block, and a *fork* is one of Ethereum's rule sets. Two services of `bank` take transactions at
+reserved addresses and run outside the EVM: the *directory* of account names and public keys, and the *roll*, which is
+the validator registry. The *sample market* is an optional pair of tokens and an exchange in genesis.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -84,7 +89,7 @@ _PARAMETERS = (
 _ACCOUNT_KEYS = ("balance", "nonce", "code", "storage", "name", "publicKey", "node")
 # How many fields of a header have come with each fork after London.
 _LATER_FIELDS = {Fork.SHANGHAI: 1, Fork.CANCUN: 3, Fork.PRAGUE: 1}
-_REMARKS = ("comment", "privateKey")
+_IGNORED_ACCOUNT_KEYS = ("comment", "privateKey")
 
 
 @cache
@@ -95,6 +100,7 @@ def best_machine() -> MachineFactory:
         from raclette.ledgers.evm.native.machine import kernels
         from raclette.ledgers.evm.native.memory_pool import MachineMemory
 
+        # Try both steps that can fail: compiling the interpreter, and mapping its memory.
         kernels()
         MachineMemory.take().give_back()
     except (CodeUnavailable, OSError):
@@ -130,33 +136,38 @@ class Evm(SimulatedCalls, Bank):
         - `targetGasLimit`: the value towards which the gas limit moves; default: `gas_limit`;
         - `market`: number of sample accounts that trade on the sample market; default: no market.
         """
-        given = dict(parameters or {})
-        for key in given:
+        remaining = dict(parameters or {})
+        for key in remaining:
             if key not in _PARAMETERS:
                 question = did_you_mean(key, _PARAMETERS)
                 raise ConfigError(f"config.ledger.{key} is unknown; {question}accepted: {', '.join(_PARAMETERS)}")
-        self._forks = timetable_of(given.pop("fork", ASSUMED_FORK.name))
-        self._has_fork_fields = _switch(given, "forkFields")
-        self._moves, self._burns = _switch(given, "movingBaseFee"), _switch(given, "burnBaseFee")
-        # On an idle chain the fee still falls: see `node.consensus.idle`.
-        self.idle_seconds = int(self._moves)
-        self._traders = quantity(given.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX)
+        self._forks = timetable_of(remaining.pop("fork", ASSUMED_FORK.name))
+        self._has_fork_fields = _pop_flag(remaining, "forkFields")
+        self._base_fee_moves, self._burns_base_fee = (
+            _pop_flag(remaining, "movingBaseFee"),
+            _pop_flag(remaining, "burnBaseFee"),
+        )
+        # A moving base fee must also fall on an idle chain, so it needs an empty block after 1 s; 0 means never
+        # (`node.consensus.idle`).
+        self.idle_seconds = int(self._base_fee_moves)
+        self._trader_count = quantity(remaining.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX)
         newest, oldest = self._forks.forks[0], self._forks.forks[-1]
-        most = GAS_LIMIT_MAX if oldest >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
-        if gas_limit > most:
+        gas_limit_max = GAS_LIMIT_MAX if oldest >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
+        if gas_limit > gas_limit_max:
             raise ConfigError(
-                f"gasLimit is {gas_limit}; accepted with contracts of {oldest.name.lower()}: up to {most}"
+                f"gasLimit is {gas_limit}; accepted with contracts of {oldest.name.lower()}: up to {gas_limit_max}"
             )
-        target = given.pop("targetGasLimit", gas_limit)
-        self._target = quantity(target, "config.ledger.targetGasLimit", low=GAS_LIMIT_MIN, high=most)
-        # Bounds that hold for every block; `price_at` handles a moving fee.
-        fee, limit = 0 if self._moves else base_fee, max(gas_limit, self._target)
-        super().__init__(chain_id, base_fee=fee, gas_limit=limit, parameters=given)
-        if self.free_gas and self._moves:
+        target = remaining.pop("targetGasLimit", gas_limit)
+        self._target_gas_limit = quantity(target, "config.ledger.targetGasLimit", low=GAS_LIMIT_MIN, high=gas_limit_max)
+        # `Bank` gets the lowest base fee and the highest gas limit of any block; `price_at` handles a moving fee.
+        fee, limit = 0 if self._base_fee_moves else base_fee, max(gas_limit, self._target_gas_limit)
+        super().__init__(chain_id, base_fee=fee, gas_limit=limit, parameters=remaining)
+        if self.free_gas and self._base_fee_moves:
             raise ConfigError(f"config.ledger.movingBaseFee raises the fee after full blocks; accepted: no {FREE_GAS}")
-        least = min(gas_limit, self._target)
-        self.transaction_gas_max = min(least, prices_of(newest).gas_per_transaction or least)
+        lowest_gas_limit = min(gas_limit, self._target_gas_limit)
+        self.transaction_gas_max = min(lowest_gas_limit, prices_of(newest).gas_per_transaction or lowest_gas_limit)
         self._types = [kind for kind in types_of(newest) if kind != BLOB or self.blobs_per_block]
+        # The factory of machines. If None, `best_machine` chooses it on first use.
         self._make = machine
 
     @property
@@ -168,21 +179,21 @@ class Evm(SimulatedCalls, Bank):
         """Build the state from `alloc`, with code and storage. Omits empty accounts (EIP-161). Raises ConfigError."""
         state: dict[bytes, bytes] = {}
         total = 0
-        for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
-            total += _put_account(owner, entry, f"alloc.{text}", state)
-            directory.publish_genesis(owner, entry, f"alloc.{text}", state)
+        for owner, (address_text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
+            total += _put_account(owner, entry, f"alloc.{address_text}", state)
+            directory.publish_genesis(owner, entry, f"alloc.{address_text}", state)
         if total > SUPPLY_WEI_MAX:
             raise ConfigError(f"alloc holds more than {SUPPLY_WEI_MAX} wei together")
         return self._with_market(state | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc))
 
     def _with_market(self, state: dict[bytes, bytes]) -> dict[bytes, bytes]:
-        if not self._traders:
+        if not self._trader_count:
             return state
-        whole = DictState(state)
-        machine = self._market_machine(whole)
-        market.open_market(machine, self._traders)
-        write_changes(machine.changes(), whole)
-        return whole.entries
+        writable = DictState(state)
+        machine = self._market_machine(writable)
+        market.open_market(machine, self._trader_count)
+        write_changes(machine.changes(), writable)
+        return writable.entries
 
     def _market_machine(self, state: StateReader) -> Machine:
         return self._machine(self._forks.forks[0], BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
@@ -191,7 +202,8 @@ class Evm(SimulatedCalls, Bank):
         """Decode, recover the sender and run the stateless checks. Raises only Refused.
 
         Accepts what any fork of the chain allows, since old blocks are decoded, too. `gas` is the sender's limit; `fee`
-        is the effective price, or the tip if the base fee moves.
+        is the effective price, or the tip if the base fee moves. `detail` holds the decoded Ethereum fields, and
+        `prepared` the interpreter's `Message`.
         """
         if raw[:1] == bytes((BLOB,)) and not self.blobs_per_block:
             raise Refused("type-not-supported", "transaction type not supported: this chain has no blobs")
@@ -199,12 +211,13 @@ class Evm(SimulatedCalls, Bank):
             hash_, sender, detail = decode_authored(
                 raw, self.chain_id, allow_unprotected=self._allow_unprotected, types=self._types
             )
-        except DecodeError as wrong:
-            raise Refused(wrong.reason, str(wrong)) from None
+        except DecodeError as error:
+            raise Refused(error.reason, str(error)) from None
         message = self._signed_message(sender, detail)
         # Do not load an interpreter before the first execution, which may never come.
-        find = flaw if self._make is None else self._make.flaw
-        flaws = [find(message, fork) for fork in self._forks.forks]
+        find_flaw = flaw if self._make is None else self._make.flaw
+        flaws = [find_flaw(message, fork) for fork in self._forks.forks]
+        # A flaw is a reason code. Refuse only if every fork finds one, and report that of the newest fork.
         if flaws[0] is not None and all(flaws):
             raise Refused(flaws[0], explain(flaws[0], message, self._forks.forks[0], self.code_max))
         if detail.gas > self.gas_limit:
@@ -213,15 +226,19 @@ class Evm(SimulatedCalls, Bank):
         return Transaction(raw, hash_, sender, detail.nonce, fee, detail.gas, (), detail, message)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Yield the accounts that are called, created, paid, pay, log or move tokens, for the address index."""
+        """Yield the accounts that are called, created, paid, pay, log or move tokens, for the address index.
+
+        MET marks an account as involved in the transaction, and CREATED as deployed by it. The receipt's `moves` are
+        the internal transfers and creations.
+        """
         to = transaction.detail.to
         if to is not None:
             yield Mention(MET, to)
         elif receipt.succeeded:
-            yield from _birth(created_address(transaction.sender, transaction.nonce or 0))
+            yield from _creation_mentions(created_address(transaction.sender, transaction.nonce or 0))
         for kind, sender, receiver, _ in receipt.moves:
             yield Mention(MET, sender)
-            yield from _birth(receiver) if kind in (CREATE, CREATE2) else (Mention(MET, receiver),)
+            yield from _creation_mentions(receiver) if kind in (CREATE, CREATE2) else (Mention(MET, receiver),)
         for number, log in enumerate(receipt.logs):
             yield Mention(MET, log.address)
             yield from token_mentions(log, number)
@@ -247,6 +264,7 @@ class Evm(SimulatedCalls, Bank):
         """Check like `bank`, and reject senders with code (EIP-3607). Raises Refused."""
         standing = super().admit(transaction, state)
         message: Message = transaction.prepared
+        # A development chain may impersonate any account, even a contract.
         if message.unlocked:
             return standing
         code_hash = read_account(state, transaction.sender).code_hash
@@ -257,13 +275,18 @@ class Evm(SimulatedCalls, Bank):
     def counts_up(self, transaction: Transaction) -> Iterable[bytes]:
         """Return the authorities whose nonces the transaction may raise (EIP-7702), for the mempool."""
         message: Message = transaction.prepared
-        return [one.authority for one in message.authorizations or () if one.authority is not None]
+        return [entry.authority for entry in message.authorizations or () if entry.authority is not None]
 
     @enforces_permissions
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written."""
+        """Execute the transactions in order and pay the block reward.
+
+        `strict` is for validating a block: an invalid transaction raises InvalidBlock before anything is written.
+        Without it, for building a block, such a transaction is left out and listed in `refused`. One that only exceeds
+        the block's remaining gas is skipped without being refused.
+        """
         if transactions == [] and self._execute_idle(context, state):
             return Execution()
         fork, machine = self.open_block(context, state)
@@ -288,10 +311,11 @@ class Evm(SimulatedCalls, Bank):
         if context.reward:
             machine.credit(context.beneficiary, context.reward)
         changes = machine.changes()
-        burnt = _burnt(changes, state) + context.reward
+        # The newly minted reward is already in the balances, where it hides as much destroyed money.
+        burnt = _balance_decrease(changes, state) + context.reward
         write_changes(changes, state)
         registry.write()
-        if fork > self._begun(state):
+        if fork > self._recorded_fork(state):
             state.set(FORK_KEY, bytes((fork,)))
         if burnt:
             state.set(BURNT_KEY, int_to_bytes(burnt + int.from_bytes(state.get(BURNT_KEY) or b"")))
@@ -300,7 +324,7 @@ class Evm(SimulatedCalls, Bank):
     def _execute_idle(self, context: BlockContext, state: StateWriter) -> bool:
         """Execute a block without transactions if it needs no interpreter; return False if it does."""
         fork = self.fork_of(context, state)
-        if context.reward or fork > self._begun(state):
+        if context.reward or fork > self._recorded_fork(state):
             return False
         return fork < Fork.PRAGUE or record_parent(context, state)
 
@@ -324,12 +348,13 @@ class Evm(SimulatedCalls, Bank):
 
         Miners' clocks can go back by minutes, and undoing a fork would break the contracts created under it.
         """
-        return max(self._forks.at(context.number, context.timestamp), self._begun(state))
+        return max(self._forks.at(context.number, context.timestamp), self._recorded_fork(state))
 
-    def _begun(self, state: StateReader) -> Fork:
+    def _recorded_fork(self, state: StateReader) -> Fork:
+        """Return the newest fork that has begun according to the state; the chain's first fork if none is recorded."""
         *later, first = self._forks.forks
-        known = state.get(FORK_KEY) if later else None
-        return first if known is None else Fork(known[0])
+        record = state.get(FORK_KEY) if later else None
+        return first if record is None else Fork(record[0])
 
     def _machine(self, fork: Fork, context: BlockContext, state: StateReader) -> Machine:
         if self._make is None:
@@ -347,15 +372,15 @@ class Evm(SimulatedCalls, Bank):
             context.random,
             chain_id=self.chain_id,
             blob_base_fee=context.blob_base_fee if isinstance(context, SimulatedContext) else 1,
-            burns=self._burns,
+            burns=self._burns_base_fee,
             code_max=self.code_max,
         )
 
     def terms_after(self, parent: Header) -> GasTerms:
         """Return the next block's base fee and gas limit. The base fee moves only from London on."""
-        moves = self._moves and self._forks.at(parent.number, parent.timestamp) >= Fork.LONDON
+        moves = self._base_fee_moves and self._forks.at(parent.number, parent.timestamp) >= Fork.LONDON
         fee = next_base_fee(parent) if moves else parent.base_fee
-        return GasTerms(fee, next_gas_limit(parent.gas_limit, self._target))
+        return GasTerms(fee, next_gas_limit(parent.gas_limit, self._target_gas_limit))
 
     def later_fields(self, number: int, timestamp: int) -> int:
         """Return how many header fields the block has beyond London's (`chain.ledger.OptionalMembers`)."""
@@ -391,7 +416,7 @@ class Evm(SimulatedCalls, Bank):
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer the queries of `bank`, and "market": supply, holdings and a balance digest per sample token."""
         if path == "market" and not arguments:
-            holdings = market.audit(self._market_machine(state), self._traders) if self._traders else []
+            holdings = market.audit(self._market_machine(state), self._trader_count) if self._trader_count else []
             return [token.to_json() for token in holdings]
         return super().query(path, arguments, state)
 
@@ -402,11 +427,11 @@ class Evm(SimulatedCalls, Bank):
         return max(intrinsic_gas(message, NEWEST), floor_gas(message, NEWEST))
 
 
-def _birth(contract: bytes) -> tuple[Mention, Mention]:
+def _creation_mentions(contract: bytes) -> tuple[Mention, Mention]:
     return Mention(MET, contract), Mention(CREATED, contract)
 
 
-def _switch(parameters: dict[str, Any], key: str) -> bool:
+def _pop_flag(parameters: dict[str, Any], key: str) -> bool:
     """Remove a boolean parameter and return it. Raises ConfigError."""
     value = parameters.pop(key, False)
     if not isinstance(value, bool):
@@ -414,7 +439,7 @@ def _switch(parameters: dict[str, Any], key: str) -> bool:
     return value
 
 
-def _receipt(transaction: Transaction, outcome: Result, registry: Registry, gas: int) -> Receipt:
+def _receipt(transaction: Transaction, outcome: Result, registry: Registry, cumulative_gas: int) -> Receipt:
     """Apply any directory or registry request, and build the receipt."""
     detail: EthereumTransaction = transaction.detail
     succeeded = outcome.succeeded
@@ -422,27 +447,27 @@ def _receipt(transaction: Transaction, outcome: Result, registry: Registry, gas:
         succeeded = succeeded and registry.register(transaction.sender, detail.data)
     elif detail.to == ROLL_ADDRESS:
         succeeded = succeeded and registry.enroll(transaction.sender, detail.data)
-    return Receipt(succeeded, gas, detail.type, outcome.logs, outcome.moves)
+    return Receipt(succeeded, cumulative_gas, detail.type, outcome.logs, outcome.moves)
 
 
-def _burnt(changes: Changes, state: StateReader) -> int:
+def _balance_decrease(changes: Changes, state: StateReader) -> int:
     """Return by how much the changes reduce the sum of balances."""
     before = sum(read_account(state, address).balance for address in changes.accounts)
     return before - sum(change.account.balance for change in changes.accounts.values() if change.account is not None)
 
 
 def _put_account(owner: bytes, entry: Any, path: str, state: dict[bytes, bytes]) -> int:
-    """Write an `alloc` entry to the state and return its balance."""
+    """Write an `alloc` entry to the state and return its balance. `path` names the entry in error messages."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f'{path} is {entry!r}; accepted: an object like {{"balance": "1000"}}')
     for key in entry:
-        if key not in _ACCOUNT_KEYS and key not in _REMARKS:
+        if key not in _ACCOUNT_KEYS and key not in _IGNORED_ACCOUNT_KEYS:
             question = did_you_mean(key, _ACCOUNT_KEYS)
             raise ConfigError(f"{path}.{key} is unknown; {question}accepted: {', '.join(_ACCOUNT_KEYS)}")
     balance = quantity(entry.get("balance", 0), f"{path}.balance", high=SUPPLY_WEI_MAX)
-    code = _data(entry.get("code") or "", f"{path}.code")
+    code = _parse_bytes(entry.get("code") or "", f"{path}.code")
     storage = {
-        _word(slot, f"{path}.storage"): _word(value, f"{path}.storage.{slot}")
+        _parse_word(slot, f"{path}.storage"): _parse_word(value, f"{path}.storage.{slot}")
         for slot, value in (entry.get("storage") or {}).items()
     }
     # A contract's nonce begins at 1 (EIP-161).
@@ -460,16 +485,16 @@ def _put_account(owner: bytes, entry: Any, path: str, state: dict[bytes, bytes])
     return balance
 
 
-def _data(value: Any, path: str) -> bytes:
+def _parse_bytes(value: Any, path: str) -> bytes:
     if not isinstance(value, str):
         raise ConfigError(f"{path} is {value!r:.60}; accepted: bytes in hex")
     try:
         return parse_hex(value) if value else b""
-    except ValueError as wrong:
-        raise ConfigError(f"{path}: {wrong}; accepted: bytes in hex") from None
+    except ValueError as error:
+        raise ConfigError(f"{path}: {error}; accepted: bytes in hex") from None
 
 
-def _word(value: Any, path: str) -> int:
+def _parse_word(value: Any, path: str) -> int:
     """Parse a word as geth and Besu write it: a number, or up to 32 bytes of hex with or without 0x."""
     if isinstance(value, str):
         digits = value[2:] if value[:2] in ("0x", "0X") else value

@@ -1,4 +1,8 @@
-"""Registry of the EVM interpreters, each imported on first use."""
+"""Registry of the EVM interpreters, each imported on first use.
+
+A *machine* is an interpreter for one block. `plain` is written in Python, and `native` is compiled to machine code;
+their results are identical.
+"""
 
 from importlib import import_module
 from typing import Protocol
@@ -7,7 +11,7 @@ from raclette.ledgers.evm.contract import Environment, Machine, Message, Reader,
 from raclette.ledgers.evm.forks import Fork
 from raclette.primitives.errors import Misuse
 
-# Module and class of each.
+# Each interpreter's "module:class", by name.
 MACHINES = {
     "native": "raclette.ledgers.evm.native.machine:NativeMachine",
     "plain": "raclette.ledgers.evm.plain:PlainMachine",
@@ -24,7 +28,10 @@ class MachineFactory(Protocol):
     def __call__(self, fork: Fork, environment: Environment, reader: Reader) -> Machine: ...
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:
-        """Check like `admission.flaw`. Called at decoding, so the interpreter can prepare the message then."""
+        """Return the reason code if the message is invalid in any state, else None, like `admission.flaw`.
+
+        The ledger calls this when it decodes a transaction, so the interpreter can prepare the message then.
+        """
 
 
 def machine_called(name: str) -> MachineFactory:

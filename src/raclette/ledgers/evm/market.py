@@ -2,6 +2,9 @@
 
 `"market": 100` in `config.ledger` gives the first 100 sample accounts both tokens and approves the exchange to spend
 them. The creator's address has no known key, so the token supply is fixed.
+
+*Sample accounts* have publicly known keys, derived from their index; those with tokens are the *traders*. A `Machine`
+is an EVM interpreter, which buffers its writes for the caller to store.
 """
 
 from collections.abc import Sequence
@@ -18,21 +21,22 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 
-# An address without a known private key.
+# The creator of the three contracts: an address without a known private key.
 MAKER = bytes(14) + b"market"
 TOKENS = (created_address(MAKER, 0), created_address(MAKER, 1))
 EXCHANGE = created_address(MAKER, 2)
+# (name, symbol) of each token.
 NAMES = (("Raclette", "RAC"), ("Fondue", "FON"))
 # Address and contract name, by the name that commands accept.
 CONTRACTS = {symbol: (token, "Token") for token, (_, symbol) in zip(TOKENS, NAMES, strict=True)} | {
     "Exchange": (EXCHANGE, "Exchange")
 }
-# Initial amount of each token, per trader and in the exchange.
+# Initial amount of each token: HOLDING for each trader, and HEAP as the exchange's liquidity.
 HOLDING = 1_000 * ETHER
 HEAP = 10_000 * ETHER
 TRADERS_MAX = 10_000
 _GAS = 10_000_000
-_ALL = 2**256 - 1
+_UNLIMITED_ALLOWANCE = 2**256 - 1
 
 
 class Holdings(NamedTuple):
@@ -64,19 +68,21 @@ def minted(count: int) -> int:
 
 
 def open_market(machine: Machine, count: int) -> None:
-    """Deploy the contracts and distribute the tokens."""
+    """Deploy the contracts and distribute the tokens to `count` traders and the exchange."""
     token, exchange = contract_called("Token"), contract_called("Exchange")
     for nonce, names in enumerate(NAMES):
-        _do(machine, MAKER, None, token.interface.creation(token.code, *names), nonce)
-    _do(machine, MAKER, None, exchange.interface.creation(exchange.code, *TOKENS), 2)
+        _execute(machine, MAKER, None, token.interface.creation(token.code, *names), nonce)
+    _execute(machine, MAKER, None, exchange.interface.creation(exchange.code, *TOKENS), 2)
     for address in TOKENS:
         for owner, amount in [(MAKER, HEAP), *((trader, HOLDING) for trader in traders(count))]:
-            _do(machine, MAKER, address, token.interface.call("mint", owner, amount))
-            _do(machine, owner, address, token.interface.call("approve", EXCHANGE, _ALL))
-    _do(machine, MAKER, EXCHANGE, exchange.interface.call("deposit", HEAP, HEAP, HEAP))
+            _execute(machine, MAKER, address, token.interface.call("mint", owner, amount))
+            _execute(machine, owner, address, token.interface.call("approve", EXCHANGE, _UNLIMITED_ALLOWANCE))
+    # The arguments are the pool shares to buy, and the maximum to pay of each token.
+    _execute(machine, MAKER, EXCHANGE, exchange.interface.call("deposit", HEAP, HEAP, HEAP))
 
 
-def _do(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: int = 0) -> bytes:
+def _execute(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: int = 0) -> bytes:
+    """Execute a call or creation without fee or signature, and return its output. Raises InvariantBroken on failure."""
     result = machine.transact(Message(sender, nonce, to, 0, data, _GAS, free=True))
     if not isinstance(result, Result) or not result.succeeded:
         raise InvariantBroken(f"a call to the sample market failed: {result}")
@@ -84,32 +90,33 @@ def _do(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: i
 
 
 def audit(machine: Machine, count: int) -> list[Holdings]:
-    """Read all balances of both tokens."""
+    """Read each token's supply, and the balances of the exchange, the creator and the `count` traders."""
     interface = contract_called("Token").interface
-    found = []
+    holdings = []
     for token in TOKENS:
-        asked = [interface.call("balanceOf", owner) for owner in (EXCHANGE, MAKER, *traders(count))]
-        balances = [_do(machine, MAKER, token, call) for call in asked]
-        supply = int.from_bytes(_do(machine, MAKER, token, interface.call("totalSupply")))
+        calls = [interface.call("balanceOf", owner) for owner in (EXCHANGE, MAKER, *traders(count))]
+        balances = [_execute(machine, MAKER, token, call) for call in calls]
+        supply = int.from_bytes(_execute(machine, MAKER, token, interface.call("totalSupply")))
         held = sum(map(int.from_bytes, balances))
-        found.append(Holdings(token, supply, held, keccak256(b"".join(balances))))
-    return found
+        holdings.append(Holdings(token, supply, held, keccak256(b"".join(balances))))
+    return holdings
 
 
 def swap_asked(transaction: EthereumTransaction) -> bytes | None:
     """Return the token that a transaction offers to the exchange, or None."""
-    asked = contract_called("Exchange").interface.asked(transaction.data) if transaction.to == EXCHANGE else None
-    return asked.values[0] if asked is not None and asked.entry.name == "swap" else None
+    call = contract_called("Exchange").interface.asked(transaction.data) if transaction.to == EXCHANGE else None
+    return call.values[0] if call is not None and call.entry.name == "swap" else None
 
 
 def swap_in(logs: Sequence[Log]) -> int:
     """Return the amount received from the exchange, according to these logs."""
     interface = contract_called("Exchange").interface
     events = [interface.event(log) for log in logs if log.address == EXCHANGE]
+    # The event is Swap(trader, offered token, offered amount, received amount).
     return sum(event.values[3] for event in events if event is not None and event.entry.name == "Swap")
 
 
 def purse(machine: Machine, owner: bytes) -> int:
     """Return an owner's total of both tokens, which have about the same value."""
     call = contract_called("Token").interface.call("balanceOf", owner)
-    return sum(int.from_bytes(_do(machine, MAKER, token, call)) for token in TOKENS)
+    return sum(int.from_bytes(_execute(machine, MAKER, token, call)) for token in TOKENS)

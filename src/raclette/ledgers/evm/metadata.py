@@ -1,7 +1,10 @@
 """Verification of contract sources without compiling, by the metadata hash at the end of the code.
 
-The metadata lists a hash of every source. Source: Solidity's documentation, "Contract Metadata"; its digest is that of
-a file in IPFS (UnixFS in dag-pb).
+The Solidity compiler writes a JSON file of metadata (*notes* in the names here), which lists the Keccak hash of every
+source. It appends that file's IPFS digest (UnixFS in dag-pb) to the code. The code thus commits to the metadata, and
+the metadata to the sources.
+
+Source: Solidity's documentation, "Contract Metadata".
 """
 
 from collections.abc import Mapping
@@ -12,19 +15,19 @@ import orjson
 from raclette.primitives.hashing import keccak256, sha256
 
 # CBOR: the key "ipfs", then 34 bytes: a multihash of SHA-256.
-_MARK = b"\x64ipfs\x58\x22\x12\x20"
+_DIGEST_PREFIX = b"\x64ipfs\x58\x22\x12\x20"
 _DIGEST_BYTES = 32
 # Bytes searched at the end of the code: digest, compiler version and room for future fields.
 _TAIL_BYTES = 256
-# Larger files are cut in pieces, and have another digest.
+# IPFS splits a larger file into chunks, and computes its digest differently.
 _FILE_BYTES_MAX = 256 * 1024
 
 
 def notes_digest(code: bytes) -> bytes | None:
     """Return the metadata digest embedded in the code, or None."""
-    place = code.rfind(_MARK, -_TAIL_BYTES)
-    digest = code[place + len(_MARK) :][:_DIGEST_BYTES]
-    return digest if place >= 0 and len(digest) == _DIGEST_BYTES else None
+    offset = code.rfind(_DIGEST_PREFIX, -_TAIL_BYTES)
+    digest = code[offset + len(_DIGEST_PREFIX) :][:_DIGEST_BYTES]
+    return digest if offset >= 0 and len(digest) == _DIGEST_BYTES else None
 
 
 def digest_of_file(content: bytes) -> bytes | None:
@@ -32,8 +35,9 @@ def digest_of_file(content: bytes) -> bytes | None:
     if len(content) > _FILE_BYTES_MAX:
         return None
     size = _varint(len(content))
-    inner = b"\x08\x02\x12" + size + content + b"\x18" + size
-    return sha256(b"\x0a" + _varint(len(inner)) + inner)
+    # Two protobuf messages: UnixFS {Type: File, Data: content, filesize: size}, as the Data of a dag-pb node.
+    unixfs = b"\x08\x02\x12" + size + content + b"\x18" + size
+    return sha256(b"\x0a" + _varint(len(unixfs)) + unixfs)
 
 
 def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> dict[str, str]:
@@ -42,11 +46,11 @@ def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> di
         return {}
     by_digest = {"0x" + keccak256(text.encode()).hex(): text for text in sources.values()}
     try:
-        named = orjson.loads(metadata)["sources"]
-        wanted = {name: entry.get("keccak256") for name, entry in named.items()}
+        listed = orjson.loads(metadata)["sources"]
+        digest_by_name = {name: entry.get("keccak256") for name, entry in listed.items()}
     except (ValueError, KeyError, AttributeError, TypeError):
         return {}
-    return {name: by_digest[known] for name, known in wanted.items() if known in by_digest}
+    return {name: by_digest[digest] for name, digest in digest_by_name.items() if digest in by_digest}
 
 
 def is_noted_in(code: bytes, metadata: str) -> bool:
@@ -58,9 +62,9 @@ def is_noted_in(code: bytes, metadata: str) -> bool:
 def named_in(metadata: str) -> tuple[str, list[Any]]:
     """Return the contract's name and ABI from its metadata; empty if they are missing."""
     try:
-        notes = orjson.loads(metadata)
-        name = next(iter(notes["settings"]["compilationTarget"].values()))
-        abi = notes["output"]["abi"]
+        parsed = orjson.loads(metadata)
+        name = next(iter(parsed["settings"]["compilationTarget"].values()))
+        abi = parsed["output"]["abi"]
     except (ValueError, KeyError, AttributeError, TypeError, StopIteration):
         return "", []
     return (name, abi) if isinstance(name, str) and isinstance(abi, list) else ("", [])

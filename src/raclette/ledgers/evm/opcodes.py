@@ -4,7 +4,7 @@ from enum import IntEnum
 
 
 class Op(IntEnum):
-    """One byte of code each. PUSH, DUP, SWAP and LOG stand for 32, 16, 16 and 5 of them: `Op.PUSH1 + 3` is PUSH4."""
+    """An opcode's byte. The ranges PUSH, DUP, SWAP and LOG are not named in full: PUSH4 is `Op.PUSH1 + 3`."""
 
     STOP = 0x00
     ADD = 0x01

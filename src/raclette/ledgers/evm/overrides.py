@@ -1,4 +1,8 @@
-"""State and block overrides for simulated calls, such as those of `eth_call`."""
+"""State and block overrides for simulated calls, such as those of `eth_call`.
+
+A client can ask what a call would do if accounts or the block had other values. `suppose` applies the account
+overrides, and `SimulatedContext` carries those of the block.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -15,7 +19,8 @@ from raclette.primitives.hashing import keccak256
 class AccountOverride(NamedTuple):
     """Override of an account; None keeps a field.
 
-    `storage` changes single slots, or replaces all if `is_whole`. `moved_to` is the new address of a precompile.
+    `storage` changes single slots, or replaces the whole storage if `is_whole`. `moved_to` is the new address of a
+    precompile; `rpc.overrides` turns it into `SimulatedContext.precompiles`.
     """
 
     nonce: int | None = None
@@ -30,7 +35,8 @@ class AccountOverride(NamedTuple):
 class SimulatedContext(BlockContext):
     """Context of a simulated block.
 
-    `chosen` overrides its randomness. `precompiles` maps addresses to the original addresses of moved precompiles.
+    `chosen`, if set, is the value of PREVRANDAO. `precompiles`, if set, replaces the table of precompiled contracts: it
+    maps each address that has one to that precompile's standard address.
     """
 
     chosen: bytes | None = None
@@ -45,8 +51,8 @@ class SimulatedContext(BlockContext):
 
 def suppose(state: StateReader, accounts: Mapping[bytes, AccountOverride]) -> StateWriter:
     """Return an overlay of `state` with the overrides applied. `state` is never written."""
-    emptied = frozenset(slots_of(address) for address, account in accounts.items() if account.is_whole)
-    journal = StateJournal(_Emptied(state, emptied))
+    hidden_prefixes = frozenset(slots_of(address) for address, account in accounts.items() if account.is_whole)
+    journal = StateJournal(_HiddenStorage(state, hidden_prefixes))
     codes = {keccak256(account.code): account.code for account in accounts.values() if account.code}
     changes: dict[bytes, AccountChange] = {}
     for address, account in accounts.items():
@@ -62,10 +68,11 @@ def suppose(state: StateReader, accounts: Mapping[bytes, AccountOverride]) -> St
     return journal
 
 
-class _Emptied(NamedTuple):
+class _HiddenStorage(NamedTuple):
     """State view that hides, without reading them, all slots with the given key prefixes."""
 
     state: StateReader
+    # One key prefix for each account. A slot's key is that prefix followed by the 32-byte slot number.
     slots: frozenset[bytes]
 
     def get(self, key: bytes) -> bytes | None:

@@ -1,4 +1,9 @@
-"""Contracts deployed in genesis and planned calls to them, for scenarios and lessons."""
+"""Contracts deployed in genesis and planned calls to them, for scenarios and lessons.
+
+A scenario describes a simulated run. `built` turns its contracts into genesis accounts (`alloc`), and `sign_calls`
+turns its calls into transactions. The senders are *sample accounts*, whose publicly known keys derive from an index. A
+*creation* is a contract's creation code followed by its constructor arguments.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -15,7 +20,7 @@ from raclette.ledgers.evm.records import StateView
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 
-# Their creator: an address without a known private key.
+# The creator of these contracts: an address without a known private key.
 BUILDER = bytes(13) + b"builder"
 # Enough for teaching examples. A block reserves the limit but counts only the gas used.
 GAS_PER_CALL = 2_000_000
@@ -23,7 +28,10 @@ GAS_PER_CREATION = 10_000_000
 
 
 class Call(NamedTuple):
-    """A call by sample account `account`; `name` labels it. `outcome` expects "succeeds", "reverts" or "any"."""
+    """A call by the sample account with index `account`, which sends `value` wei.
+
+    `outcome` is the expected result: "succeeds", "reverts" or "any". `name` labels the call.
+    """
 
     account: int
     to: bytes
@@ -34,13 +42,13 @@ class Call(NamedTuple):
 
 
 def sign_calls(calls: Sequence[Call], chain_id: int, fee: int = 0) -> list[bytes]:
-    """Sign the calls, with each account's nonces starting at 0."""
+    """Sign the calls, with each account's nonces starting at 0. `fee` is the maximum price in wei per gas."""
     nonces: dict[int, int] = {}
-    raws = []
+    transactions = []
     for call in calls:
         nonce = nonces.get(call.account, 0)
         nonces[call.account] = nonce + 1
-        raws.append(
+        transactions.append(
             sign_transaction(
                 sample_key(call.account),
                 chain_id=chain_id,
@@ -52,15 +60,15 @@ def sign_calls(calls: Sequence[Call], chain_id: int, fee: int = 0) -> list[bytes
                 max_fee=fee,
             )
         )
-    return raws
+    return transactions
 
 
 def built_address(place: int) -> bytes:
-    """Return the address of the contract that creation number `place` deploys."""
+    """Return the address of the contract that `built` deploys from `creations[place]`."""
     return created_address(BUILDER, place)
 
 
-class _Nothing(StateView):
+class _EmptyState(StateView):
     """An empty state."""
 
     def __init__(self) -> None:
@@ -72,12 +80,12 @@ def built(creations: Sequence[bytes]) -> dict[str, Any]:
     """Run the creations in order and return their contracts as `alloc`. Raises ConfigError if one fails."""
     if not creations:
         return {}
-    machine = best_machine()(NEWEST, Environment(0, 0, bytes(20), GAS_LIMIT_MAX), _Nothing())
-    for place, data in enumerate(creations):
-        result = machine.transact(Message(BUILDER, place, None, 0, data, GAS_PER_CREATION, free=True))
+    machine = best_machine()(NEWEST, Environment(0, 0, bytes(20), GAS_LIMIT_MAX), _EmptyState())
+    for nonce, data in enumerate(creations):
+        result = machine.transact(Message(BUILDER, nonce, None, 0, data, GAS_PER_CREATION, free=True))
         if not isinstance(result, Result) or not result.succeeded:
             reason = result.error if isinstance(result, Result) else result
-            raise ConfigError(f"contract {place} cannot be created: {reason}")
+            raise ConfigError(f"contract {nonce} cannot be created: {reason}")
     changes = machine.changes()
     alloc = {}
     for address, change in changes.accounts.items():

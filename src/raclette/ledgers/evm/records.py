@@ -1,7 +1,8 @@
-"""State records of `evm`: reading accounts, code and storage, and writing a block's changes.
+"""State records of the `evm` ledger: reading accounts, code and storage, and writing a block's changes.
 
-An account is Ethereum's RLP of [nonce, balance, storage root, code hash]. `raclette.chain.storage_keys` defines the
-placeholder for the root, and the keys of slots and codes.
+The state is a flat key-value table. Under its address, an account is Ethereum's RLP of [nonce, balance, storage root,
+code hash]. The real storage root is known only to the trie: a record has `EMPTY_ROOT`, or the placeholder `HAS_STORAGE`
+if the account may have slots. `raclette.chain.storage_keys` defines the keys of slots and codes.
 """
 
 from raclette.chain.header import EMPTY_ROOT
@@ -16,15 +17,15 @@ from raclette.primitives.hashing import HASH_BYTES
 BURNT_KEY = b"\x0cburnt"
 # The newest fork that has begun, on chains where some begin later than the first block.
 FORK_KEY = b"\x0cfork"
-# RLP prefixes of a hash and of the empty string.
-_HASH, _EMPTY = b"\xa0", 0x80
+# RLP prefixes a short string with 0x80 plus its length, which gives 0xa0 for a hash.
+_RLP_HASH_PREFIX, _RLP_STRING_PREFIX = b"\xa0", 0x80
 
 
 def encode_account(account: AccountRecord, *, has_storage: bool = False) -> bytes:
     """Encode an account, with a placeholder for its storage root."""
     root = HAS_STORAGE if has_storage else EMPTY_ROOT
     return account_record.encode_account(
-        account.nonce, account.balance, b"".join((_HASH, root, _HASH, account.code_hash))
+        account.nonce, account.balance, b"".join((_RLP_HASH_PREFIX, root, _RLP_HASH_PREFIX, account.code_hash))
     )
 
 
@@ -46,12 +47,12 @@ def read_slot(state: StateReader, address: bytes, slot: int) -> int:
 
 
 def decode_word(value: bytes | None) -> int:
-    """Decode a slot's state value; 0 for None. Raises StoreDamaged."""
+    """Decode a slot's value from its RLP; 0 for None. Raises StoreDamaged."""
     if value is None:
         return 0
     if len(value) == 1:
         return value[0]
-    if value[0] != _EMPTY + len(value) - 1:
+    if value[0] != _RLP_STRING_PREFIX + len(value) - 1:
         raise StoreDamaged(f"not a word of storage: {value[:40].hex()}")
     return int.from_bytes(value[1:])
 
@@ -88,8 +89,9 @@ class StateView:
     def has_storage(self, address: bytes) -> bool:
         """Return whether any storage word is non-zero."""
         record = self._state.get(address)
-        had_some = record is not None and decode_root(record) == HAS_STORAGE
-        return had_some and any(self._state.keys(slots_of(address)))
+        # The placeholder remains after the last slot was set to zero, so the keys decide.
+        may_have_slots = record is not None and decode_root(record) == HAS_STORAGE
+        return may_have_slots and any(self._state.keys(slots_of(address)))
 
 
 def write_changes(changes: Changes, state: StateWriter) -> None:
@@ -112,5 +114,5 @@ def write_changes(changes: Changes, state: StateWriter) -> None:
 
 
 def decode_root(record: bytes) -> bytes:
-    """Return a record's storage root field."""
+    """Return a record's storage root field, which precedes the code hash and its one-byte RLP prefix."""
     return record[-2 * HASH_BYTES - 1 : -HASH_BYTES - 1]

@@ -14,10 +14,11 @@ from raclette.primitives.spelling import parse_hex
 
 _WORD_BYTES = 32
 _PUSH1, _PUSH32, _INVALID = 0x60, 0x7F, 0xFE
-# In hex, a placeholder stands for a library's address. In bytes, this text of the same length stands for it.
+# In a compiler's hex, `_PLACEHOLDER` stands for a library's address. It is parsed to the 20 bytes of `_UNLINKED`.
 _PLACEHOLDER = re.compile(r"__.{36}__")
 _UNLINKED = b"<address of library>"
-# A PUSH whose operand is a gap: an immutable, a library's own address (at the start), or another library's address.
+# A PUSH32 (0x7f) or PUSH20 (0x73) whose operand is a gap. The alternatives are an immutable, a library's own address
+# (only at the start of the code), and another library's address.
 _GAP = re.compile(rb"\x7f\0{32}|\x73(?<=\A.)\0{20}|\x73" + _UNLINKED)
 # The end of solc's metadata, which ends each runtime code: the compiler's version, and the metadata's length.
 _SOLC_END = re.compile(rb"\x64solc\x43...\0.", re.DOTALL)
@@ -54,19 +55,21 @@ class RuntimePattern(NamedTuple):
             return self._follows_constructor(code) or self._ends_creation_code(code)
         if self.is_vyper and (len(code) - len(self.template)) % _WORD_BYTES == 0:
             code = code[: len(self.template)]
-        return _fills(self.template, code)
+        return _matches_template(self.template, code)
 
     def _follows_constructor(self, code: bytes) -> bool:
+        """Return whether `code` is the part of the creation code that starts right after the constructor."""
         # Constants and child contracts can follow the runtime code, so only its metadata shows that `code` is whole.
         start = self.constructor_end
         is_whole = _SOLC_END.fullmatch(code[-_SOLC_END_BYTES:]) is not None
-        return is_whole and _fills(self.template[start : start + len(code)], code)
+        return is_whole and _matches_template(self.template[start : start + len(code)], code)
 
     def _ends_creation_code(self, code: bytes) -> bool:
-        # A short ending could be equal by chance, and an ending behind metadata belongs to a child contract.
+        """Return whether `code` is a suffix of the creation code."""
+        # A short suffix could be equal by chance, and a suffix that follows metadata belongs to a child contract.
         return (
             len(code) > len(self.template) // 4
-            and _fills(self.template[-len(code) :], code)
+            and _matches_template(self.template[-len(code) :], code)
             and not _SOLC_END.search(self.template[: -len(code)])
         )
 
@@ -79,7 +82,7 @@ def parse_unlinked(text: str) -> bytes:
         return b""
 
 
-def _fills(template: bytes, code: bytes) -> bool:
+def _matches_template(template: bytes, code: bytes) -> bool:
     """Return whether `code` is not empty, and equals the template outside its gaps."""
     if not code or len(code) != len(template):
         return False

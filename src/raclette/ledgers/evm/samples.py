@@ -1,4 +1,9 @@
-"""Sample workload of `evm`: token transfers, swaps and plain transfers on the sample market."""
+"""Sample workload of `evm`: token transfers, swaps and plain transfers on the sample market.
+
+The *sample market* is two tokens and an exchange in genesis (`market`). *Sample accounts* have publicly known keys,
+derived from their index; the *traders* are those to which genesis gives tokens. `accounts` is the number of senders,
+and `fee` the price in wei per gas.
+"""
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
@@ -12,8 +17,8 @@ from raclette.primitives.units import ETHER, GWEI
 
 # Gas limits for the most expensive case. A block reserves the limit but counts only the gas used.
 _GAS_TRANSFER, _GAS_SWAP = 80_000, 200_000
-# Token transfers and swaps in ten transactions. The others are plain transfers.
-_PAYING, _TRADING = 6, 3
+# Shares of token transfers and of swaps, in tenths. The rest are transfers of the chain's own coin.
+_TOKEN_TENTHS, _SWAP_TENTHS = 6, 3
 
 
 def sample_token_transfers(
@@ -22,12 +27,14 @@ def sample_token_transfers(
     """Sign `count` token transfers by the sample accounts from `first_account` on, which must be traders."""
     random, token = Random(seed), contract_called("Token").interface
     keys = [sample_key(first_account + index) for index in range(accounts)]
-    paid = []
+    transfers = []
     for index in range(count):
         data = token.call("transfer", keys[random.below(accounts)].address, 1 + random.below(1_000))
         key, nonce = keys[index % accounts], index // accounts
-        paid.append(sign_transaction(key, chain_id=chain_id, nonce=nonce, to=TOKENS[0], data=data, gas=_GAS_TRANSFER))
-    return paid
+        transfers.append(
+            sign_transaction(key, chain_id=chain_id, nonce=nonce, to=TOKENS[0], data=data, gas=_GAS_TRANSFER)
+        )
+    return transfers
 
 
 def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0) -> list[bytes]:
@@ -37,26 +44,26 @@ def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: i
     keys = [sample_key(index) for index in range(accounts)]
     trades = []
     for index in range(count):
-        place = index % accounts
-        key, nonce = keys[place], nonces[place]
-        nonces[place] += 1
-        other = keys[random.below(accounts)].address
-        kind, amount, address = random.below(10), 1 + random.below(ETHER), random.choice(TOKENS)
-        if kind >= _PAYING + _TRADING:
-            trades.append(sign_transfer(key, chain_id=chain_id, nonce=nonce, to=other, value=1, fee=fee))
+        sender_index = index % accounts
+        key, nonce = keys[sender_index], nonces[sender_index]
+        nonces[sender_index] += 1
+        receiver = keys[random.below(accounts)].address
+        draw, amount, token_address = random.below(10), 1 + random.below(ETHER), random.choice(TOKENS)
+        if draw >= _TOKEN_TENTHS + _SWAP_TENTHS:
+            trades.append(sign_transfer(key, chain_id=chain_id, nonce=nonce, to=receiver, value=1, fee=fee))
             continue
-        to, gas, data = address, _GAS_TRANSFER, token.call("transfer", other, amount)
-        if kind >= _PAYING:
-            to, gas, data = EXCHANGE, _GAS_SWAP, exchange.call("swap", address, amount, 0)
+        to, gas, data = token_address, _GAS_TRANSFER, token.call("transfer", receiver, amount)
+        if draw >= _TOKEN_TENTHS:
+            to, gas, data = EXCHANGE, _GAS_SWAP, exchange.call("swap", token_address, amount, 0)  # no minimum return
         trades.append(sign_transaction(key, chain_id=chain_id, nonce=nonce, to=to, data=data, gas=gas, max_fee=fee))
     return trades
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the demanded calls, or else random transactions on the sample market."""
+    """Sign the calls that `demand` lists, or else random transactions on the sample market."""
     fee = genesis.base_fee
     if genesis.ledger_parameters.get("movingBaseFee"):
-        fee = 10 * (fee + GWEI)  # the base fee may rise before the last one is executed
+        fee = 10 * (fee + GWEI)  # the base fee may rise before the last transaction is executed
     if demand.calls:
         return sign_calls(demand.calls, genesis.chain_id, fee)
     return sample_trades(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)

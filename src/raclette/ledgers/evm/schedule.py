@@ -24,7 +24,7 @@ GAS_ACCESS_ADDRESS = 2_400  # EIP-2930
 GAS_ACCESS_SLOT = 1_900
 GAS_AUTHORIZATION = 25_000  # EIP-7702; half comes back if the account exists
 REFUND_AUTHORIZATION = 12_500
-GAS_TOKEN_FLOOR = 10  # EIP-7623; a token is a zero byte or a quarter of another one
+GAS_TOKEN_FLOOR = 10  # EIP-7623; call data counts one token per zero byte, and four per other byte
 TOKENS_NONZERO_BYTE = 4
 GAS_BLOB = 2**17  # EIP-4844: blob gas, which has a price of its own
 
@@ -57,15 +57,18 @@ class Opcode(NamedTuple):
 
 
 class Prices(NamedTuple):
-    """Numbers that changed with forks, as Frontier had them. Sizes are in bytes; None: no limit."""
+    """Gas prices and limits that differ between forks. The defaults are those of Frontier, the first fork.
 
-    data_byte: int = 68
-    creation: int = 0
-    exp_byte: int = 10
+    Sizes are in bytes, and None means no limit.
+    """
+
+    data_byte: int = 68  # per non-zero byte of a transaction's data
+    creation: int = 0  # extra for a transaction that creates a contract
+    exp_byte: int = 10  # per byte of EXP's exponent
     initcode_word: int = 0
     code_max: int | None = None
     initcode_max: int | None = None
-    refund_clearing: int = 15_000
+    refund_clearing: int = 15_000  # for setting a storage slot to zero
     refund_selfdestruct: int = 24_000
     # Refunds are at most the gas used divided by this.
     refund_divisor: int = 2
@@ -73,6 +76,7 @@ class Prices(NamedTuple):
     blobs_per_transaction: int = 0
 
 
+# Columns: the fork that introduced the opcode, the opcode, items popped, items pushed, and its original fixed gas.
 _OPCODES = (
     (Fork.FRONTIER, Op.STOP, 0, 0, 0),
     (Fork.FRONTIER, Op.ADD, 2, 1, 3),
@@ -160,6 +164,7 @@ _OPCODES = (
     (Fork.FRONTIER, Op.SELFDESTRUCT, 1, 0, 0),
 )
 
+# Changes of opcodes' fixed gas, oldest fork first, so that later entries override earlier ones.
 _FIXED_GAS: dict[Fork, dict[str, int]] = {
     # EIP-150
     Fork.TANGERINE: {
@@ -170,13 +175,14 @@ _FIXED_GAS: dict[Fork, dict[str, int]] = {
     },
     # EIP-1884
     Fork.ISTANBUL: {"SLOAD": 800, "BALANCE": 700, "EXTCODEHASH": 700},
-    # EIP-2929: this is for what is warm.
+    # EIP-2929: the fixed gas is that of a warm access. The opcode charges the rest for a cold one.
     Fork.BERLIN: {
         **dict.fromkeys(("CALL", "CALLCODE", "DELEGATECALL", "STATICCALL"), GAS_WARM),
         **dict.fromkeys(("BALANCE", "SLOAD", "EXTCODESIZE", "EXTCODECOPY", "EXTCODEHASH"), GAS_WARM),
     },
 }
 
+# Changes of the fields of `Prices`, oldest fork first.
 _PRICES: dict[Fork, dict[str, int]] = {
     Fork.HOMESTEAD: {"creation": 32_000},  # EIP-2
     Fork.SPURIOUS: {"exp_byte": 50, "code_max": 0x6000},  # EIP-160, EIP-170
@@ -192,21 +198,21 @@ _PRICES: dict[Fork, dict[str, int]] = {
 @cache
 def opcodes_of(fork: Fork) -> tuple[Opcode | None, ...]:
     """Return the fork's opcodes, indexed by byte; None for an undefined one."""
-    places: list[Opcode | None] = [None] * 256
+    table: list[Opcode | None] = [None] * 256
     gas: dict[str, int] = {}
     for since, prices in _FIXED_GAS.items():
         if fork >= since:
             gas |= prices
-    for since, number, takes, leaves, first in _OPCODES:
+    for since, number, takes, leaves, original_gas in _OPCODES:
         name = NAMES[number]
         if fork >= since:
-            places[number] = Opcode(int(number), name, takes, leaves, gas.get(name, first))
-    return tuple(places)
+            table[number] = Opcode(int(number), name, takes, leaves, gas.get(name, original_gas))
+    return tuple(table)
 
 
 @cache
 def prices_of(fork: Fork, code_max: int = 0) -> Prices:
-    """Return the prices and limits in force in this fork, or with another limit of a contract's bytes."""
+    """Return the fork's prices and limits. `code_max`, unless 0, replaces its limit on a contract's size in bytes."""
     prices = Prices()
     for since, changed in _PRICES.items():
         if fork >= since:

@@ -1,4 +1,13 @@
-"""Execution outside of consensus for `Evm`: read-only calls, simulations and replays of old transactions."""
+"""Execution outside of consensus for `Evm`: read-only calls, simulations and replays of old transactions.
+
+`Evm` is the ledger that executes contracts, and these methods serve its RPC. `call` discards a message's changes.
+`try_out` (for traces) and `play` (for `eth_simulateV1`) write them to the given state, and `advance` replays the start
+of a block.
+
+A *machine* is an EVM interpreter for one block: either the compiled one, or the *plain* one in Python, which can report
+each step to a *watcher*. A `free` message pays no fee and skips the checks of its sender. An `unlocked` one may come
+from a contract.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
@@ -26,35 +35,37 @@ if TYPE_CHECKING:
     from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 # BN254 and BLAKE2b: in plain Python one uninterruptible call can take minutes, and traces do not show their internals.
-_SLOW = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
-# More than any call can cost; the caller has already paid.
-_GAS = 2**40
-# At most 4 ms on the compiled interpreter; a token transfer uses half of it.
+_SLOW_PRECOMPILES = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
+# Gas for a precompile that `delegated` hands to another machine. The traced call has already paid, so this only has to
+# exceed any price.
+_PRECOMPILE_GAS = 2**40
+# The gas limit of `call_at_once`: at most 4 ms on the compiled interpreter. A token transfer uses half of it.
 BRIEF_GAS = 100_000
 # Opcodes that depend on the remaining gas; calls forward a part of it.
 _GAS_DEPENDENT = frozenset({Op.GAS, Op.CALL, Op.CALLCODE, Op.DELEGATECALL, Op.STATICCALL, Op.CREATE, Op.CREATE2})
 # Bytes after these are unreachable until the next JUMPDEST, and are often data.
-_ENDING = frozenset({Op.STOP, Op.JUMP, Op.RETURN, Op.REVERT, Op.INVALID, Op.SELFDESTRUCT})
+_NO_FALL_THROUGH = frozenset({Op.STOP, Op.JUMP, Op.RETURN, Op.REVERT, Op.INVALID, Op.SELFDESTRUCT})
 
 
 @lru_cache(maxsize=256)
 def ignores_gas(code: bytes) -> bool:
     """Return whether the code behaves the same with any sufficient gas. Cached: long code takes milliseconds.
 
-    A call's default gas lasts for a second. Such code is tried with `BRIEF_GAS`, so that it can be answered at once.
+    A call with the default gas limit can run for a second. If such code finishes within `BRIEF_GAS`, it has the same
+    result as with that limit, so `call_at_once` can return it.
     """
     if delegate_of(code) is not None:  # another account's code runs
         return False
-    place, is_reached = 0, True
-    while place < len(code):
-        operation = code[place]
-        if operation == Op.JUMPDEST:
-            is_reached = True
-        elif is_reached and operation in _GAS_DEPENDENT:
+    offset, is_reachable = 0, True
+    while offset < len(code):
+        opcode = code[offset]
+        if opcode == Op.JUMPDEST:
+            is_reachable = True
+        elif is_reachable and opcode in _GAS_DEPENDENT:
             return False
-        elif operation in _ENDING:
-            is_reached = False
-        place += 1 + (operation - PUSHES[0] + 1 if operation in PUSHES else 0)
+        elif opcode in _NO_FALL_THROUGH:
+            is_reachable = False
+        offset += 1 + (opcode - PUSHES[0] + 1 if opcode in PUSHES else 0)
     return True
 
 
@@ -66,7 +77,7 @@ class BlockReader(StateView):
         self.block_hash = block_hash
 
 
-def _answer(machine: Machine, message: Message, fork: Fork) -> Result:
+def _transact_or_raise(machine: Machine, message: Message, fork: Fork) -> Result:
     """Execute a message. Raises Refused."""
     outcome = machine.transact(message)
     if not isinstance(outcome, Result):
@@ -78,21 +89,21 @@ def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precomp
     """Return the fork's precompiles; the slow ones run on a machine that `make` creates on first use."""
     machine = cache(make)
 
-    def ask(address: bytes, data: bytes) -> bytes | None:
-        result = machine().transact(Message(bytes(20), 0, address, 0, data, _GAS, free=True))
+    def run(address: bytes, data: bytes) -> bytes | None:
+        result = machine().transact(Message(bytes(20), 0, address, 0, data, _PRECOMPILE_GAS, free=True))
         return result.output if isinstance(result, Result) and result.succeeded else None
 
-    def quick(address: bytes, precompile: Precompile) -> Precompile:
-        return precompile._replace(run=lambda data: ask(address, data)) if address in _SLOW else precompile
+    def delegate_if_slow(address: bytes, precompile: Precompile) -> Precompile:
+        return precompile._replace(run=lambda data: run(address, data)) if address in _SLOW_PRECOMPILES else precompile
 
-    return {address: quick(address, precompile) for address, precompile in precompiles_of(fork).items()}
+    return {address: delegate_if_slow(address, precompile) for address, precompile in precompiles_of(fork).items()}
 
 
 class SimulatedCalls(ABC):
     """Base of `Evm` with its call, simulation and replay methods."""
 
     permission_rules: Permissions | None
-    # See `Environment`.
+    # Unless 0, this replaces the fork's limit on a contract's size in bytes.
     code_max = 0
 
     @abstractmethod
@@ -125,7 +136,7 @@ class SimulatedCalls(ABC):
 
         No fee is charged, but the sender must be able to afford it. A message without a gas price sees a base fee of 0.
         """
-        return self._ask(message, context, state)[0]
+        return self._call_free(message, context, state)[0]
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
@@ -135,6 +146,7 @@ class SimulatedCalls(ABC):
             result = self.call(message._replace(gas=min(message.gas, BRIEF_GAS)), context, state)
         except Refused:
             return None
+        # Any other error may be due to the reduced gas.
         return result if result.error in (None, "revert") else None
 
     def try_out(
@@ -151,12 +163,13 @@ class SimulatedCalls(ABC):
         With `strict`, fee and nonce are enforced. A `watcher` traces the execution.
         """
         if strict:
-            machine = self._watched(context, state, watcher)
-            result = _answer(machine, message, self.fork_of(context, state))
+            machine = self._watched_machine(context, state, watcher)
+            result = _transact_or_raise(machine, message, self.fork_of(context, state))
         else:
-            result, machine = self._ask(message, context, state, watcher)
+            result, machine = self._call_free(message, context, state, watcher)
         write_changes(machine.changes(), state)
         if not strict:
+            # The machine does not consume a free message's nonce unless it has authorizations.
             sender = read_account(state, message.sender)
             after = AccountChange(sender._replace(nonce=max(sender.nonce, message.nonce + 1)), {})
             write_changes(Changes({message.sender: after}, {}), state)
@@ -171,7 +184,7 @@ class SimulatedCalls(ABC):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        """Execute a simulated transaction of any sender, charge its bid and write the changes.
+        """Execute a simulated transaction of any sender, charge the fee that it offers and write the changes.
 
         With `strict`, base fee and nonce are enforced. Raises Refused before writing.
         """
@@ -181,10 +194,12 @@ class SimulatedCalls(ABC):
             message = message._replace(nonce=min(sender.nonce, NONCE_MAX))
         if is_free and sender.balance < message.value:
             raise Refused("insufficient-funds")
-        machine = self._watched(context, state, watcher)
-        result = _answer(machine, message._replace(free=is_free, unlocked=True), self.fork_of(context, state))
+        machine = self._watched_machine(context, state, watcher)
+        result = _transact_or_raise(
+            machine, message._replace(free=is_free, unlocked=True), self.fork_of(context, state)
+        )
         write_changes(machine.changes(), state)
-        if is_free and not message.authorizations:  # with some, the machine has raised the nonce
+        if is_free and not message.authorizations:  # with authorizations, the machine has raised the nonce
             sender = read_account(state, message.sender)
             after = sender._replace(nonce=(sender.nonce + 1) % 2**64)
             write_changes(Changes({message.sender: AccountChange(after, {})}, {}), state)
@@ -200,11 +215,13 @@ class SimulatedCalls(ABC):
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
         """Replay the first transactions of a block on its parent's state. Raises Refused."""
         fork, machine = self.open_block(context, state)
-        results = [_answer(machine, message, fork) for message in messages]
+        results = [_transact_or_raise(machine, message, fork) for message in messages]
         write_changes(machine.changes(), state)
         return results
 
-    def _watched(self, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None") -> Machine:
+    def _watched_machine(
+        self, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None"
+    ) -> Machine:
         """Create an interpreter: the plain one if there is a watcher, since only it supports tracing."""
         if watcher is None:
             return self.machine(context, state)
@@ -213,13 +230,14 @@ class SimulatedCalls(ABC):
         fork, reader = self.fork_of(context, state), BlockReader(state, context.block_hash)
         precompiles = delegated(fork, lambda: self.machine(context, state))
         if isinstance(context, SimulatedContext) and context.precompiles is not None:
-            precompiles = {address: precompiles[whose] for address, whose in context.precompiles.items()}
+            precompiles = {address: precompiles[original] for address, original in context.precompiles.items()}
         machine = PlainMachine(fork, self.environment(context), reader, watcher, precompiles)
         return restrict_creations(machine, self.permission_rules, state)
 
-    def _ask(
+    def _call_free(
         self, message: Message, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None" = None
     ) -> tuple[Result, Machine]:
+        """Check and execute a message as `call` describes. Return the result and the machine that holds the changes."""
         message = message._replace(free=True)
         fork = self.fork_of(context, state)
         reason = flaw(message, fork, self.code_max)
@@ -229,11 +247,11 @@ class SimulatedCalls(ABC):
             context = replace(context, base_fee=0)
         elif message.max_fee < context.base_fee:
             fees = f"maxFeePerGas: {message.max_fee}, baseFee: {context.base_fee}"
-            who = checksum_address(message.sender)
-            raise Refused("fee-below-base", f"max fee per gas less than block base fee: address {who}, {fees}")
+            address = checksum_address(message.sender)
+            raise Refused("fee-below-base", f"max fee per gas less than block base fee: address {address}, {fees}")
         want = message.gas * message.max_fee + message.value
         if want and (have := read_account(state, message.sender).balance) < want:
-            words = f"address {checksum_address(message.sender)} have {have} want {want}"
-            raise Refused("insufficient-funds", f"insufficient funds for gas * price + value: {words}")
-        machine = self._watched(context, state, watcher)
-        return _answer(machine, message, fork), machine
+            details = f"address {checksum_address(message.sender)} have {have} want {want}"
+            raise Refused("insufficient-funds", f"insufficient funds for gas * price + value: {details}")
+        machine = self._watched_machine(context, state, watcher)
+        return _transact_or_raise(machine, message, fork), machine

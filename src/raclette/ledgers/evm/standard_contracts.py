@@ -12,11 +12,11 @@ _FACTORY_CODE = "0x7f" + "ff" * 31 + "e03601600081602082378035828234f58015156039
 # Batches calls, for `multicall` of viem and others.
 MULTICALL = "0xcA11bde05977b3631167028862bE2a173976CA11"
 # In the creation code of a contract without a constructor, the runtime code follows this byte.
-_END = b"\xfe"
+_INVALID_OPCODE = b"\xfe"
 
 
 @cache
 def common_contracts() -> Mapping[str, Mapping[str, str]]:
     """Return the standard contracts as genesis `alloc` entries."""
-    code = contract_called("Multicall").code.partition(_END)[2]
+    code = contract_called("Multicall").code.partition(_INVALID_OPCODE)[2]
     return {FACTORY: {"code": _FACTORY_CODE}, MULTICALL: {"code": "0x" + code.hex()}}

@@ -1,4 +1,7 @@
-"""Decoding of token transfers from logs: ERC-20, ERC-721 and ERC-1155."""
+"""Decoding of token transfers from logs: ERC-20, ERC-721 and ERC-1155.
+
+The transfers also feed the explorer's address index (`chain.address_index`), whose entries are called *mentions*.
+"""
 
 from collections.abc import Iterator
 from typing import Any, NamedTuple
@@ -32,29 +35,36 @@ def transfer_in(log: Log) -> Transfer | None:
     topics, data = log.topics, log.data
     if len(topics) < 3 or topics[0] not in (_TRANSFER, _SINGLE, _BATCH):
         return None
+    # ERC-20 and ERC-721 share this event. Only ERC-721 has a fourth topic, the token id.
     if topics[0] == _TRANSFER:
         if len(topics) == 4:
             return _transfer(721, topics[1], topics[2], ((int.from_bytes(topics[3]), 1),))
         return _transfer(20, topics[1], topics[2], ((None, int.from_bytes(data)),)) if len(data) == 32 else None
+    # ERC-1155 has the topics (event, operator, sender, receiver). Its data is an id and an amount, or a list of each.
     if len(topics) != 4:
         return None
-    parts: Any = (int.from_bytes(data[:32]),), (int.from_bytes(data[32:]),)
+    ids_and_amounts: Any = (int.from_bytes(data[:32]),), (int.from_bytes(data[32:]),)
     if topics[0] == _BATCH:
         try:
-            parts = decode(["uint256[]", "uint256[]"], data)
+            ids_and_amounts = decode(["uint256[]", "uint256[]"], data)
         except DecodeError:
             return None
     elif len(data) != 64:
         return None
-    return _transfer(1155, topics[2], topics[3], tuple(zip(*parts, strict=False)))
+    return _transfer(1155, topics[2], topics[3], tuple(zip(*ids_and_amounts, strict=False)))
 
 
 def _transfer(standard: int, sender: bytes, receiver: bytes, parts: tuple[tuple[int | None, int], ...]) -> Transfer:
+    """Build a transfer from 32-byte topics, whose last 20 bytes are the addresses."""
     return Transfer(standard, sender[12:], receiver[12:], parts)
 
 
 def token_mentions(log: Log, number: int) -> Iterator[Mention]:
-    """Yield index entries for the token, sender and receiver of the transaction's log number `number`."""
+    """Yield index entries for the token, sender and receiver of the transaction's log number `number`.
+
+    TOKEN and HOLDER point from the token and from both parties to this log. HAS_HAD lists the tokens that an account
+    has ever received, and WAS_HAD_BY the accounts that have ever received a token.
+    """
     transfer = transfer_in(log)
     if transfer is None:
         return
@@ -65,6 +75,6 @@ def token_mentions(log: Log, number: int) -> Iterator[Mention]:
     if receiver != ZERO_ADDRESS:
         yield Mention(HOLDER, receiver, number)
         for token_id, _ in parts:
-            behind = token_id.to_bytes(32) if transfer.standard == 1155 and token_id is not None else b""
-            yield Mention(HAS_HAD, receiver + token + behind)
-            yield Mention(WAS_HAD_BY, token + receiver + behind)
+            id_suffix = token_id.to_bytes(32) if transfer.standard == 1155 and token_id is not None else b""
+            yield Mention(HAS_HAD, receiver + token + id_suffix)
+            yield Mention(WAS_HAD_BY, token + receiver + id_suffix)

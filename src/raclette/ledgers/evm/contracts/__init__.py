@@ -31,9 +31,9 @@ def contract_called(name: str) -> Contract:
     """Load a bundled contract. Raises Misuse for an unknown name."""
     if name not in NAMES:
         raise Misuse(f"there is no contract {name!r}; accepted: {', '.join(NAMES)}")
-    found = json.loads((files(__package__) / f"{name}.json").read_text("utf-8"))
-    code = bytes.fromhex(found["code"].removeprefix("0x"))
-    return Contract(name, code, Interface(found["abi"]), found["source"], found["compiler"])
+    artifact = json.loads((files(__package__) / f"{name}.json").read_text("utf-8"))
+    code = bytes.fromhex(artifact["code"].removeprefix("0x"))
+    return Contract(name, code, Interface(artifact["abi"]), artifact["source"], artifact["compiler"])
 
 
 def is_made_by(creation: bytes, code: bytes) -> bool:
