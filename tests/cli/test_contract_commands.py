@@ -9,7 +9,7 @@ import pytest
 
 from cli.shell import BALANCE, CHAIN_ID, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.ledgers.evm.abi.typed import function_of, plain_value, values_of
+from raclette.ledgers.evm.abi.typed import function_of, plain_value, shown_value, values_of
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
@@ -115,3 +115,7 @@ def test_call_arguments_are_parsed_from_text() -> None:
     for wrong in ("1, 2", "{}", "[1"):
         with pytest.raises(Misuse, match="a list in JSON"):
             asyncio.run(values_of(function_of("f(uint[])"), [wrong], find))
+
+
+def test_list_with_a_large_amount_is_shown():
+    assert shown_value([10**20, ["é", True]]) == '[100000000000000000000,["é",true]]'

@@ -4,6 +4,7 @@
 `address[]` or `(bool,bytes)`. Values are only converted here; the encoder checks that they fit their types.
 """
 
+import json
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
@@ -117,4 +118,7 @@ def shown_value(value: Any) -> str:
     """Format a value for display; a large integer is also shown in units of 10^18."""
     if isinstance(value, int) and not isinstance(value, bool) and value >= 10**15:
         return f"{value} ({format_amount(value)} × 10^18)"
-    return value if isinstance(value, str) else orjson.dumps(value, default=str).decode()
+    # Not orjson, which refuses integers beyond 64 bits.
+    return (
+        value if isinstance(value, str) else json.dumps(value, default=str, ensure_ascii=False, separators=(",", ":"))
+    )
