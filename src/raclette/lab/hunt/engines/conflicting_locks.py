@@ -3,6 +3,9 @@
 Random faults seldom do that: one replica alone must complete a phase and be isolated while the others continue, and
 then a second one with another block. The schedule chains up to three `Isolation` steps, then reconnects the isolated
 replicas, some after a crash, before anything is final. The adapter names the phases that can be withheld.
+
+The *adapter* describes the protocol to the hunt. A *phase* is a message kind of a round, such as PREPARE, and a *place*
+is a replica's index. Times are virtual milliseconds, drawn in *units* such as the protocol's view timeout.
 """
 
 from raclette.lab.hunt.engines.lies import Lie
@@ -14,11 +17,13 @@ from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 
 _STREAM = 106
+# Choices for the numbers of replicas and of isolations; a repeated value is drawn more often.
 SIZES = (4, 4, 4, 4, 4, 4, 5, 7)
 ISOLATIONS = (1, 2, 2, 2, 3)
 # Fault-free heights before the first isolation.
 UNTROUBLED = (0, 0, 0, 1, 2)
 SUBMITS_MIN, SUBMITS_MAX = 2, 5
+# Different kinds of forged messages in one schedule.
 SAYINGS_MAX = 4
 
 
@@ -30,27 +35,27 @@ class _Builder:
         self.random = random = Random(seed, _STREAM)
         self.nodes = varied_size(adapter.protocol, seed, random.choice(SIZES))
         self.parameters = adapter.draw_parameters(random)
-        self.unit = adapter.unit_ms(self.parameters)
-        self.above = random.choice(UNTROUBLED)
+        self.unit_ms = adapter.unit_ms(self.parameters)
+        self.fault_free_heights = random.choice(UNTROUBLED)
         # Mostly the same phase is withheld each time, since only certificates of one kind conflict.
         self.phase = self._draw_phase()
         # Mostly all isolated replicas return together at the end, before anything is final.
         self.reunites = random.chance(3, 4)
         # These choices hold for all isolations of the schedule: a conflict needs the same situation twice.
-        self.shuns = random.chance(3, 4)
-        self.down = random.choice(("", "", "alone", "others", "others", "others", "all"))
+        self.suppresses_block = random.chance(3, 4)
+        self.who_crashes = random.choice(("", "", "alone", "others", "others", "others", "all"))
         self.steps: list[Step] = []
 
     def draw(self, seed: int) -> EngineSchedule:
         random = self.random
-        alone = [self._isolate() for _ in range(random.choice(ISOLATIONS))]
-        duration = self.unit * random.choice((6, 9, 12))
-        liars = self._deserters(alone)
+        victims = [self._isolate() for _ in range(random.choice(ISOLATIONS))]
+        duration = self.unit_ms * random.choice((6, 9, 12))
+        liars = self._draw_liars(victims)
         if random.chance(1, 3):
-            self._crash(duration)
-        self._lies(liars)
+            self._add_crashes(duration)
+        self._add_lies(liars)
         for number in range(random.between(SUBMITS_MIN, SUBMITS_MAX)):
-            self.steps.append(Submit(random.below(max(1, self.unit // 4)), number, tuple(range(self.nodes))))
+            self.steps.append(Submit(random.below(max(1, self.unit_ms // 4)), number, tuple(range(self.nodes))))
         return EngineSchedule(
             protocol=self.adapter.protocol,
             seed=seed,
@@ -65,28 +70,38 @@ class _Builder:
     def _isolate(self) -> int:
         """Add an isolation and return the place of its isolated replica."""
         random, adapter = self.random, self.adapter
-        before = [step.alone for step in self.steps if isinstance(step, Isolation)]
-        alone = random.choice([place for place in range(self.nodes) if place not in before[-1:]])
+        past_victims = [step.alone for step in self.steps if isinstance(step, Isolation)]
+        victim = random.choice([place for place in range(self.nodes) if place not in past_victims[-1:]])
         # Earlier victims are still isolated; the first isolation cuts off an additional replica.
-        late = alone if before else random.below(self.nodes)
+        cut_off = victim if past_victims else random.below(self.nodes)
         phase = self.phase if random.chance(3, 4) else self._draw_phase()
-        others = [kind for kind in adapter.kinds if kind != phase]
-        more = random.sample(others, 1) if others and random.chance(1, 4) else []
-        patience = self.unit * random.choice((2, 4, 6))
-        lasting = 0 if self.reunites else patience
+        other_kinds = [kind for kind in adapter.kinds if kind != phase]
+        extra_kinds = random.sample(other_kinds, 1) if other_kinds and random.chance(1, 4) else []
+        timeout = self.unit_ms * random.choice((2, 4, 6))
+        lasting = 0 if self.reunites else timeout
         # A proposal that only one replica receives yields no certificate, so proposals are delayed instead of lost.
-        is_late = phase == adapter.phases[0] or random.chance(1, 4)
-        delay = self.unit * random.between(1, 8) // 4 if is_late else 0
+        is_delayed = phase == adapter.phases[0] or random.chance(1, 4)
+        delay = self.unit_ms * random.between(1, 8) // 4 if is_delayed else 0
         self.steps.append(
-            Isolation((phase, *more), alone, late, lasting, patience, self.above, self.shuns, self.down, delay)
+            Isolation(
+                (phase, *extra_kinds),
+                victim,
+                cut_off,
+                lasting,
+                timeout,
+                self.fault_free_heights,
+                self.suppresses_block,
+                self.who_crashes,
+                delay,
+            )
         )
-        return alone
+        return victim
 
-    def _crash(self, duration: int) -> None:
+    def _add_crashes(self, duration: int) -> None:
         """Add short crashes, after which replicas must not contradict their earlier votes."""
         random = self.random
         for place in random.sample(range(self.nodes), random.between(1, self.nodes)):
-            self.steps.append(Crash(random.below(duration), 1 + random.below(max(1, self.unit // 4)), place))
+            self.steps.append(Crash(random.below(duration), 1 + random.below(max(1, self.unit_ms // 4)), place))
 
     def _draw_phase(self) -> str:
         """Draw a phase, mostly the second (votes on a proposal), which yields the first certificate."""
@@ -95,19 +110,20 @@ class _Builder:
             return phases[1]
         return self.random.choice(phases if self.random.chance(3, 4) else self.adapter.kinds)
 
-    def _deserters(self, alone: list[int]) -> tuple[int, ...]:
+    def _draw_liars(self, victims: list[int]) -> tuple[int, ...]:
         """Draw Byzantine replicas among those never isolated; without them a quorum needs the isolated ones."""
-        random, bound = self.random, self.adapter.liars_max(self.nodes)
-        others = [place for place in range(self.nodes) if place not in alone]
-        if not bound or not others or random.chance(1, 3):
+        random, liars_max = self.random, self.adapter.liars_max(self.nodes)
+        others = [place for place in range(self.nodes) if place not in victims]
+        if not liars_max or not others or random.chance(1, 3):
             return ()
-        return tuple(sorted(random.sample(others, random.between(1, min(bound, len(others))))))
+        return tuple(sorted(random.sample(others, random.between(1, min(liars_max, len(others))))))
 
-    def _lies(self, liars: tuple[int, ...]) -> None:
+    def _add_lies(self, liars: tuple[int, ...]) -> None:
+        """Sometimes let the Byzantine replicas send forged messages to all replicas for the whole run."""
         random, adapter = self.random, self.adapter
-        sayings = [*adapter.lies, *adapter.retorts]
-        if liars and sayings and random.chance(1, 2):
-            for name in random.sample(sayings, random.between(1, SAYINGS_MAX)):
+        lie_names = [*adapter.lies, *adapter.retorts]
+        if liars and lie_names and random.chance(1, 2):
+            for name in random.sample(lie_names, random.between(1, SAYINGS_MAX)):
                 self.steps.append(Lie(0, 0, random.choice(liars), name, tuple(range(self.nodes))))
 
 

@@ -5,6 +5,11 @@ then the schedule. A feature that is always present would hide bugs that show on
 
 *Twins* (Bano et al., OPODIS 2021) runs replicas twice with one key, and partitions the messages of each of the first
 rounds separately. Leaders follow the protocol's own rotation.
+
+A schedule lists the *steps* (faults and transactions) of a run of consensus engines; times are virtual milliseconds. A
+swarm schedule is a sequence of periods, here called *phases*, each with its own steps. A *place* is the index of an
+engine instance. A *liar* is a Byzantine replica: its *lies* replace outgoing messages, its *retorts* answer received
+ones, and a *plan* delays or withholds messages. The *adapter* describes the protocol.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -25,9 +30,9 @@ _STREAM_SWARM, _STREAM_TWINS, _STREAM_FEW = 101, 102, 127
 _STREAM_AIM = 108
 _STREAM_PLANS = 152
 _STREAM_SMALL = 7_501
-# One Byzantine schedule in so many has plans; unsolicited messages of each of its liars that follows none.
+# One in `PLANS_ONE_IN` schedules with liars has plans. There, a liar without a plan sends `UNSOLICITED_COUNT` messages.
 PLANS_ONE_IN, UNSOLICITED_COUNT = 4, 8
-# More than are ever unsynced.
+# A value of `Crash.kept` with which all unsynced writes survive.
 ALL_WRITES = 1_000
 SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)
 # One schedule in `FEW_ONE_IN` has a committee too small to tolerate a Byzantine replica.
@@ -41,27 +46,27 @@ ROUNDS_MAX = 6
 # Clock errors stay below what protocols allow a block to be ahead (15 s): beyond it a clock is simply broken.
 SKEW_MS_MAX = 10_000
 FEATURES = (
-    "cut",
-    "hush",
-    "rough",
+    "cut",  # partitions
+    "hush",  # loss of all messages of some kinds
+    "rough",  # random loss, duplication and delay
     "crash",
-    "crash-within",
+    "crash-within",  # crashes between the effects of one event
     "crash-all",
     "skew",
     "twins",
     "lies",
     "retorts",
-    "amnesia",
-    "single",
+    "amnesia",  # a liar restarts with an empty disk
+    "single",  # one message is lost, duplicated or late
     "observers",
-    "narrow-clients",
+    "narrow-clients",  # transactions reach only some places
 )
 
 
 def _mostly_small(adapter: Adapter, seed: int, size: int) -> int:
     """Return four in place of most larger sizes, if that tolerates a liar: it finds most bugs for less work."""
-    bears_liar = adapter.liars_max(fitted_size(adapter.protocol, 4))
-    return 4 if bears_liar and Random(seed, _STREAM_SMALL).chance(2, 3) else size
+    tolerates_liar = adapter.liars_max(fitted_size(adapter.protocol, 4))
+    return 4 if tolerates_liar and Random(seed, _STREAM_SMALL).chance(2, 3) else size
 
 
 class SwarmBuilder:
@@ -72,24 +77,28 @@ class SwarmBuilder:
         self.random = random = Random(seed, _STREAM_SWARM)
         self.features = [name for name in FEATURES if random.chance(3 if name == "lies" else 2, 4)]
         self.nodes = fitted_size(adapter.protocol, _mostly_small(adapter, seed, random.choice(SIZES)))
-        few = Random(seed, _STREAM_FEW)
-        if few.chance(1, FEW_ONE_IN):
-            self.nodes = few.between(1, FEW_MAX)
+        size_random = Random(seed, _STREAM_FEW)
+        if size_random.chance(1, FEW_ONE_IN):
+            self.nodes = size_random.between(1, FEW_MAX)
         self.parameters = adapter.draw_parameters(random)
+        # The protocol's natural time (ms), such as its view timeout.
         self.unit = adapter.unit_ms(self.parameters)
         lying = random.chance(3, 4) and any(name in self.features for name in ("twins", "lies", "retorts", "amnesia"))
-        bound = adapter.liars_max(self.nodes)
-        self.liars = sorted(random.sample(range(self.nodes), random.between(1, bound))) if lying and bound else []
+        liars_max = adapter.liars_max(self.nodes)
+        self.liars = (
+            sorted(random.sample(range(self.nodes), random.between(1, liars_max))) if lying and liars_max else []
+        )
         if self.liars and random.chance(1, 2):
             # Prefer the leader of the second round, the most useful replica for an attacker.
             self.liars = sorted({1, *self.liars[1:]})
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(3, 4)]
         # Lies are swarmed too: a few repeated ones find more than one of each.
-        sayings = [*adapter.lies, *adapter.retorts]
-        self.lies = random.sample(sayings, random.between(1, LIES_MAX)) if sayings else []
+        lie_names = [*adapter.lies, *adapter.retorts]
+        self.lies = random.sample(lie_names, random.between(1, LIES_MAX)) if lie_names else []
         self.observers = 1 if "observers" in self.features and random.chance(1, 2) else 0
         self.steps: list[Step] = []
         self.submitted = 0
+        # Start of the phase that is being drawn (ms).
         self.now = 0
 
     @property
@@ -101,9 +110,9 @@ class SwarmBuilder:
         return tuple(sorted(self.random.sample(range(self.places), self.random.between(0, self.places))))
 
     def few(self) -> tuple[int, ...]:
-        """Draw all places except at most two."""
-        hearing = self.random.sample(range(self.places), self.random.below(min(3, self.places + 1)))
-        return tuple(place for place in range(self.places) if place not in hearing)
+        """Draw the places that miss a message, so that few (at most two) receive it."""
+        receivers = self.random.sample(range(self.places), self.random.below(min(3, self.places + 1)))
+        return tuple(place for place in range(self.places) if place not in receivers)
 
     def groups(self) -> tuple[int, ...]:
         """Draw a partition: two groups, sometimes three, or one isolated place."""
@@ -156,7 +165,7 @@ class SwarmBuilder:
             self.submitted += 1
 
     def window(self, length: int) -> tuple[int, int]:
-        """Draw (at, lasting): mostly the whole phase, sometimes part of it, sometimes until the end."""
+        """Draw a fault's (start, duration): the whole phase, a random span, or until the end (duration 0)."""
         random = self.random
         match random.below(6):
             case 0:
@@ -195,7 +204,7 @@ def _crash(builder: SwarmBuilder, length: int) -> list[Step]:
     for place in random.sample(range(builder.places), random.between(1, min(2, builder.places))):
         at, lasting = builder.now + random.below(length), 1 + random.below(2 * length)
         within = random.between(1, 12) if "crash-within" in builder.features and random.chance(2, 3) else 0
-        steps.append(Crash(at, lasting, place, within, random.below(3)))
+        steps.append(Crash(at, lasting, place, within, kept=random.below(3)))
     return steps
 
 
@@ -204,7 +213,7 @@ def _crash_all(builder: SwarmBuilder, length: int) -> list[Step]:
     if not random.chance(1, 4):
         return []
     at = builder.now + random.below(length)
-    return [Crash(at, 1 + random.below(length), place, 0, random.below(3)) for place in range(builder.places)]
+    return [Crash(at, 1 + random.below(length), place, 0, kept=random.below(3)) for place in range(builder.places)]
 
 
 def _skew(builder: SwarmBuilder, length: int) -> list[Step]:
@@ -235,6 +244,7 @@ def _retorts(builder: SwarmBuilder, length: int) -> list[Step]:
 
 
 def _fooled(builder: SwarmBuilder) -> tuple[int, ...]:
+    """Draw the receivers of a lie: all places, or a non-empty subset."""
     return tuple(range(builder.places)) if builder.random.chance(1, 2) else builder.some() or (0,)
 
 
@@ -260,6 +270,7 @@ def _single(builder: SwarmBuilder, length: int) -> list[Step]:
     return steps
 
 
+# By feature, the function that draws its steps for a phase of `length` ms. Other features have no steps of their own.
 _MAKERS: Mapping[str, Callable[[SwarmBuilder, int], list[Step]]] = {
     "cut": _cut,
     "hush": _kind_loss,
@@ -279,7 +290,7 @@ def draw_swarm(adapter: Adapter, seed: int) -> EngineSchedule:
     schedule = SwarmBuilder(adapter, seed).draw(seed)
     random = Random(seed, _STREAM_AIM)
     if random.chance(1, 2):
-        schedule = replace(schedule, steps=tuple(_aimed(schedule.steps, random)))
+        schedule = replace(schedule, steps=tuple(_with_targeted_crashes(schedule.steps, random)))
     return with_plans(adapter, schedule)
 
 
@@ -293,19 +304,19 @@ def with_plans(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
         if random.chance(2, 3):
             steps.append(Plan(0, 0, liar, random.choice(list(plans_of(adapter)))))
         else:
-            ats = [random.below(schedule.duration) for _ in range(UNSOLICITED_COUNT)]
-            steps += [Unsolicited(at, liar, random.choice(TRICKS), places) for at in ats]
+            times = [random.below(schedule.duration) for _ in range(UNSOLICITED_COUNT)]
+            steps += [Unsolicited(at, liar, random.choice(TRICKS), places) for at in times]
     return replace(schedule, steps=tuple(steps))
 
 
-def _aimed(steps: Sequence[Step], random: Random) -> Iterator[Step]:
+def _with_targeted_crashes(steps: Sequence[Step], random: Random) -> Iterator[Step]:
     """Move crashes to just after a send or a finalisation with writes pending; some restarts crash again."""
     for step in steps:
         if not isinstance(step, Crash) or step.wipe:
             yield step
             continue
         when = random.choice((WORD, WORD, FINAL))
-        # The final block is written, and what follows it not any more.
+        # `WORD` crashes after a send and loses the unsynced writes. `FINAL` keeps all writes up to the finalisation.
         yield replace(step, within=0, kept=ALL_WRITES if when == FINAL else 0, when=when)
         if random.chance(1, 3):
             yield Crash(step.at + step.lasting + 1, 1 + random.below(step.lasting + 1), step.place, when=WORD)

@@ -2,6 +2,10 @@
 
 They begin when a world heals, so they change nothing before that moment. An adapter's `plan` may set the fields
 `keeps_lying` and `absent_end` of its schedule itself.
+
+A run of engines injects faults, then *heals* its simulated network (the *world*) and requires progress. *Liars* are
+Byzantine replicas, and a *seat* is a unit of voting weight. The *adapter* describes the protocol to the hunt; it is
+`Bounded` if the protocol promises progress only within limits of its own.
 """
 
 from dataclasses import replace
@@ -17,8 +21,8 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.seats import faults_of
 
 _STREAM = 171
-# Liars that do not fall silent keep lying in one schedule of so many, and else may withhold certificates; in one
-# schedule of so many, members leave.
+# Of the schedules whose liars still run after healing, one in `LYING_ONE_IN` renews their lies; in the others they may
+# withhold certificates. In one of `LEAVING_ONE_IN` schedules, as many members leave as the protocol tolerates.
 LYING_ONE_IN, LEAVING_ONE_IN = 2, 4
 
 
@@ -31,7 +35,11 @@ class Tolerant(Protocol):
 
 
 def is_tolerated(adapter: Adapter, schedule: EngineSchedule) -> bool:
-    """Ask a `Tolerant` adapter. Any other `Bounded` one tolerates nothing; for the rest, count members and seats."""
+    """Return whether the protocol must make progress despite the schedule's lasting faults.
+
+    A `Tolerant` adapter decides itself, and any other `Bounded` one tolerates none. For the rest, the faulty members
+    must be within the protocol's tolerance both in number and in seats.
+    """
     if isinstance(adapter, Tolerant):
         return adapter.tolerates(schedule)
     if isinstance(adapter, Bounded) or len(schedule.faulty) > adapter.liars_max(schedule.nodes):
@@ -48,7 +56,7 @@ def with_lasting_faults(adapter: Adapter, schedule: EngineSchedule) -> EngineSch
     if schedule.liars and not schedule.silent_end:
         if keeps_lying:
             schedule = replace(schedule, keeps_lying=True)
-        elif withholds and not adapter.seals:
+        elif withholds and not adapter.seals:  # `seals`: blocks are mined
             plans = (Plan(schedule.duration, 0, liar, WITHHELD_CERTIFICATE) for liar in schedule.liars)
             schedule = replace(schedule, steps=(*schedule.steps, *plans))
     if not has_leavers:

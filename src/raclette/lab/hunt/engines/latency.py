@@ -1,9 +1,12 @@
 """Payment latency in a world of engines where every hop takes equally long and some members are offline from the start.
 
-All times are virtual milliseconds. `parameters` are those of `config.protocol`; what they leave out has the value that
+Times are virtual, by default in ms. `parameters` are those of `config.protocol`; an omitted one has the value that
 a new genesis file writes. Tables of latency for people are made by `lab.compare.progress`, without the hunt's checkers.
 
 The tactic `steady` plays a `PaymentRun` with a schedule that the hunt can shrink, and judges the result.
+
+A *world* is a simulated network, a *hop* is the delay of one message, and a *place* is a replica's index. The *adapter*
+describes the protocol to the hunt.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -28,6 +31,7 @@ from raclette.sim.harness.replica import Replica
 
 # Time between two payments, in hops, if nothing else is asked for: most protocols commit a block in fewer.
 HOPS_BETWEEN = 10
+# Hops that the latency limit allows for the turns of working leaders.
 HOPS_OF_TURN = 20
 
 
@@ -50,8 +54,8 @@ class Conditions:
         parameters = of_new_genesis(adapter.protocol, self.parameters)
         interval = self.interval_ms or adapter.unit_ms(parameters) + HOPS_BETWEEN * self.hop_ms
         places = tuple(range(self.nodes))
-        steps: list[Step] = [LinkFaults(0, 0, 0, 0, self.hop_ms, self.hop_ms)]
-        steps += [Crash(0, 0, place) for place in self.offline]
+        steps: list[Step] = [LinkFaults(at=0, lasting=0, loss=0, duplicates=0, low=self.hop_ms, high=self.hop_ms)]
+        steps += [Crash(at=0, lasting=0, place=place) for place in self.offline]
         steps += [Submit(1 + interval * n, n, places, payer=n % self.nodes) for n in range(self.payments)]
         return EngineSchedule(
             protocol=adapter.protocol,
@@ -80,7 +84,7 @@ class Latency:
     @property
     def finished(self) -> list[int]:
         """Latencies of executed payments."""
-        return [one for one in self.all_ms if one is not None]
+        return [latency for latency in self.all_ms if latency is not None]
 
     @property
     def unfinished(self) -> int:
@@ -106,6 +110,7 @@ class Waits(Checker):
         self.sent = dict(sent)
         # Payments that are not executed everywhere yet, the oldest first.
         self.waiting = dict(sorted(sent.items(), key=lambda item: item[1]))
+        # Latency (ms) of each payment that is executed everywhere.
         self.latency: dict[bytes, int] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -115,12 +120,12 @@ class Waits(Checker):
     def look(self, replica: Replica) -> None:
         """Record the payments that are executed everywhere after this replica's head changed."""
         world, included = replica.world, replica.chain.included
-        elapsed = world.now - world.start_time
-        for payment, sent in list(self.waiting.items()):
-            if sent > elapsed:
+        elapsed_ns = world.now - world.start_time
+        for payment, sent_ns in list(self.waiting.items()):
+            if sent_ns > elapsed_ns:
                 break
             if payment in included and world.included_everywhere((payment,)):
-                self.latency[payment] = (elapsed - sent) // MILLISECOND
+                self.latency[payment] = (elapsed_ns - sent_ns) // MILLISECOND
                 del self.waiting[payment]
 
     def result(self) -> Latency:
@@ -165,13 +170,14 @@ class PaymentRun:
             if instance.place in self.offline:
                 instance.crash(0, wipe=True)
         world.drops = drops
+        # Engines that mine do not retransmit their blocks, so sync is emulated for them.
         if self.adapter.seals:
             greet(world, self.adapter)
         waiting = self.waits.waiting
         while waiting:
-            oldest, sent = next(iter(waiting.items()))
-            left = sent // MILLISECOND + limit_ms - world.elapsed_ms
-            if not world.run_until(partial(_is_done, waiting, oldest), left):
+            oldest, sent_ns = next(iter(waiting.items()))
+            remaining_ms = sent_ns // MILLISECOND + limit_ms - world.elapsed_ms
+            if not world.run_until(partial(_is_done, waiting, oldest), remaining_ms):
                 return
 
 

@@ -1,4 +1,8 @@
-"""Base adapter for BFT protocols whose leaders take turns under a timeout with exponential back-off."""
+"""Base adapter for BFT protocols whose leaders take turns under a timeout with exponential back-off.
+
+An *adapter* describes a protocol to the hunt. The hunt calls `finish` once the faults of a simulated network (*world*)
+have ended and it has caught up. *Liars* are Byzantine replicas, and `world.excuse` records why a check is skipped.
+"""
 
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
 from raclette.protocols.timeouts import SLOW_MAX
@@ -7,6 +11,7 @@ from raclette.sim.harness.world import EngineWorld, Replica, Violation
 
 # Fault-free blocks after which the timeout must be back at its base: each final block halves it.
 CALM_BLOCKS = 10
+# Time between the transactions that cause those blocks.
 CALM_STEP_MS = 120
 
 
@@ -33,8 +38,8 @@ class LeaderTurns(Adapter):
             world.excuse("pace: the timeout's return to its base is not asked while members are absent")
             return
         self._run_blocks(world, range(CALM_BLOCKS))
-        if more := self._slow_blocks(world):
-            self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + more))
+        if extra_blocks := self._slow_blocks(world):
+            self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + extra_blocks))
         for replica in world.alive:
             status, base = replica.engine.status(), world.parameters[self.timeout]
             if self.is_backed_off(replica) and status["final"] > CALM_BLOCKS:
@@ -47,14 +52,15 @@ class LeaderTurns(Adapter):
         A replica that left a view alone has no timer running, so each block counts as slow and `SLOW_MAX` of them undo
         one doubling.
         """
-        view = min((replica.engine.status()["view"] for replica in world.alive), default=0)
+        lowest_view = min((replica.engine.status()["view"] for replica in world.alive), default=0)
         raised = [replica.engine.status() for replica in world.alive if self.is_backed_off(replica)]
-        if not raised or any(status["view"] == view for status in raised):
+        if not raised or any(status["view"] == lowest_view for status in raised):
             return 0
         ratio: int = max(status[self.timeout] for status in raised) // world.parameters[self.timeout]
         return SLOW_MAX * ratio.bit_length()
 
     def _run_blocks(self, world: EngineWorld, numbers: range) -> None:
+        """Submit a transaction for each number, and raise Violation unless all are executed in time."""
         for number in numbers:
             world.submit(b"calm %d" % number)
             world.run_for(CALM_STEP_MS)

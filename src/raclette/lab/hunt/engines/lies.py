@@ -1,4 +1,11 @@
-"""Byzantine behaviour in a running schedule: single lies, retorts, plans and unsolicited messages."""
+"""Byzantine behaviour in a running schedule: single lies, retorts, plans and unsolicited messages.
+
+A *liar* is a Byzantine replica: it runs an honest engine, whose messages the simulated network (*world*) passes through
+`Liars`. A *lie* replaces an outgoing message by forgeries, and a *retort* answers a received one; the protocol's
+`Adversary` makes both. A *plan* is a stateful strategy that delays or withholds messages.
+
+A *place* is the index of an engine instance. A step begins at `at` and lasts for `lasting` virtual ms (0: no end).
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -25,6 +32,7 @@ RETORTS_MAX = 20
 class Lie:
     """Step in which the Byzantine instance at `place` sends forged messages to the places in `fooled`.
 
+    `lie` is the name of a lie or of a retort.
     A `dutiful` lie never replaces a message with a block, or another message that a leader must send.
     """
 
@@ -54,51 +62,57 @@ class Liars:
         self.plans: list[Plan] = []
         self._world, self._adapter, self._tally = world, adapter, tally
         self._adversaries: dict[int, Adversary[Any]] = {}
-        self._memories: dict[tuple[int, int, str], LiePlan] = {}
-        self._retorts: Counter[Lie] = Counter()
+        # The state of each plan that has begun, by (start time, place, name).
+        self._strategies: dict[tuple[int, int, str], LiePlan] = {}
+        self._retort_counts: Counter[Lie] = Counter()
 
     def twist(self, sender: Replica, message: Message) -> Mapping[int, list[Message]] | None:
         """Return each receiver's replacements for a message (see `world.Twist`). Plans override single lies."""
         for plan in self.plans:
             if plan.place == sender.place:
                 return self._follow(plan, sender, message)
-        out: dict[int, list[Message]] = {}
+        replacements: dict[int, list[Message]] = {}
         for lie in self.lies:
             if lie.dutiful and (carries_block(message) or message.kind in self._adapter.duties):
                 continue
             if lie.place == sender.place and message.kind in self._adapter.lies.get(lie.lie, ()):
-                said = list(self._adversary(sender).lies(lie.lie, message))
+                forged = list(self._adversary(sender).lies(lie.lie, message))
                 self._tally[f"lie:{lie.lie}"] += 1
                 for place in lie.fooled:
-                    out.setdefault(place, said)
-        return out or None
+                    replacements.setdefault(place, forged)
+        return replacements or None
 
     def _follow(self, plan: Plan, sender: Replica, message: Message) -> Mapping[int, list[Message]]:
+        """Apply a plan to a message: schedule the delayed messages, and return the immediate ones by receiver."""
         key = plan.at, plan.place, plan.plan
-        memory = self._memories.get(key)
-        if memory is None:
+        strategy = self._strategies.get(key)
+        if strategy is None:
             random = Random(self._world.seed, _STREAM_PLANS + sender.place)
             withheld = partial(WithheldCertificate, duties=self._adapter.duties)
             make = withheld if plan.plan == WITHHELD_CERTIFICATE else plans_of(self._adapter)[plan.plan]
-            memory = self._memories[key] = make(sender, random)
+            strategy = self._strategies[key] = make(sender, random)
         self._tally[f"plan:{plan.plan}"] += 1
         receivers = [instance.place for instance in self._world.instances if instance is not sender]
-        out: dict[int, list[Message]] = {}
-        for place, told in memory.say(message, receivers).items():
-            out[place] = [one.message for one in told if not one.delay_ms]
-            for late in told:
-                if late.delay_ms:
-                    tell = partial(self._world.tell, sender, self._world[place], late.message)
-                    self._world.at(late.delay_ms * MILLISECOND, tell)
-        return out
+        replacements: dict[int, list[Message]] = {}
+        for place, planned in strategy.say(message, receivers).items():
+            replacements[place] = [item.message for item in planned if not item.delay_ms]
+            for delayed in planned:
+                if delayed.delay_ms:
+                    tell = partial(self._world.tell, sender, self._world[place], delayed.message)
+                    self._world.at(delayed.delay_ms * MILLISECOND, tell)
+        return replacements
 
     def overhear(self, replica: Replica, message: Message) -> None:
         """Show a received message to the adversary, and send its retorts."""
         self._adversary(replica).overhear(message)
         for lie in self.lies:
-            if lie.place == replica.place and lie.lie in self._adapter.retorts and self._retorts[lie] < RETORTS_MAX:
+            if (
+                lie.place == replica.place
+                and lie.lie in self._adapter.retorts
+                and self._retort_counts[lie] < RETORTS_MAX
+            ):
                 answers = self._adversary(replica).retorts(lie.lie, message)
-                self._retorts[lie] += bool(answers)
+                self._retort_counts[lie] += bool(answers)
                 for answer in answers:
                     self._tally[f"lie:{lie.lie}"] += 1
                     for place in lie.fooled:
@@ -107,17 +121,17 @@ class Liars:
 
     def renew_retorts(self) -> None:
         """Allow each lie `RETORTS_MAX` further answers."""
-        self._retorts.clear()
+        self._retort_counts.clear()
 
     def send_unsolicited(self, step: Unsolicited) -> None:
         """Send a step's unsolicited messages."""
         liar = self._world[step.place]
-        for said in unsolicited_messages(self._world, step) if liar.up else ():
+        for forged in unsolicited_messages(self._world, step) if liar.up else ():
             self._tally[f"babble:{step.trick}"] += 1
             for place in step.to:
                 if place < len(self._world.instances) and place != step.place:
                     for _ in range(step.times):
-                        self._world.tell(liar, self._world[place], said)
+                        self._world.tell(liar, self._world[place], forged)
 
     def _adversary(self, replica: Replica) -> Adversary[Any]:
         if replica.place not in self._adversaries:

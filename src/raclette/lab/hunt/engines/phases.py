@@ -8,6 +8,10 @@ and one small set of victims, so that the replica that was ahead often misses th
 
 A Byzantine replica either follows the protocol and stops when the network heals, or leads one of the following rounds
 and repeats a few lies.
+
+A *phase* is a message kind of a round, such as PREPARE, and a *place* is a replica's index. A *lie* replaces a message
+of a Byzantine replica (*liar*), and a *retort* answers one. The network *heals* when the schedule's duration is over.
+The *adapter* describes the protocol; its *unit* is a time such as the view timeout. Times are virtual milliseconds.
 """
 
 from dataclasses import replace
@@ -41,24 +45,24 @@ class _Builder:
         self.random = random = Random(seed, _STREAM)
         self.nodes = varied_size(adapter.protocol, seed, random.choice(SIZES))
         self.parameters = adapter.draw_parameters(random)
-        self.unit = adapter.unit_ms(self.parameters)
+        self.unit_ms = adapter.unit_ms(self.parameters)
         self.rounds = random.choice(ROUNDS)
-        # Timeouts that double make this many units of so many rounds in a row; the world heals before the end or after.
-        self.duration = self.unit * ((1 << self.rounds) - 1) * random.choice((50, 75, 100, 150)) // 100
-        self.cast = random.sample(range(self.nodes), CAST)
+        # With doubling timeouts, n failed rounds take 2^n - 1 units. The network heals before or after their end.
+        self.duration = self.unit_ms * ((1 << self.rounds) - 1) * random.choice((50, 75, 100, 150)) // 100
+        self.victims = random.sample(range(self.nodes), CAST)
         # The only replica that received the withheld phase of the last round.
         self.ahead: int | None = None
-        self.untroubled = random.between(0, UNTROUBLED_MAX)
-        bound = adapter.liars_max(self.nodes)
-        lying = bound > 0 and random.chance(3, 4)
+        self.fault_free_heights = random.between(0, UNTROUBLED_MAX)
+        liars_max = adapter.liars_max(self.nodes)
+        has_liars = liars_max > 0 and random.chance(3, 4)
         # Byzantine replicas are preferably not victims.
-        others = [place for place in range(self.nodes) if place not in self.cast or random.chance(1, 2)]
-        self.liars = sorted(random.sample(others, random.between(1, bound))) if lying else []
-        self.tongues = Random(seed, _STREAM_LIES)
-        self.speaks = lying and self.tongues.chance(1, 2)
-        if self.speaks:
+        others = [place for place in range(self.nodes) if place not in self.victims or random.chance(1, 2)]
+        self.liars = sorted(random.sample(others, random.between(1, liars_max))) if has_liars else []
+        self.lie_random = Random(seed, _STREAM_LIES)
+        self.forges = has_liars and self.lie_random.chance(1, 2)
+        if self.forges:
             # Leaders rotate in the order of their numbers; prefer an early one.
-            leader = (1 + min(self.tongues.below(self.rounds), self.tongues.below(self.rounds))) % self.nodes
+            leader = (1 + min(self.lie_random.below(self.rounds), self.lie_random.below(self.rounds))) % self.nodes
             self.liars = sorted({leader, *self.liars[1:]})
 
     def draw(self, seed: int) -> EngineSchedule:
@@ -67,7 +71,7 @@ class _Builder:
         for number in range(self.rounds):
             steps += self._round(number)
         if isinstance(last := steps[-1], PhaseCut) and random.chance(1, 2):
-            # What was begun in the last round is not finished by the next one either: the world heals in the middle.
+            # Withhold the same phase in the following rounds too, so that the network heals with a block undecided.
             steps += [replace(last, round=number) for number in range(last.round + 1, self.rounds + LINGERING)]
         steps += self._lies()
         steps += self._submits()
@@ -92,8 +96,8 @@ class _Builder:
         self.ahead = None
         if not number or random.chance(3, 4):
             kinds = tuple(sorted(random.sample(phases, min(len(phases), random.choice((1, 1, 1, 2))))))
-            above = self.untroubled + random.choice((0, 0, 0, 1))
-            steps.append(PhaseCut(number, kinds, self._deaf(), above))
+            above = self.fault_free_heights + random.choice((0, 0, 0, 1))
+            steps.append(PhaseCut(number, kinds, self._draw_receivers(), above))
         return steps
 
     def _absent(self, number: int) -> int | None:
@@ -103,35 +107,35 @@ class _Builder:
         """
         random = self.random
         if self.ahead is not None and random.chance(3, 4):
-            return None if self.speaks and random.chance(3, 4) else self.ahead
-        return random.choice(self.cast) if random.chance(2 if number else 1, 4) else None
+            return None if self.forges and random.chance(3, 4) else self.ahead
+        return random.choice(self.victims) if random.chance(2 if number else 1, 4) else None
 
-    def _deaf(self) -> tuple[int, ...]:
-        """Draw the receivers that miss a phase: all, all but one, or one."""
-        one = self.random.choice(self.cast)
+    def _draw_receivers(self) -> tuple[int, ...]:
+        """Draw the receivers that miss a phase or get a lie: all, one victim, or all but one, which is then `ahead`."""
+        victim = self.random.choice(self.victims)
         match self.random.below(8):
             case 0 | 1 | 2:
                 return tuple(range(self.nodes))
             case 3:
-                return (one,)
+                return (victim,)
             case _:
-                self.ahead = one
-                return tuple(place for place in range(self.nodes) if place != one)
+                self.ahead = victim
+                return tuple(place for place in range(self.nodes) if place != victim)
 
     def _lies(self) -> list[Step]:
         """Draw the lies of Byzantine replicas, and crashes of some before the network heals."""
         random = self.random
         steps: list[Step] = []
         for liar in self.liars:
-            if self.speaks:
-                steps += [Lie(0, 0, liar, name, self._deaf()) for name in self._sayings()]
+            if self.forges:
+                steps += [Lie(0, 0, liar, name, self._draw_receivers()) for name in self._draw_lie_names()]
             if random.chance(1, 4):
                 steps.append(Crash(random.below(self.duration), 0, liar))
         return steps
 
-    def _sayings(self) -> list[str]:
+    def _draw_lie_names(self) -> list[str]:
         """Draw a few lies, or one lie and all retorts (which include a leader's own proposals)."""
-        random, lies, retorts = self.tongues, list(self.adapter.lies), list(self.adapter.retorts)
+        random, lies, retorts = self.lie_random, list(self.adapter.lies), list(self.adapter.retorts)
         if retorts and random.chance(1, 2):
             return [*random.sample(lies, 1), *retorts]
         return random.sample([*lies, *retorts], random.between(1, SAYINGS_MAX))
@@ -140,7 +144,7 @@ class _Builder:
         """Draw transactions for all replicas, half of them early so that several blocks are in flight."""
         random = self.random
         times = [
-            random.below(max(1, self.unit // 4) if random.chance(1, 2) else self.duration)
+            random.below(max(1, self.unit_ms // 4) if random.chance(1, 2) else self.duration)
             for _ in range(random.between(SUBMITS_MIN, SUBMITS_MAX))
         ]
         return [Submit(at, number, tuple(range(self.nodes))) for number, at in enumerate(times)]

@@ -5,6 +5,8 @@ what arrives and when. Its messages may all be valid, leaving no evidence, and s
 
 An adapter's attribute `plans` maps names to functions (replica, random) that return a `LiePlan`. Those in `PLANS` fit
 every protocol. Schedules draw from both (`draw.with_plans`).
+
+An *adapter* describes a protocol to the hunt, and a *place* is the index of a replica in the simulated network.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -16,7 +18,7 @@ from raclette.primitives.randomness import Random
 if TYPE_CHECKING:
     from raclette.sim.harness.replica import Replica
 
-# Messages that a plan keeps hidden; older ones are told like any other.
+# Messages that a plan keeps hidden; older ones are sent like any other.
 HIDDEN_MAX = 64
 
 
@@ -38,49 +40,50 @@ MakePlan: TypeAlias = Callable[["Replica", Random], LiePlan]
 
 
 class HiddenBase:
-    """Plan that withholds one message, then sends its successor to all and the message itself to one, late.
+    """Plan that withholds every other own message of each kind (the *base*), and sends its successor to all.
 
-    That receiver builds on both, and the others must fetch the base elsewhere.
+    One chosen receiver gets both, possibly late, and can build on them. The others must fetch the base elsewhere.
     """
 
     def __init__(self, replica: "Replica", random: Random) -> None:
         self._replica, self._random = replica, random
         self._hidden: list[Message] = []
-        self._confidant = -1
-        # Kinds of which the next message is shown.
-        self._shown: set[str] = set()
+        # The place that gets the hidden messages; -1 until it is drawn.
+        self._chosen_receiver = -1
+        # Kinds whose last message was hidden, so that the next one is sent.
+        self._kinds_to_reveal: set[str] = set()
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         if message in self._hidden:
             # A retransmission of a hidden message.
-            return {place: () for place in receivers if place != self._confidant}
+            return {place: () for place in receivers if place != self._chosen_receiver}
         if not any(claim.author == self._replica.node_id for claim in message.claims()):
-            return {}
-        if message.kind not in self._shown:
-            self._shown.add(message.kind)
+            return {}  # the replica has not signed this message
+        if message.kind not in self._kinds_to_reveal:
+            self._kinds_to_reveal.add(message.kind)
             self._hidden = [*self._hidden, message][-HIDDEN_MAX:]
             return dict.fromkeys(receivers, ())
-        self._shown.remove(message.kind)
-        if self._confidant not in receivers:
-            self._confidant = self._random.choice(receivers) if receivers else -1
-        late = self._random.choice((0, 20, 100))
+        self._kinds_to_reveal.remove(message.kind)
+        if self._chosen_receiver not in receivers:
+            self._chosen_receiver = self._random.choice(receivers) if receivers else -1
+        delay_ms = self._random.choice((0, 20, 100))
         # Messages of other kinds may have pushed the hidden one out.
-        base = [one for one in self._hidden if one.kind == message.kind][-1:]
-        return {self._confidant: tuple(PlannedMessage(one, late) for one in (*base, message))}
+        base = [item for item in self._hidden if item.kind == message.kind][-1:]
+        return {self._chosen_receiver: tuple(PlannedMessage(item, delay_ms) for item in (*base, message))}
 
 
 class SlowAnswers:
-    """Plan that delays every message, up to nearly the others' timeout."""
+    """Plan that delays every message by one fixed time, between 10 ms and a second."""
 
     def __init__(self, replica: "Replica", random: Random) -> None:
-        self._late = random.choice((10, 50, 200, 1_000))
+        self._delay_ms = random.choice((10, 50, 200, 1_000))
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
-        return {place: (PlannedMessage(message, self._late),) for place in receivers}
+        return {place: (PlannedMessage(message, self._delay_ms),) for place in receivers}
 
 
 class HalfHeard:
-    """Tell each message to one half of the receivers only, another half each time."""
+    """Plan that withholds each message from a random half of the receivers."""
 
     def __init__(self, replica: "Replica", random: Random) -> None:
         self._random = random

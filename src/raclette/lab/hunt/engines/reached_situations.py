@@ -2,6 +2,9 @@
 
 A replica that sends COMMIT holds a certificate. So honest COMMITs for two blocks mean two locks at one height, and a
 lone COMMIT followed by one of a later round means a certificate that one replica alone holds.
+
+The hunt's coverage report lists the situations that no run has reached. A situation's name is a message kind and one of
+`PATTERNS`. A *vote* here is any message that names a block.
 """
 
 from collections.abc import Iterable
@@ -28,7 +31,7 @@ def situations_of(kinds: Iterable[str]) -> list[str]:
     return [f"{kind}: {pattern}" for kind in kinds for pattern in PATTERNS]
 
 
-class _Word(NamedTuple):
+class _Vote(NamedTuple):
     round: int
     block_hash: bytes
 
@@ -39,9 +42,10 @@ class ReachedSituations(Checker):
     def __init__(self) -> None:
         self.seen: set[str] = set()
         # (kind, height) -> vote -> sender -> its boot count at that time.
-        self._said: dict[tuple[str, int], dict[_Word, dict[int, int]]] = {}
+        self._votes: dict[tuple[str, int], dict[_Vote, dict[int, int]]] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
+        """Record a message that an honest replica sends, unless it has sent the same vote since its last start."""
         block_hash = block_of(message)
         if not block_hash:
             return
@@ -49,27 +53,27 @@ class ReachedSituations(Checker):
         if height is None:
             header = replica.chain.header(block_hash)
             height = header.number if header is not None else -1
-        word = _Word(next((getattr(message, name) for name in _ROUNDS if hasattr(message, name)), 0), block_hash)
-        known = self._said.setdefault((message.kind, height), {})
-        speakers = known.get(word, {})
-        if speakers.get(replica.number) == replica.boots:
+        vote = _Vote(next((getattr(message, name) for name in _ROUNDS if hasattr(message, name)), 0), block_hash)
+        earlier = self._votes.setdefault((message.kind, height), {})
+        senders = earlier.get(vote, {})
+        if senders.get(replica.number) == replica.boots:
             return
-        self.seen.update(f"{message.kind}: {pattern}" for pattern in _patterns(replica, word, known))
-        known[word] = speakers | {replica.number: replica.boots}
+        self.seen.update(f"{message.kind}: {pattern}" for pattern in _patterns(replica, vote, earlier))
+        earlier[vote] = senders | {replica.number: replica.boots}
 
 
-def _patterns(replica: Replica, word: _Word, known: dict[_Word, dict[int, int]]) -> Iterable[str]:
+def _patterns(replica: Replica, vote: _Vote, earlier: dict[_Vote, dict[int, int]]) -> Iterable[str]:
     """Yield the situations that a new vote forms with the earlier votes at its height."""
     number, boots = replica.number, replica.boots
-    for other, speakers in known.items():
-        if other == word:
-            if number in speakers:
+    for other, senders in earlier.items():
+        if other == vote:
+            if number in senders:
                 yield AGAIN
             continue
-        is_other = other.block_hash != word.block_hash
-        if is_other:
-            yield TWO_BLOCKS if other.round != word.round else TWO_AT_ONCE
-            if number in speakers:
-                yield CHANGED if speakers[number] == boots else CHANGED_AGAIN
-        if other.round < word.round and len(speakers) == 1 and number not in speakers:
-            yield ALONE_OTHER if is_other else ALONE
+        is_other_block = other.block_hash != vote.block_hash
+        if is_other_block:
+            yield TWO_BLOCKS if other.round != vote.round else TWO_AT_ONCE
+            if number in senders:
+                yield CHANGED if senders[number] == boots else CHANGED_AGAIN
+        if other.round < vote.round and len(senders) == 1 and number not in senders:
+            yield ALONE_OTHER if is_other_block else ALONE

@@ -1,4 +1,9 @@
-"""Execution of an engine schedule: inject faults, heal the network, then check liveness."""
+"""Execution of an engine schedule: inject faults, heal the network, then check liveness.
+
+The *schedule* lists the replicas and faults of one run. Its *world* is a simulated network of consensus engines without
+their nodes, and to *heal* it is to end its faults. The *adapter* describes the protocol; `seals` means that its blocks
+are mined. *Liars* are Byzantine replicas.
+"""
 
 from collections.abc import Sequence
 
@@ -15,7 +20,9 @@ from raclette.sim.harness.world import GREETING_NS, Checker, EngineWorld, Replic
 
 # Polling interval while a healed world settles.
 LOOK_MS = 50
+# The transaction that is submitted after healing.
 LAST = b"last"
+# Notes for `world.excuse`, which records in what way a run has relaxed a check.
 HEALED = "liveness: asked only after delays were reset and all members restarted"
 SILENCED = "liveness: asked only after the liars had been switched off"
 
@@ -53,6 +60,7 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
     world = make_world(schedule, adapter, sink)
     situations = ReachedSituations()
     world.checkers += [situations, *checkers]
+    # Every run checks that no honest replica accuses another honest one.
     if not any(isinstance(checker, Innocence) for checker in world.checkers):
         world.checkers.append(Innocence())
     runner = StepRunner(world, adapter, schedule.steps)
@@ -80,12 +88,12 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
 def await_progress(world: EngineWorld, adapter: Adapter) -> None:
     """Check liveness: after healing, all replicas execute all submitted transactions in bounded time."""
     world.submit(LAST)
-    waited = 0
+    waited_ms = 0
     while adapter.unsettled(world):
-        if waited >= adapter.patience_ms(world):
-            raise Violation("liveness", f"{waited:,} ms after everything healed: {adapter.unsettled(world)}")
+        if waited_ms >= adapter.patience_ms(world):
+            raise Violation("liveness", f"{waited_ms:,} ms after everything healed: {adapter.unsettled(world)}")
         world.run_for(LOOK_MS)
-        waited += LOOK_MS
+        waited_ms += LOOK_MS
 
 
 def greet(world: EngineWorld, adapter: Adapter) -> None:
@@ -104,6 +112,7 @@ def greet(world: EngineWorld, adapter: Adapter) -> None:
 
 
 def happened_in(schedule: EngineSchedule, world: EngineWorld, runner: StepRunner, adapter: Adapter) -> dict[str, int]:
+    """Return the run's non-zero event counters and its relaxed checks, for `Outcome.happened`."""
     counts = dict(runner.tally)
     counts |= adapter.tally(world)
     counts["mid-event-crashes"] = world.crashed_mid_event

@@ -1,4 +1,10 @@
-"""Schedule of an engine world: its replicas, the Byzantine ones among them, and all fault steps."""
+"""Schedule of an engine world: its replicas, the Byzantine ones among them, and all fault steps.
+
+A *schedule* determines one run of the hunt, here in a *world*: a simulated network of consensus engines. Its faults end
+after `duration`, when the world is *healed*. A *place* is the index of an engine instance: first the replicas, then
+twins, then observers. *Lies* forge messages, and *plans* delay or withhold them. An *adapter* describes a protocol to
+the hunt. `parts`, `with_parts` and `simpler` serve the shrinking of a failing schedule.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -42,11 +48,12 @@ class EngineSchedule(Schedule):
     protocol: str
     seed: int
     nodes: int
-    duration: int
+    duration: int  # virtual ms
     parameters: Mapping[str, Any] = field(default_factory=dict)
     liars: tuple[int, ...] = ()
     twins: tuple[int, ...] = ()
     observers: int = 0
+    # Whether honest messages are encoded, decoded and verified, instead of being passed as objects.
     wire: bool = False
     silent_end: bool = False
     keeps_lying: bool = False
@@ -62,8 +69,8 @@ class EngineSchedule(Schedule):
     @property
     def lies(self) -> Mapping[int, str]:
         """Byzantine replicas and their second instances."""
-        seconds = {self.nodes + number: f"twin of {replica_name(first)}" for number, first in enumerate(self.twins)}
-        return dict.fromkeys(self.liars, "liar") | seconds
+        twins = {self.nodes + number: f"twin of {replica_name(first)}" for number, first in enumerate(self.twins)}
+        return dict.fromkeys(self.liars, "liar") | twins
 
     @property
     def faulty(self) -> frozenset[int]:
@@ -91,7 +98,7 @@ class EngineSchedule(Schedule):
             yield replace(self, observers=0)
         if self.wire:
             yield replace(self, wire=False)
-        unused = [liar for liar in self.liars if liar not in self.twins and not self._is_named(liar)]
+        unused = [liar for liar in self.liars if liar not in self.twins and not self._misbehaves(liar)]
         for liar in unused:
             yield replace(self, liars=tuple(other for other in self.liars if other != liar))
         if not self.silent_end and self.liars:
@@ -102,13 +109,14 @@ class EngineSchedule(Schedule):
             yield replace(self, absent_end=kept)
         if self.nodes > 4 and not self.twins and not self.observers and not self.absent_end:
             yield from self._with_nodes(self.nodes - 1)
-        last = max((step.at for step in self.steps), default=0)
-        for duration in (last + 1, last + (self.duration - last) // 2):
+        last_step_at = max((step.at for step in self.steps), default=0)
+        for duration in (last_step_at + 1, last_step_at + (self.duration - last_step_at) // 2):
             if 0 < duration < self.duration:
                 yield replace(self, duration=duration)
         yield from self.with_one_simpler(simpler_steps)
 
-    def _is_named(self, liar: int) -> bool:
+    def _misbehaves(self, liar: int) -> bool:
+        """Return whether a step needs this replica to be Byzantine."""
         return any(
             getattr(step, "place", None) == liar
             and (isinstance(step, Lie | Unsolicited | Plan) or getattr(step, "wipe", False))
@@ -117,9 +125,9 @@ class EngineSchedule(Schedule):
 
     def _with_nodes(self, nodes: int) -> Iterator["EngineSchedule"]:
         """Yield a copy without the last place, unless a step names it individually."""
-        gone = nodes
-        if gone not in self.liars and not any(gone in _named(step) for step in self.steps):
-            yield replace(self, nodes=nodes, steps=tuple(_without(step, gone) for step in self.steps))
+        removed = nodes
+        if removed not in self.liars and not any(removed in _single_places(step) for step in self.steps):
+            yield replace(self, nodes=nodes, steps=tuple(_without(step, removed) for step in self.steps))
 
     def name_of(self, place: int) -> str:
         return replica_name(place, dict(enumerate(self.twins, self.nodes)).get(place))
@@ -133,9 +141,9 @@ class EngineSchedule(Schedule):
             "parameters " + format_pairs(self.parameters, ", "),
         ]
         for step in sorted(self.steps, key=lambda step: step.at):
-            words = codec.write(step, KIND_OF[type(step)])
-            kind, at = words.pop("kind"), words.pop("at", 0)
-            lines.append(f"{at:>7} ms  {kind:<9} {format_pairs(words)}")
+            values = codec.write(step, KIND_OF[type(step)])
+            kind, at = values.pop("kind"), values.pop("at", 0)
+            lines.append(f"{at:>7} ms  {kind:<9} {format_pairs(values)}")
         if self.keeps_lying:
             lines.append(f"{self.duration:>7} ms  the liars keep lying")
         if self.absent_end:
@@ -152,7 +160,10 @@ class EngineSchedule(Schedule):
         if len(set(self.absent_end)) == self.nodes:
             raise ConfigError(f"{path}.absent_end: all {self.nodes} replicas are absent; at least one must stay")
         for number, step in enumerate(self.steps):
-            named = [*_named(step), *(place for name in _SEVERAL for place in getattr(step, name, ()))]
+            named = [
+                *_single_places(step),
+                *(place for name in _PLACE_LIST_FIELDS for place in getattr(step, name, ())),
+            ]
             if any(not isinstance(place, int) or not 0 <= place < self.places for place in named):
                 raise ConfigError(f"{path}.steps.{number}: places are 0 to {self.places - 1}")
             groups = getattr(step, "groups", None)
@@ -161,21 +172,21 @@ class EngineSchedule(Schedule):
 
 
 # Fields of steps that name one place, and those that name several.
-_ONE = ("place", "sender", "receiver", "alone", "late")
-_SEVERAL = ("to", "deaf", "fooled")
+_PLACE_FIELDS = ("place", "sender", "receiver", "alone", "late")
+_PLACE_LIST_FIELDS = ("to", "deaf", "fooled")
 
 
-def _named(step: Step) -> list[int]:
+def _single_places(step: Step) -> list[int]:
     """Return the places that a step names individually."""
-    return [getattr(step, name) for name in _ONE if hasattr(step, name)]
+    return [getattr(step, name) for name in _PLACE_FIELDS if hasattr(step, name)]
 
 
-def _without(step: Step, gone: int) -> Step:
-    """Return the step without the last place, `gone`."""
+def _without(step: Step, removed: int) -> Step:
+    """Return the step without the last place, `removed`."""
     changes: dict[str, Any] = {
-        name: tuple(place for place in getattr(step, name, ()) if place != gone) for name in _SEVERAL
+        name: tuple(place for place in getattr(step, name, ()) if place != removed) for name in _PLACE_LIST_FIELDS
     }
-    changes["groups"] = getattr(step, "groups", ())[:gone]
+    changes["groups"] = getattr(step, "groups", ())[:removed]
     return replace(step, **{name: kept for name, kept in changes.items() if hasattr(step, name)})
 
 
@@ -217,7 +228,7 @@ class Fitter(Protocol):
 
 @runtime_checkable
 class Planner(Protocol):
-    """An adapter with whole schedules for faults that need several conditions at once."""
+    """An adapter with scripted (*planned*) schedules for faults that need several conditions at once."""
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
         """Return a planned schedule for some seeds, and `schedule` (already fitted) for the others."""
@@ -230,11 +241,11 @@ def fitted(
 
     A planned schedule is kept as it is: its steps stay within the protocol's guarantees only with its parameters.
     """
-    fitting = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
-    if isinstance(adapter, Planner) and (planned := adapter.plan(fitting)) != fitting:
+    limited = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
+    if isinstance(adapter, Planner) and (planned := adapter.plan(limited)) != limited:
         return planned
-    given = varied(fitting.protocol, fitting.seed, fitting.parameters, fitting.nodes, fitting.liars)
-    return extend(replace(fitting, parameters=given))
+    parameters = varied(limited.protocol, limited.seed, limited.parameters, limited.nodes, limited.liars)
+    return extend(replace(limited, parameters=parameters))
 
 
 __all__ = ["EngineSchedule", "Fitter", "Planner", "fitted", "simpler_steps"]

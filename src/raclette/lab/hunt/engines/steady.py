@@ -9,6 +9,11 @@ latency of every payment is judged:
   and must replace the votes of others;
 - `pace`: after half of the payments, when timeouts have had time to adapt, none takes longer than a round of a working
   leader and the timeouts of all offline leaders in a row.
+
+A *hop* is the delay of one message, and a *unit* is the protocol's natural time, such as its view timeout; both are in
+virtual ms. A timeout backs off from its *base* to its *cap*. A *liar* is a Byzantine member, which forges messages
+(*lies*) or delays and withholds them (*plans*). The *adapter* describes the protocol. `slots_of` is None unless the
+protocol's rounds follow the clock. A step whose first two arguments are 0 lasts for the whole run.
 """
 
 from collections.abc import Iterable, Mapping
@@ -41,20 +46,20 @@ SIZES = (4, 4, 4, 5, 7)
 TIGHT_SIZES = (4, 4, 7)
 # Payments of a run, and of one in which liars need several turns to do harm.
 PAYMENTS, LASTING_PAYMENTS = 6, 16
-# A hop in percent of the protocol's unit of time. Replicas repeat themselves until timeouts have grown, which costs CPU
-# time: the longest hops are for small committees.
+# Choices for a hop, in percent of the unit. Committees of up to `SMALL` members also draw from `HOPS_OF_SMALL`: with
+# such long hops replicas retransmit until their timeouts have grown, which costs CPU time.
 HOPS_PERCENT, SMALL, HOPS_OF_SMALL = (2, 10, 25, 50), 5, (100, 100, 200)
-# Timeouts may grow to so many times their base, and to so many hops: a round takes fewer.
+# A timeout's cap is the larger of `CAP_BASES` times its base and `CAP_HOPS` hops; a round takes fewer hops.
 CAP_BASES, CAP_HOPS = 16, 16
 # A short cap in multiples of its base, and a hop in percent of that cap.
 SHORT_CAP_BASES, HOPS_PERCENT_OF_CAP = (1, 2), (60, 125, 125, 200)
 # Different lies of one liar.
 LIES_MAX = 3
-# Several times what a payment has ever taken where the protocol makes progress.
+# The liveness limit is the sum of both: several times what a payment has ever taken where the protocol makes progress.
 HOPS_MAX, UNITS_MAX = 100, 60
 
 
-# An outage of one kind of message, in units; payments sent before it ends, of which the latency is not judged.
+# Choices for the length of an outage of one message kind, in units, and the number of payments not postponed by it.
 OUTAGE_UNITS, PAYMENTS_BEFORE = (20, 100, 300), 2
 # The absence of members that return, in units after those payments.
 ABSENCE_UNITS = (1, 5, 20)
@@ -80,6 +85,7 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
 
 
 def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
+    """Draw the delay and the offline members; sometimes make those Byzantine instead, or add an outage."""
     random = Random(seed, _STREAM)
     nodes = fitted_size(adapter.protocol, random.choice(SIZES))
     parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
@@ -200,7 +206,7 @@ def outage_of(schedule: EngineSchedule) -> int:
 def conditions_of(schedule: EngineSchedule) -> Conditions:
     """Derive the conditions of a possibly shrunk schedule.
 
-    Byzantine members count as `offline`, since they must do no more harm.
+    Byzantine members count as `offline`, since they must do no more harm than offline ones.
     """
     hop = max((step.high for step in schedule.steps if isinstance(step, LinkFaults)), default=10)
     faulty = {step.place for step in schedule.steps if isinstance(step, Crash) and not step.lasting} | {*schedule.liars}
@@ -218,12 +224,14 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
     if slots := slots_of(schedule.protocol):
         world.excuse(f"liveness: slots of {slots.slot_ms:,} ms, so steady delays are at most {slots.hop_ms_max:,} ms")
     try:
-        limit = HOPS_MAX * conditions.hop_ms + UNITS_MAX * adapter.unit_ms(schedule.parameters)
-        limit += adapter.recovery_outages * sum(step.lasting for step in schedule.steps if isinstance(step, KindLoss))
-        outage = outage_of(schedule)
-        run.run(limit + outage)
-        _judge_liveness(run, conditions, outage, limit)
-        if outage:
+        limit_ms = HOPS_MAX * conditions.hop_ms + UNITS_MAX * adapter.unit_ms(schedule.parameters)
+        limit_ms += adapter.recovery_outages * sum(
+            step.lasting for step in schedule.steps if isinstance(step, KindLoss)
+        )
+        outage_end_ms = outage_of(schedule)
+        run.run(limit_ms + outage_end_ms)
+        _judge_liveness(run, conditions, outage_end_ms, limit_ms)
+        if outage_end_ms:
             world.excuse("pace: timeouts may still be long after an outage")
         elif _has_short_cap(conditions):
             world.excuse("pace: the cap of a timeout must rise first")
@@ -236,8 +244,8 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
 
 
 def _has_short_cap(conditions: Conditions) -> bool:
-    given = conditions.parameters
-    return any(given[name] < CAP_HOPS * conditions.hop_ms for name in _bases_of_caps(given))
+    parameters = conditions.parameters
+    return any(parameters[name] < CAP_HOPS * conditions.hop_ms for name in _bases_of_caps(parameters))
 
 
 def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, limit_ms: int) -> None:
@@ -253,8 +261,8 @@ def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, lim
 
 def _judge_pace(adapter: Paced, run: PaymentRun, conditions: Conditions) -> None:
     """Judge the second half of the payments. Raises Violation."""
-    found = run.waits.result().finished
-    longest, limit_ms = max(found[len(found) // 2 :], default=0), adapter.latency_max_ms(conditions)
+    latencies = run.waits.result().finished
+    longest, limit_ms = max(latencies[len(latencies) // 2 :], default=0), adapter.latency_max_ms(conditions)
     if longest > limit_ms:
         detail = f"a payment takes {longest:,} ms with hops of {conditions.hop_ms:,} ms; the limit is {limit_ms:,} ms"
         raise Violation("pace", detail)

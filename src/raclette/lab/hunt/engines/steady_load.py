@@ -9,6 +9,10 @@ Each schedule first runs as a control without Byzantine behaviour. In the second
 In most larger worlds the first leader crashes, and the others must recover promptly. Delays during a Byzantine leader's
 turn are excused. Lies come from the adapter and from `unasked_messages`. Some Byzantine replicas run twice, with a
 second instance that receives nothing and therefore keeps reporting timeouts.
+
+A *liar* is a Byzantine replica; its *lies* replace outgoing messages, and its *retorts* answer received ones. A *world*
+is the simulated network, and a *place* is the index of an engine in it. The *adapter* describes the protocol. A
+checker's `said` sees each message that an honest replica sends, and `after` each event that a replica has handled.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -38,16 +42,16 @@ from raclette.sim.harness.world import EPOCH_S
 
 _STREAM = 107
 SIZES = (4, 4, 5, 7, 7)
-# Length of a run in the protocol's time units, and transactions per unit. A leader's crash extends the run by the time
-# allowed for recovery.
+# Length of a run in units of time (`_unit_ms`), and transactions per unit.
 UNITS, SUBMITS = 3, 3
+# Units allowed for replacing a crashed leader; such a crash extends the run by as many.
 FALL_UNITS = 4
 LIES_MAX = 5
 # Unsolicited messages per Byzantine replica and unit: enough to keep resetting a timer that wrongly reacts to them.
 UNSOLICITED_COUNT = 3
 # Units after a liar's lost turn within which everything is as before.
 EXCUSED_UNITS = 3
-# The first leader is honest, whether rounds count from 0 or from 1.
+# The first `LEADERS` replicas are honest, so that the first leader is, whether rounds count from 0 or from 1.
 LEADERS = 2
 
 
@@ -59,19 +63,23 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     while not adapter.suits_calm(parameters):
         parameters = adapter.draw_parameters(random)
     unit = _unit_ms(adapter, parameters)
-    bound = adapter.liars_max(nodes)
-    falls = bound > 1 and random.chance(2, 3)
-    units = UNITS + FALL_UNITS * falls
-    liars = tuple(sorted(random.sample(range(LEADERS, nodes), random.between(1, bound - falls)))) if bound else ()
+    liars_max = adapter.liars_max(nodes)
+    leader_crashes = liars_max > 1 and random.chance(2, 3)
+    units = UNITS + FALL_UNITS * leader_crashes
+    liars = (
+        tuple(sorted(random.sample(range(LEADERS, nodes), random.between(1, liars_max - leader_crashes))))
+        if liars_max
+        else ()
+    )
     twins = tuple(liar for liar in liars if random.chance(1, 2))
     places = tuple(range(nodes + len(twins)))
     steps: list[Step] = [Submit(unit * number // SUBMITS, number, places) for number in range(SUBMITS * units)]
     if twins:
         steps.append(KindLoss(0, 0, tuple(adapter.kinds), places[nodes:]))
-    if falls:
-        steps.append(Crash((UNITS - 1) * unit, 0, 0))
+    if leader_crashes:
+        steps.append(Crash((UNITS - 1) * unit, lasting=0, place=0))
     for liar in liars:
-        steps += _sayings(adapter, random, liar, places)
+        steps += _draw_lies(adapter, random, liar, places)
         steps += _unsolicited(random, liar, units * unit, UNSOLICITED_COUNT * units, places)
     return EngineSchedule(
         protocol=adapter.protocol,
@@ -92,7 +100,7 @@ def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
     return max(adapter.unit_ms(parameters), UNITS_OF_LATENCY * slots.unit_ms if slots else 0)
 
 
-def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
+def _draw_lies(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
     """Yield lies that leave a leader's required messages intact, and retorts."""
     duties = set(adapter.duties)
     lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
@@ -116,6 +124,7 @@ class ControlRecorder(Checker):
 
     def __init__(self) -> None:
         self.messages: list[Message] = []
+        # The kinds of the messages sent while all replicas were up.
         self.kinds: set[str] = set()
         self.executed: dict[bytes, int] = {}
 
@@ -135,12 +144,12 @@ class HarmlessLies(Checker):
     """Invariant: lies cause no new kinds of honest messages and no significant delay."""
 
     def __init__(self, schedule: EngineSchedule, honest: ControlRecorder, unit_ms: int) -> None:
-        self._end = schedule.duration
-        self._unit = unit_ms * MILLISECOND
-        self._falls = any(isinstance(step, Crash) for step in schedule.steps)
-        self._kinds = honest.kinds
+        self._end_ms = schedule.duration
+        self._unit_ns = unit_ms * MILLISECOND
+        self._leader_crashes = any(isinstance(step, Crash) for step in schedule.steps)
+        self._control_kinds = honest.kinds
         # Delays are excused until this time, after a Byzantine leader's turn.
-        self._excused = 0
+        self._excused_until = 0
         start = EPOCH_S * SECOND
         sent = {
             transaction_of(step.number): start + step.at * MILLISECOND
@@ -148,33 +157,33 @@ class HarmlessLies(Checker):
             if isinstance(step, Submit)
         }
         # (when it must be executed everywhere, transaction), the last one first.
-        self._due = [(self._deadline(at, honest.executed.get(name)), name) for name, at in sent.items()]
+        self._due = [(self._deadline(at, honest.executed.get(tx)), tx) for tx, at in sent.items()]
         self._due.sort(reverse=True)
 
     def _deadline(self, sent: int, executed: int | None) -> int:
         """Allow twice the control run's latency, at most the time needed to replace a crashed leader."""
-        latest = sent + FALL_UNITS * self._unit
-        return latest if executed is None else min(latest, 2 * executed - sent + self._unit // 2)
+        latest = sent + FALL_UNITS * self._unit_ns
+        return latest if executed is None else min(latest, 2 * executed - sent + self._unit_ns // 2)
 
     def said(self, replica: Replica, message: Message) -> None:
         world = replica.world
-        if message.kind in self._kinds or author_of(message) is None or world.elapsed_ms > self._end:
+        if message.kind in self._control_kinds or author_of(message) is None or world.elapsed_ms > self._end_ms:
             return
         if _follows_liar(replica):
             self._excuse(replica)
-        elif not self._falls and world.now > self._excused:
+        elif not self._leader_crashes and world.now > self._excused_until:
             detail = f"{replica.name} sends {message.kind}, which no replica sends in the control run"
             raise Violation("calm", detail, replica.number)
 
     def _excuse(self, replica: Replica) -> None:
         replica.world.excuse("calm: a liar leads, or the engine names no leader")
-        self._excused = replica.world.now + EXCUSED_UNITS * self._unit
+        self._excused_until = replica.world.now + EXCUSED_UNITS * self._unit_ns
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         world = replica.world
         if self._due and _follows_liar(replica):
             self._excuse(replica)
-        while self._due and max(self._due[-1][0], self._excused) < world.now and world.elapsed_ms <= self._end:
+        while self._due and max(self._due[-1][0], self._excused_until) < world.now and world.elapsed_ms <= self._end_ms:
             _, transaction = self._due.pop()
             late = [other for other in world.alive if transaction not in other.chain.included]
             if late:
@@ -194,11 +203,12 @@ class Accountability(Checker):
 
     def __init__(self, adapter: Adapter, words: StatementReader, kinds: Sequence[str]) -> None:
         self._adapter = adapter
-        self._words = words
+        self._reader = words
         self._kinds = kinds
+        # Each place's final height after its previous event.
         self._heights: dict[int, int] = {}
-        # (place, author, kind) -> height there, and all that was heard at it, with the blocks that were named.
-        self._heard: dict[tuple[int, bytes, str], tuple[int, dict[SignedStatement, bytes]]] = {}
+        # (receiver's place, author, kind) -> (receiver's final height, {statement received at it: its block's hash}).
+        self._received: dict[tuple[int, bytes, str], tuple[int, dict[SignedStatement, bytes]]] = {}
         # (place, author, height or round) of each accusation.
         self._accused: set[tuple[int, bytes, int]] = set()
 
@@ -216,18 +226,20 @@ class Accountability(Checker):
             self._judge(replica, height, message)
 
     def _judge(self, replica: Replica, height: int, message: Message) -> None:
-        word = self._words.read(message)
-        if word is None or word.author == replica.node_id:
+        """Record a received statement; raise Violation if it proves an unreported equivocation."""
+        signed = self._reader.read(message)
+        if signed is None or signed.author == replica.node_id:
             return
-        key = (replica.place, word.author, word.kind)
-        before, heard = self._heard.get(key, (-1, {}))
-        heard = (heard if before == height else {}) | {word: block_of(message)}
-        self._heard[key] = (height, heard)
+        key = (replica.place, signed.author, signed.kind)
+        last_height, received = self._received.get(key, (-1, {}))
+        received = (received if last_height == height else {}) | {signed: block_of(message)}
+        self._received[key] = (height, received)
         # A replica may drop an author's votes once that author votes in another round, or once their round has decided.
-        contradicts = len(heard) > 1 and len({one.place for one in heard}) == 1
-        is_over = any(_is_final(replica, block_hash) for block_hash in heard.values())
-        if contradicts and not is_over and (replica.place, word.author, height + 1) not in self._accused:
-            detail = f"{replica.name} receives two conflicting {word.kind}s of one author and makes no accusation"
+        # A statement's `place` is the position that it was signed for, not a replica's index.
+        contradicts = len(received) > 1 and len({other.place for other in received}) == 1
+        is_over = any(_is_final(replica, block_hash) for block_hash in received.values())
+        if contradicts and not is_over and (replica.place, signed.author, height + 1) not in self._accused:
+            detail = f"{replica.name} receives two conflicting {signed.kind}s of one author and makes no accusation"
             raise Violation("accountability", detail, replica.number)
 
 
@@ -243,13 +255,13 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     world = make_world(replace(schedule, liars=(), twins=(), steps=steps), adapter)
     control = ControlRecorder()
     world.checkers = [control]
-    StepRunner(world, adapter, steps)
+    StepRunner(world, adapter, steps)  # schedules the steps in the world
     world.start()
     world.run_for(schedule.duration)
     chains = [replica.chain for replica in world.replicas]
-    words = StatementReader(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
-    words.learn(control.messages)
-    checks: list[Checker] = [Accountability(adapter, words, adapter.convicts)]
+    reader = StatementReader(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    reader.learn(control.messages)
+    checks: list[Checker] = [Accountability(adapter, reader, adapter.convicts)]
     if not adapter.power(world.parameters, schedule.nodes):
         checks.append(HarmlessLies(schedule, control, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)

@@ -1,6 +1,8 @@
-"""Fault steps of an engine schedule, and their execution. Times are virtual milliseconds; places are instances.
+"""The *steps* of a run of consensus engines, which are its faults and transactions, and their execution.
 
-`lasting` 0 means until the world is healed. `StepRunner` starts and ends the steps, and decides which messages pass.
+A step begins at `at` and lasts for `lasting`, both in virtual milliseconds. `lasting` 0 means until the simulated
+network (the *world*) is *healed*, which ends its faults. A *place* is the index of an engine instance, and a *liar* is
+a Byzantine one. `StepRunner` starts and ends the steps, and decides which messages pass.
 """
 
 from collections import Counter
@@ -62,9 +64,10 @@ class LinkFaults:
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """Crash of a place after `within` more effects, or at the next crash point `when` (`replica.WORD`, `FINAL`).
+    """Crash of a place: at once, after `within` more effects of its engine, or at the next crash point `when`.
 
-    It restarts `lasting` ms later with the first `kept` unsynced writes, or with an empty disk if `wipe` is set.
+    The crash points follow a send (`replica.WORD`) or a finalisation (`replica.FINAL`). The place restarts `lasting` ms
+    later with the first `kept` unsynced writes, or with an empty disk if `wipe` is set.
     """
 
     at: int
@@ -92,9 +95,9 @@ class MessageFault:
 
     sender: int
     receiver: int
-    message: str
-    nth: int
-    fate: str
+    message: str  # the message's kind
+    nth: int  # from 0
+    fate: str  # "lost", "twice" or "late"
     ms: int = 0
     at: int = 0
 
@@ -144,6 +147,7 @@ Step: TypeAlias = (
     | Unsolicited
     | Plan
 )
+# The steps by their names in replay files.
 STEPS: Mapping[str, type[Step]] = {
     "submit": Submit,
     "cut": Cut,
@@ -191,34 +195,36 @@ class StepRunner:
         self._cuts: list[Cut] = []
         self._losses: list[KindLoss] = []
         self._link_faults: list[LinkFaults] = []
-        self._rounds: dict[int, tuple[int, ...]] = {}
-        self._phases: dict[int, list[PhaseCut]] = {}
-        self._singles: dict[tuple[int, int, str, int], MessageFault] = {}
-        self._counts: Counter[tuple[int, int, str]] = Counter()
+        self._round_groups: dict[int, tuple[int, ...]] = {}
+        self._phase_cuts: dict[int, list[PhaseCut]] = {}
+        # By (sender, receiver, kind, nth); `_sent_counts` numbers the messages of each (sender, receiver, kind).
+        self._message_faults: dict[tuple[int, int, str, int], MessageFault] = {}
+        self._sent_counts: Counter[tuple[int, int, str]] = Counter()
         self._liars = Liars(world, adapter, self.tally)
-        self._ambushes: Isolations | None = None
+        self._isolations: Isolations | None = None
         self._steps = steps
         self._absent: Collection[int] = ()
         self.healed = False
         for step in steps:
             self._plan(step)
         if isolations := [step for step in steps if isinstance(step, Isolation)]:
-            self._ambushes = Isolations(isolations, self._later, self._on_isolation, height_of)
+            self._isolations = Isolations(isolations, self._later, self._on_isolation, height_of)
         if any(isinstance(step, Lie | Plan) for step in steps):
             world.twist, world.overhear = self._liars.twist, self._liars.overhear
-        if self._rounds or self._phases or self._singles or self._ambushes:
+        if self._round_groups or self._phase_cuts or self._message_faults or self._isolations:
             world.drops = self._drops
 
     def _plan(self, step: Step) -> None:
+        """Index a step that applies to particular messages, or schedule the start of a timed one."""
         match step:
             case RoundCut(round=number, groups=groups):
-                self._rounds[number] = groups
+                self._round_groups[number] = groups
             case PhaseCut(round=number):
-                self._phases.setdefault(number, []).append(step)
+                self._phase_cuts.setdefault(number, []).append(step)
             case MessageFault(sender, receiver, kind, nth):
-                self._singles[sender, receiver, kind, nth] = step
+                self._message_faults[sender, receiver, kind, nth] = step
             case Isolation():
-                pass  # they follow each other
+                pass  # `Isolations` runs these in sequence
             case _:
                 self.world.at(step.at * MILLISECOND, lambda: self._begin(step))
 
@@ -232,9 +238,9 @@ class StepRunner:
             case Cut():
                 self.tally["partitions"] += 1
                 for instance in self.world.instances:
-                    friends = [p for p, group in enumerate(step.groups) if group == step.groups[instance.place]]
-                    self.world.note(instance, "partition", {"with": friends})
-                self._enforce(self._cuts, step, self._heal_notes)
+                    same_side = [p for p, group in enumerate(step.groups) if group == step.groups[instance.place]]
+                    self.world.note(instance, "partition", {"with": same_side})
+                self._enforce(self._cuts, step, self._log_healing)
             case KindLoss():
                 self.tally["withheld-kinds"] += 1
                 self._enforce(self._losses, step)
@@ -269,10 +275,11 @@ class StepRunner:
         self._later(step.lasting, end)
 
     def _later(self, lasting: int, action: Callable[[], None]) -> None:
+        """Schedule the action in `lasting` ms; with 0 it never runs."""
         if lasting:
             self.world.at(lasting * MILLISECOND, action)
 
-    def _heal_notes(self) -> None:
+    def _log_healing(self) -> None:
         for instance in self.world.instances:
             self.world.note(instance, "heal", {})
 
@@ -281,6 +288,7 @@ class StepRunner:
             self.world[place].skew -= ms * MILLISECOND
 
     def _set_links(self) -> None:
+        """Apply the latest active `LinkFaults`, or restore the world's defaults."""
         last = self._link_faults[-1] if self._link_faults else None
         world = self.world
         world.loss_percent, world.duplicate_percent = (last.loss, last.duplicates) if last else (0, 0)
@@ -308,47 +316,50 @@ class StepRunner:
     # Messages
 
     def _drops(self, sender: Replica, receiver: Replica, message: Message) -> bool:
-        a, b = sender.place, receiver.place
-        if self._ambushes is not None and self._ambushes.drops(a, b, message):
-            if self._ambushes.delay:
-                self._later(self._ambushes.delay, self.world.arrival(sender, receiver, message))
+        """Return whether a message's normal delivery is suppressed; a delayed delivery may be scheduled instead."""
+        source, target = sender.place, receiver.place
+        if self._isolations is not None and self._isolations.drops(source, target, message):
+            if self._isolations.delay:
+                self._later(self._isolations.delay, self.world.arrival(sender, receiver, message))
             return True
         for cut in self._cuts:
-            if cut.groups[a] != cut.groups[b]:
+            if cut.groups[source] != cut.groups[target]:
                 return True
         for loss in self._losses:
-            if b in loss.deaf and message.kind in loss.kinds:
+            if target in loss.deaf and message.kind in loss.kinds:
                 return True
-        if (self._rounds or self._phases) and self._is_cut_in_its_round(a, b, message):
+        if (self._round_groups or self._phase_cuts) and self._is_cut_in_its_round(source, target, message):
             return True
-        return bool(self._singles) and self._is_lost(sender, receiver, message)
+        return bool(self._message_faults) and self._is_lost(sender, receiver, message)
 
     def _is_cut_in_its_round(self, sender: int, receiver: int, message: Message) -> bool:
         number = self.adapter.round_of(message)
         if number is None:
             return False
-        groups = self._rounds.get(number)
+        groups = self._round_groups.get(number)
         if groups is not None and groups[sender] != groups[receiver]:
             return True
-        for cut in self._phases.get(number, ()):
+        for cut in self._phase_cuts.get(number, ()):
             if cut.hits(receiver, message):
                 self.tally["withheld-phases"] += 1
                 return True
         return False
 
     def _is_lost(self, sender: Replica, receiver: Replica, message: Message) -> bool:
+        """Count the message and apply its `MessageFault`, if any; return whether the original is dropped."""
         key = (sender.place, receiver.place, message.kind)
-        number = self._counts[key]
-        self._counts[key] = number + 1
-        single = self._singles.get((*key, number))
-        if single is None:
+        number = self._sent_counts[key]
+        self._sent_counts[key] = number + 1
+        fault = self._message_faults.get((*key, number))
+        if fault is None:
             return False
-        self.tally[f"single-{single.fate}"] += 1
-        if single.fate != "lost":
-            self.world.at(single.ms * MILLISECOND, self.world.arrival(sender, receiver, message))
-        return single.fate != "twice"
+        self.tally[f"single-{fault.fate}"] += 1
+        if fault.fate != "lost":
+            self.world.at(fault.ms * MILLISECOND, self.world.arrival(sender, receiver, message))
+        return fault.fate != "twice"
 
     def _on_isolation(self, step: Isolation) -> None:
+        """Crash the places that a triggered isolation selects."""
         self.tally["ambushes"] += 1
         for instance in self.world.instances:
             if step.fells(instance.place):
@@ -364,13 +375,13 @@ class StepRunner:
         world = self.world
         for active in (self._cuts, self._losses, self._link_faults):
             active.clear()
-        self._rounds.clear()
-        self._phases.clear()
-        self._singles.clear()
-        self._ambushes = None
+        self._round_groups.clear()
+        self._phase_cuts.clear()
+        self._message_faults.clear()
+        self._isolations = None
         for instance in world.instances:
             instance.skew = 0
-        self._heal_notes()
+        self._log_healing()
         world.settle(absent)
         if silence_liars:
             self._liars.lies.clear()

@@ -4,6 +4,9 @@ Only one replica receives a phase. Its next new message about the block (COMMIT,
 it holds the certificate; from that message on it is isolated, and the replica that was cut off until then returns. The
 others continue unaware and may decide differently. Timed faults seldom hit this moment. A corpus of rare schedules
 would not replace it: they depend on exact times, which every change of an engine moves.
+
+A *phase* is a message kind of a round, and a *place* is a replica's index. `steps.StepRunner` passes each message to
+`Isolations.drops` until the simulated network (the *world*) *heals*, which ends all faults.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,8 +30,8 @@ class Isolation:
     """
 
     kinds: tuple[str, ...]
-    alone: int
-    late: int
+    alone: int  # place of the victim
+    late: int  # place that is cut off until the trigger; equal to `alone` for none
     lasting: int
     patience: int
     above: int = 0
@@ -38,7 +41,7 @@ class Isolation:
     at: int = 0
 
     def fells(self, place: int) -> bool:
-        """Return whether this place crashes."""
+        """Return whether this place crashes when the isolation triggers."""
         return self.down == "all" or (bool(self.down) and (self.down == "alone") == (place == self.alone))
 
 
@@ -57,27 +60,28 @@ class Isolations:
         strike: Callable[[Isolation], None],
         height_of: Callable[[Message], int | None],
     ) -> None:
+        # The isolations that remain; only the first is armed.
         self._steps = list(steps)
-        self._later, self._strike, self._height_of = later, strike, height_of
-        self._away: list[int] = []
-        self._shunned: list[bytes] = []
-        # What the lone replica has said of which block, and the blocks of which it has heard the phase.
-        self._said: set[tuple[str, bytes]] = set()
-        self._heard: set[bytes] = set()
-        self._wait()
+        self._later, self._on_trigger, self._height_of = later, strike, height_of
+        self._isolated: list[int] = []
+        self._suppressed_blocks: list[bytes] = []
+        # The (kind, block hash) pairs that the victim has sent, and the blocks for which it has received the phase.
+        self._victim_sent: set[tuple[str, bytes]] = set()
+        self._victim_received: set[bytes] = set()
+        self._arm_next()
 
-    def _wait(self) -> None:
+    def _arm_next(self) -> None:
         """Arm the next isolation and its timeout."""
-        self._said.clear()
-        self._heard.clear()
+        self._victim_sent.clear()
+        self._victim_received.clear()
         if self._steps:
-            waiting = self._steps[0]
-            self._later(waiting.patience, lambda: self._end(waiting))
+            armed = self._steps[0]
+            self._later(armed.patience, lambda: self._end(armed))
 
     def _end(self, step: Isolation) -> None:
         if self._steps and self._steps[0] is step:
             del self._steps[0]
-            self._wait()
+            self._arm_next()
 
     @property
     def delay(self) -> int:
@@ -87,37 +91,38 @@ class Isolations:
     def drops(self, sender: int, receiver: int, message: Message) -> bool:
         """Return whether this message is withheld."""
         if self._steps:
-            self._look(self._steps[0], sender, message)
-        if sender in self._away or receiver in self._away or block_of(message) in self._shunned:
+            self._check_trigger(self._steps[0], sender, message)
+        if sender in self._isolated or receiver in self._isolated or block_of(message) in self._suppressed_blocks:
             return True
         if not self._steps:
             return False
         step = self._steps[0]
         if step.late != step.alone and step.late in (sender, receiver):
             return True
+        # A message without a height counts as being over `above`.
         if _kind_of(message) not in step.kinds or (self._height_of(message) or step.above + 1) <= step.above:
             return False
         if receiver == step.alone and _kind_of(message) == step.kinds[0]:
-            self._heard.add(block_of(message))
+            self._victim_received.add(block_of(message))
         return receiver != step.alone
 
-    def _look(self, step: Isolation, sender: int, message: Message) -> None:
+    def _check_trigger(self, step: Isolation, sender: int, message: Message) -> None:
         """Trigger the isolation if the message shows that the lone replica completed the phase."""
         block_hash = block_of(message)
-        word = (_kind_of(message), block_hash)
-        if sender != step.alone or not block_hash or word in self._said:
+        kind_and_block = (_kind_of(message), block_hash)
+        if sender != step.alone or not block_hash or kind_and_block in self._victim_sent:
             return
-        self._said.add(word)
-        if block_hash in self._heard and word[0] != step.kinds[0]:
-            self._for_a_while(self._away, sender, step)
+        self._victim_sent.add(kind_and_block)
+        if block_hash in self._victim_received and kind_and_block[0] != step.kinds[0]:
+            self._add_temporarily(self._isolated, sender, step)
             if step.shun:
-                self._for_a_while(self._shunned, block_hash, step)
-            self._strike(step)
+                self._add_temporarily(self._suppressed_blocks, block_hash, step)
+            self._on_trigger(step)
             self._end(step)
 
-    def _for_a_while(self, gone: list[T], one: T, step: Isolation) -> None:
-        gone.append(one)
-        self._later(step.lasting, lambda: gone.remove(one))
+    def _add_temporarily(self, items: list[T], item: T, step: Isolation) -> None:
+        items.append(item)
+        self._later(step.lasting, lambda: items.remove(item))
 
 
 __all__ = ["Isolation", "Isolations", "block_of"]

@@ -1,6 +1,7 @@
 """Unsolicited Byzantine messages for any protocol: replays, and own messages that are altered and signed again.
 
-`relabelling` changes a number (also far out of range), a block or the kind.
+`relabelled` alters a number (also far out of range), a block hash or the kind of a message. `lies.Liars` sends the
+result at the step's time `at` (virtual ms). A *place* is the index of a replica in the simulated network, the *world*.
 """
 
 from collections.abc import Sequence
@@ -37,15 +38,15 @@ def unsolicited_messages(world: "EngineWorld", step: Unsolicited) -> Sequence[Me
     random = Random(world.seed, _STREAM + 64 * step.at + step.place)
     liar = world[step.place]
     if step.trick == AGAIN:
-        heard = [message for replica in world.instances for message in replica.sent[-RECENT:]]
-        return random.sample(heard, 1) if heard else ()
-    own = [message for message in liar.sent if message.claims() and not carries_block(message)][-RECENT:]
-    if not own:
+        recent = [message for replica in world.instances for message in replica.sent[-RECENT:]]
+        return random.sample(recent, 1) if recent else ()
+    signed = [message for message in liar.sent if message.claims() and not carries_block(message)][-RECENT:]
+    if not signed:
         return ()
     chain = liar.chain
-    last = (chain.canonical(height) for height in range(max(0, chain.head.number - RECENT), chain.head.number + 1))
-    # Also a block that does not exist.
-    hashes = [random.bytes(HASH_BYTES), *(header.hash for header in last if header is not None)]
+    headers = (chain.canonical(height) for height in range(max(0, chain.head.number - RECENT), chain.head.number + 1))
+    # The candidates for an altered block hash include that of a block that does not exist.
+    hashes = [random.bytes(HASH_BYTES), *(header.hash for header in headers if header is not None)]
     hashes = random.sample(hashes, len(hashes))
-    lies = relabelled(liar.engine, world.signatures, liar.node_id, random.choice(own), hashes, far=True)
-    return random.sample(lies, 1) if lies else ()
+    forgeries = relabelled(liar.engine, world.signatures, liar.node_id, random.choice(signed), hashes, far=True)
+    return random.sample(forgeries, 1) if forgeries else ()

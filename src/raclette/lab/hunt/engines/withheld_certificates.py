@@ -1,6 +1,9 @@
 """Plan `withheld-certificate`: a Byzantine leader completes a certificate alone and shows it during a later proposal.
 
 All its messages are true, so it leaves no evidence. It may cost the liar's turn and the next honest leader's.
+
+A *plan* (`plans.LiePlan`) decides who receives each message of a Byzantine replica, the *liar*. A *place* is the index
+of a replica in the simulated network, the *world*. A message's *claims* are its signatures.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -14,7 +17,7 @@ from raclette.sim.harness.replica import Replica
 from raclette.sim.harness.seats import quorum_of
 
 WITHHELD_CERTIFICATE = "withheld-certificate"
-# Time from an honest leader's proposal to the arrival of the certificate, in percent of the shortest hop.
+# Time from an honest leader's proposal to the arrival of the certificate, in percent of the shortest link delay.
 LAGS_PERCENT = (0, 50, 90)
 
 
@@ -29,11 +32,15 @@ class WithheldCertificate(Checker):
         """Control `replica`. Messages of the kinds in `duties` count as proposals, like those with a block."""
         self._replica, self._duties = replica, duties
         world = replica.world
-        self._honest = random.sample(honest := [one.place for one in world.replicas], len(honest))
+        # The places of honest replicas, in random order.
+        self._honest = random.sample(honest := [other.place for other in world.replicas], len(honest))
         voters = [place for place in self._honest if place < len(world.ids)]
-        self._shown = random.sample(voters, max(0, min(len(voters), quorum_of(len(world.ids)) - len(world.liars))))
-        self._confidants = random.between(1, max(1, len(world.liars)))
+        self._proposal_receivers = random.sample(
+            voters, max(0, min(len(voters), quorum_of(len(world.ids)) - len(world.liars)))
+        )
+        self._reveal_count = random.between(1, max(1, len(world.liars)))
         self._lag_percent = random.choice(LAGS_PERCENT)
+        # The liar's latest unsent certificate of each message kind.
         self._withheld: dict[str, Message] = {}
         # A new list, since the world may be iterating over the old one.
         world.checkers = [*world.checkers, self]
@@ -41,19 +48,20 @@ class WithheldCertificate(Checker):
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         """Return the receivers that do not get the message (`plans.LiePlan`)."""
         if self._is_proposal(self._replica, message):
-            return {place: () for place in self._honest if place not in self._shown}
+            return {place: () for place in self._honest if place not in self._proposal_receivers}
         if len({claim.author for claim in message.claims()}) > 1:
             self._withheld[message.kind] = message
         return dict.fromkeys(self._honest, ())
 
     def said(self, replica: Replica, message: Message) -> None:
+        """Observe an honest replica's message; on a new proposal, reveal the withheld certificates."""
         liar, world = self._replica, replica.world
         if not liar.up or not self._withheld or not self._is_proposal(replica, message) or message in replica.sent:
             return
-        lag = world.delay[0] * MILLISECOND * self._lag_percent // 100
-        for place in [place for place in self._honest if place != replica.place][: self._confidants]:
+        lag_ns = world.delay[0] * MILLISECOND * self._lag_percent // 100
+        for place in [place for place in self._honest if place != replica.place][: self._reveal_count]:
             for withheld in self._withheld.values():
-                world.at(lag, world.arrival(liar, world[place], withheld))
+                world.at(lag_ns, world.arrival(liar, world[place], withheld))
         self._withheld.clear()
 
     def _is_proposal(self, sender: Replica, message: Message) -> bool:
