@@ -1,4 +1,8 @@
-"""Schedules of the tactic `node-terms`: a seed's run of whole nodes, with validator changes among its faults."""
+"""Schedules of the tactic `node-terms`: a seed's run of whole nodes, with validator changes among its faults.
+
+A *schedule* is the input of one run of the hunt, and a *term* is the period of one validator set. `seats` map each
+validator's node number to its voting weight. *Liars* are Byzantine nodes.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -39,8 +43,12 @@ def any_seats(random: Random, nodes: Sequence[int]) -> dict[int, int]:
 
 
 def _draw_seats(random: Random, config: SimConfig, before: Mapping[int, int]) -> dict[int, int]:
-    """Draw honest validators. Byzantine ones stay while they are tolerated; they never approve, so none can join."""
+    """Draw the next term's seats for some honest nodes.
+
+    Byzantine validators keep one seat each if the protocol tolerates that. None can join, since a newcomer must approve
+    the change and they never do.
+    """
     honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
     seats = any_seats(random, honest)
-    kept = seats | {node: 1 for node in before if node in config.liars}
-    return seats if too_many_in_terms(config.protocol, config.liars, [kept]) else kept
+    with_liars = seats | {node: 1 for node in before if node in config.liars}
+    return seats if too_many_in_terms(config.protocol, config.liars, [with_liars]) else with_liars

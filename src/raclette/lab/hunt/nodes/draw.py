@@ -3,6 +3,10 @@
 A seed first draws the features that its run may use (kinds of faults and lies, network, topology, ledger, workload,
 non-default parameters), then the run. Byzantine nodes stay within the protocol's tolerance; other faults may hit any
 nodes, several at once. All faults end within the fault period, after which the network must settle.
+
+A *schedule* is the input of one simulated run, and a *liar* is a Byzantine node. Three traits of a protocol shape the
+draw: it `seals` if blocks carry proof of work, `enrolls` if stake weights its votes, and `rotates` if committees are
+elected from a mined chain. Times are virtual nanoseconds. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Container, Mapping
@@ -37,34 +41,35 @@ from raclette.sim.topology import make_topology
 
 _STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN = 103, 105, 109, 131, 254
 PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND
-# Where committees change as a chain of proof of work grows, the period spans two or three of them, and each fault
-# less than the blocks at which that chain is taken to be stable.
+# In a protocol that rotates, the fault period spans two or three committees, and each fault is shorter than the time
+# after which a mined block counts as stable.
 ROTATING_PERIOD_NS = (12 * SECOND, 20 * SECOND)
 ROTATING_FAULT_NS = 3 * SECOND
 FAULTS_MAX, _LOAD_MAX = 7, 40
 _SMALL_NODES_MAX, _SMALL_FAULTS_MAX, _SMALL_LOAD_MAX = 5, 3, 10
 # One run in so many makes idle blocks for a minute; it costs as much as ten others.
 IDLE_ONE_IN = 200
-# One run in so many has clients in a hurry.
+# One run in so many has *hasty* clients, which send several transactions at once, out of order, to different nodes.
 HASTY_ONE_IN = 3
-# One run in so many has validators that relay as among many (REP-10).
+# One run in so many has validators that relay *thinly*: not to all peers, as in a large committee (REP-10).
 THIN_ONE_IN = 3
 _IDLE_INTERVALS_MS = (200, 1_000, 1_000, 5_000)
-_OF_IDLE_CHAINS = ("idle_interval_ms", "mine_empty")
+_IDLE_PARAMETERS = ("idle_interval_ms", "mine_empty")
 # Byzantine behaviours that need an account ledger.
-_BANKERS = (private_chain.NAME,)
-# Receivers of one payment; tricks of clients on a ledger that is not the bank.
+_LIARS_NEEDING_BANK = (private_chain.NAME,)
+# Limits of a payment's receivers, and of the attacks by clients (*tricks*) on a ledger other than the default, `bank`.
 _OUTPUTS_MAX, _TRICKS_MAX = 5, 8
 # Network sizes for stake-weighted protocols, which tolerate no Byzantine node in very small networks.
 _WEIGHED_SIZES = (4, 5, 7, 7, 8, 10)
 # Network models from the slowest to the fastest, each with the delay (ms) that a slot must allow for.
 _HOP_MS = {"internet-2019": 330, "wan": 30, "lan": 0}
+# Least time to settle for a protocol whose rounds follow the clock, in multiples of its slots' `unit_ms`.
 UNITS_TO_SETTLE = 60
 # What a run may or may not have, besides kinds of faults and of liars.
 _FEATURES = (
     "observers",
-    "sparse",
-    "mischief",
+    "sparse",  # miners are not fully connected
+    "mischief",  # attacks by clients
     "poisson",
     "parameters",
     "slow-machines",
@@ -109,7 +114,7 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
         topology=topology,
         degree=degree,
         parameters=adapter.draw_node_parameters(random, plain="parameters" not in features),
-        # Where stakes weigh, each node has the account of its number.
+        # With stake-weighted votes, node n stakes from account n, so each node needs an account.
         accounts=max(nodes if entry.enrolls else 0, random.choice((2, 5, 20))),
         workload=_draw_workload(random, features, end, _SMALL_LOAD_MAX if small else _LOAD_MAX),
         faults=_draw_faults(period, _SMALL_FAULTS_MAX if small else FAULTS_MAX),
@@ -164,9 +169,9 @@ def _with_haste(config: SimConfig) -> SimConfig:
     wiped = any(isinstance(fault, Crash) and fault.wipe for fault in config.faults)
     if wiped or not random.chance(1, HASTY_ONE_IN):
         return config
-    late, *far = random.sample(range(config.nodes), config.nodes - 1)
-    extra = random.between(100, 500) * MILLISECOND
-    links = tuple(SlowLink(0, other, late, config.duration, extra) for other in far)
+    lagging, *slow_peers = random.sample(range(config.nodes), config.nodes - 1)
+    delay_ns = random.between(100, 500) * MILLISECOND
+    links = tuple(SlowLink(0, other, lagging, config.duration, delay_ns) for other in slow_peers)
     return replace(config, workload=replace(config.workload, hasty=True), faults=(*config.faults, *links))
 
 
@@ -179,7 +184,7 @@ def _with_ledger(config: SimConfig) -> SimConfig:
     """Choose the run's ledger from a separate random stream."""
     random = Random(config.seed, _STREAM_LEDGER)
     ledger = random.choice(weighted_ledgers(config.seed))
-    if ledger == DEFAULT_LEDGER or any(spec.name in _BANKERS for spec in config.liars.values()):
+    if ledger == DEFAULT_LEDGER or any(spec.name in _LIARS_NEEDING_BANK for spec in config.liars.values()):
         return config
     # Always include client tricks: on these ledgers they hide no other bugs.
     load = replace(config.workload, mischief=max(config.workload.mischief, random.between(1, _TRICKS_MAX)))
@@ -191,8 +196,8 @@ def _with_ledger(config: SimConfig) -> SimConfig:
 def _with_odd_parameters(config: SimConfig) -> SimConfig:
     """Sometimes give the run a few unusual parameters; idle blocks are drawn separately."""
     voters = config.nodes - config.observers
-    given = varied(config.protocol, config.seed, config.parameters, voters, config.liars, without=_OF_IDLE_CHAINS)
-    return replace(config, parameters=given)
+    parameters = varied(config.protocol, config.seed, config.parameters, voters, config.liars, without=_IDLE_PARAMETERS)
+    return replace(config, parameters=parameters)
 
 
 def _with_idle_blocks(config: SimConfig) -> SimConfig:
@@ -204,8 +209,10 @@ def _with_idle_blocks(config: SimConfig) -> SimConfig:
     parameters = {**config.parameters, "idle_interval_ms": interval}
     if "mine_empty" in find_protocol(config.protocol).parameters.model_fields:
         parameters["mine_empty"] = False
-    calm = interval * MILLISECOND + TROUBLED_NS + SECOND
-    return replace(config, parameters=parameters, duration=max(config.duration, quiet_from(config.faults)) + calm)
+    fault_free_ns = interval * MILLISECOND + TROUBLED_NS + SECOND
+    return replace(
+        config, parameters=parameters, duration=max(config.duration, quiet_from(config.faults)) + fault_free_ns
+    )
 
 
 def with_faults(config: SimConfig) -> SimConfig:
@@ -270,18 +277,19 @@ def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec
 
 def _draw_spec(random: Random, kind: LiarKind, honest: list[int]) -> LiarSpec:
     """Draw a behaviour's parameters: mostly defaults, otherwise 1/4 to 4 times the default. Victims are honest."""
-    given: dict[str, Any] = {}
+    overrides: dict[str, Any] = {}
     for name, parameter in kind.parameters.items():
         if name == "victim":
-            given[name] = random.choice(honest)
+            overrides[name] = random.choice(honest)
         elif random.chance(1, 3):
             low = max(parameter.lowest, parameter.default // 4)
             high = max(low, min(parameter.highest, 4 * parameter.default))
-            given[name] = random.between(low, high)
-    return LiarSpec.of(kind.name, **given)
+            overrides[name] = random.between(low, high)
+    return LiarSpec.of(kind.name, **overrides)
 
 
 def _draw_topology(random: Random, nodes: int) -> tuple[str, int]:
+    """Draw the name and the degree of a sparse topology."""
     if random.chance(1, 2) or nodes < 4:
         return "bitcoin", 8
     return "regular", 2 if nodes < 5 else random.choice((2, 4))
@@ -310,7 +318,7 @@ def _draw_workload(random: Random, features: list[str], end: int, count_max: int
     burst = "burst" in features
     count = min(count_max, random.choice((10, 25, _LOAD_MAX) if burst else (3, 10, 10, 25, _LOAD_MAX)))
     start = end // 2 if "late-load" in features else SECOND // 4
-    # Blocks of one transaction hide what goes wrong between two: now and then all come within a few blocks, or one.
+    # Blocks of one transaction hide bugs between two transactions, so a burst sends all within one or a few blocks.
     spread = (count + 1) * (random.choice((20, 1_000)) if burst else 1)
     return Workload(
         count=count,

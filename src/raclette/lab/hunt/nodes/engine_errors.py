@@ -2,6 +2,10 @@
 
 Any other exception fails the seed (checker `no-engine-error`). The draws use a separate random stream, so a run that
 gets no errors is unaffected.
+
+An *engine* is a node's consensus state machine. When it raises, the node restarts it, and may *mute* (ignore) the peer
+that it blames. A *transient* error hits one node a few times. A *lasting* error is caused at all honest nodes by the
+*poison* messages of one Byzantine node (liar), the *culprit*.
 """
 
 from collections import Counter
@@ -40,10 +44,10 @@ BLOCKS_RAISE_NS = 10 * SECOND
 
 @dataclass(frozen=True, slots=True)
 class EngineError:
-    """Errors from `at` (ns) on, of a kind in `TRANSIENT` or `LASTING`.
+    """Errors from `at` (ns) on, whose kind `how` is in `TRANSIENT` or `LASTING`.
 
-    A transient one strikes the engine of `node`, `times` times, after `skip` fitting events each. With a lasting one,
-    `node` is the culprit and all other honest nodes fail.
+    A transient error hits the engine of `node` `times` times, and lets `skip` matching events pass before each. With a
+    lasting one, `node` is the culprit and the engines of all honest nodes fail.
     """
 
     how: str
@@ -97,8 +101,9 @@ class FailingEngines(Simulation):
     def __init__(self, config: SimConfig, errors: tuple[EngineError, ...], log: Callable[[Entry], None] | None) -> None:
         self.raised: Counter[str] = Counter()
         self._errors = errors
-        # The fitting events of each transient error so far.
-        self._fitting = [0] * len(errors)
+        # For each transient error, the number of matching events so far.
+        self._match_counts = [0] * len(errors)
+        # (node, block hash) of each block that was adopted or finalised.
         self._decided: set[tuple[int, bytes]] = set()
         super().__init__(config, log, lemmas=True)
         if errors:
@@ -116,47 +121,49 @@ class FailingEngines(Simulation):
     def _inject(self, index: int, engine: Any) -> Engine:
         """Wrap `handle` inside the wrappers of checkers, which must not see the effects of a failed event."""
         handle = engine.handle
-        held: dict[EngineError, Received] = {}
+        pending_poison: dict[EngineError, Received] = {}
 
         def failing(event: Event) -> tuple[Effect, ...]:
             if not isinstance(event, Received | Gathered) and not (isinstance(event, BlockReceived) and event.peer):
                 return handle(event)  # type: ignore[no-any-return]
-            self._strike(index, ("before",))
+            self._raise_if_due(index, ("before",))
             effects: tuple[Effect, ...] = handle(event)
             decided = {(index, effect.block_hash) for effect in effects if isinstance(effect, Adopt | Finalize)}
             kinds = ("after",) if decided <= self._decided else ("after", "decides")
             self._decided |= decided
-            self._strike(index, kinds)
-            if decided and held:
-                error, poison = held.popitem()
+            self._raise_if_due(index, kinds)
+            if decided and pending_poison:
+                error, poison = pending_poison.popitem()
                 self.raised[error.how] += 1
                 if error.how == "buffered":
                     _replay(poison.peer, poison.message)
                 raise InjectedError(error.how)
             if isinstance(event, Received):
-                held.update({error: event for error in self._errors if self._is_poison(error, event)})
+                pending_poison.update({error: event for error in self._errors if self._is_poison(error, event)})
             return effects
 
         engine.handle = failing
         return engine  # type: ignore[no-any-return]
 
-    def _strike(self, index: int, kinds: tuple[str, ...]) -> None:
-        for place, error in enumerate(self._errors):
+    def _raise_if_due(self, index: int, kinds: tuple[str, ...]) -> None:
+        """Count an event for the transient errors of these kinds at node `index`; raise InjectedError if one is due."""
+        for position, error in enumerate(self._errors):
             if error.node == index and error.how in kinds and self.world.kernel.now >= error.at:
-                self._fitting[place] += 1
-                turn, rest = divmod(self._fitting[place], error.skip + 1)
-                if not rest and turn <= error.times:
+                self._match_counts[position] += 1
+                occurrence, remainder = divmod(self._match_counts[position], error.skip + 1)
+                if not remainder and occurrence <= error.times:
                     self.raised[error.how] += 1
                     raise InjectedError(error.how)
 
     def _is_poison(self, error: EngineError, event: Received) -> bool:
+        """Return whether this message triggers the lasting error at the engine's next decision."""
         age = self.world.kernel.now - error.at
-        is_vote = counts_as_vote(event.message) and not carries_block(event.message)  # the kit's proposals are both
+        is_vote = counts_as_vote(event.message) and not carries_block(event.message)  # a proposal may also be a vote
         if error.how not in LASTING or age < 0 or (age > BLOCKS_RAISE_NS and not is_vote):
             return False
         return (author_of(event.message) or event.peer) == self.world.hosts[error.node].node_id
 
 
 def _replay(peer: bytes, message: Message) -> None:
-    """Raise as an engine's handler does for a buffered message."""
+    """Raise as a handler does for a buffered message. The node finds whom to blame in this frame's variables."""
     raise InjectedError(f"buffered {message.kind} of {peer.hex()[:16]}")

@@ -1,4 +1,8 @@
-"""Fault period of a run of whole nodes, and a generator for each kind of fault."""
+"""Fault period of a run of whole nodes, and a generator for each kind of fault.
+
+The hunt draws a simulated run's faults from `MAKERS`. All end within the *fault period*, from time 0 to `end`. A fault
+begins at `at` and has the duration `lasting`; times are virtual nanoseconds.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Literal
@@ -20,6 +24,7 @@ from raclette.sim.faults import (
     SlowLink,
 )
 
+# Which unsynced writes a crash loses: none, all, or all but a random first few.
 MODES: tuple[Literal["clean", "lose", "tear"], ...] = ("clean", "lose", "tear")
 # Clock errors stay below what protocols allow a block to be ahead (15 s).
 SKEW_MAX_S = 6
@@ -29,7 +34,7 @@ class FaultPeriod:
     """Source of random times and nodes for the faults of one run."""
 
     def __init__(self, random: Random, nodes: int, end: int, *, may_wipe: bool, longest: int = 0) -> None:
-        """Limit each fault to `longest` ns (0: until the period's end)."""
+        """Limit each fault to `longest` ns (0: until the period's end). With `may_wipe` a crash may erase a disk."""
         self.random, self.nodes, self.end, self.may_wipe = random, nodes, end, may_wipe
         self.longest = longest or end
 
@@ -48,9 +53,9 @@ class FaultPeriod:
 
     def groups(self) -> tuple[tuple[int, ...], ...]:
         """Draw a split of all nodes into two groups."""
-        order = self.random.sample(range(self.nodes), self.nodes)
+        shuffled = self.random.sample(range(self.nodes), self.nodes)
         cut = 1 + self.random.below(self.nodes - 1)
-        return tuple(sorted(order[:cut])), tuple(sorted(order[cut:]))
+        return tuple(sorted(shuffled[:cut])), tuple(sorted(shuffled[cut:]))
 
 
 def _crash(period: FaultPeriod) -> Fault:
@@ -61,7 +66,7 @@ def _crash(period: FaultPeriod) -> Fault:
 
 def _churn(period: FaultPeriod) -> Fault:
     at, lasting = period.window()
-    return Churn(at, lasting, 200 * MILLISECOND + period.random.below(SECOND), (period.node(),))
+    return Churn(at, lasting, away_ns=200 * MILLISECOND + period.random.below(SECOND), nodes=(period.node(),))
 
 
 def _partition(period: FaultPeriod) -> Fault:
@@ -72,8 +77,8 @@ def _partition(period: FaultPeriod) -> Fault:
 def _impair(period: FaultPeriod) -> Fault:
     random = period.random
     nodes = (period.node(),) if random.chance(1, 3) else ()
-    loss, duplicates, disorder = random.below(300_000), random.below(100_000), random.below(200_000)
-    return Impair(*period.window(), loss, duplicates, disorder, nodes=nodes)
+    loss_ppm, duplicate_ppm, reorder_ppm = random.below(300_000), random.below(100_000), random.below(200_000)
+    return Impair(*period.window(), loss_ppm, duplicate_ppm, reorder_ppm, nodes=nodes)
 
 
 def _cut_link(period: FaultPeriod) -> Fault:
@@ -100,7 +105,7 @@ def _skew_clock(period: FaultPeriod) -> Fault:
 
 def _drift_clock(period: FaultPeriod) -> Fault:
     at, lasting = period.window()
-    return DriftClock(at, period.node(), lasting, period.random.between(-200_000, 200_000))
+    return DriftClock(at, period.node(), lasting, drift_ppm=period.random.between(-200_000, 200_000))
 
 
 def _slow_disk(period: FaultPeriod) -> Fault:
@@ -113,7 +118,7 @@ def _full_disk(period: FaultPeriod) -> Fault:
     return FullDisk(at, period.node(), lasting)
 
 
-# Every kind of fault that can be drawn. A crash is as common as three others: it is what systems get wrong.
+# The generator of each kind of fault. Their order determines what a seed draws.
 MAKERS: Mapping[str, Callable[[FaultPeriod], Fault]] = {
     "crash": _crash,
     "churn": _churn,

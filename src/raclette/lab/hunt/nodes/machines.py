@@ -1,6 +1,8 @@
 """Machine faults added to a drawn run: busy processors, stalled processes, clock steps of hours, long absences.
 
 The draws use a separate random stream, so a run that gets none of these faults is unaffected.
+
+`draw` applies them to the hunt's runs of whole nodes. Times are virtual nanoseconds unless a name says otherwise.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,18 +23,19 @@ _STREAM = 107
 CLOCK_STEP = "clock-step"
 # One run in so many is a long absence: it costs as much as ten others.
 ABSENCE_ONE_IN = 50
-# Processors of a run that has slow ones: a server's core, a laptop that saves power, a single-board computer.
+# Slowdown factors of processors: a server's core, a laptop that saves power, a single-board computer.
 _SLOWNESS = (1, 1, 2, 5)
 # Maximum duration of a machine fault.
 _LONGEST_NS = 3 * SECOND
-# A node that was away comes back so slow that it can follow, and not much more.
-_TIMES_RETURNED = (5, 15)
+# Range of the slowdown factor of a returning node, with which it can follow the chain, and not much more.
+_RETURN_SLOWDOWN = (5, 15)
+# Range of the length of an absence.
 _AWAY_S = (10, 20)
-# Transactions a second, each of which makes a block where blocks follow transactions.
+# Transactions per second in a run with an absence. Without mining, each of them causes a block.
 _RATE = 5
-# Where blocks follow the clock, one a second.
+# Range of the length of an absence under proof of work, where about one block comes per second.
 _AWAY_MINING_S = (30, 60)
-# The fewest nodes that can do without one.
+# The smallest committee that makes progress with one node absent.
 _NODES = 4
 
 
@@ -48,8 +51,8 @@ def with_machines(config: SimConfig) -> SimConfig:
         # Where committees are elected by proof of work, a clock that is hours ahead makes mining cheap. With as few
         # seats as hunts draw, that node may elect itself before the others' next block; see "Clocks" in spec/hybrid.md.
         rotates = find_adapter(config.protocol).rotates
-        known = [kind for kind in TROUBLES if kind != CLOCK_STEP or not rotates]
-        kinds = [random.choice(known) for _ in range(random.between(1, 2))]
+        allowed = [kind for kind in TROUBLES if kind != CLOCK_STEP or not rotates]
+        kinds = [random.choice(allowed) for _ in range(random.between(1, 2))]
         config = replace(config, faults=(*config.faults, *(TROUBLES[kind](period) for kind in kinds)))
     return config
 
@@ -79,17 +82,17 @@ TROUBLES: Mapping[str, Callable[[FaultPeriod], Fault]] = {
 
 
 def _long_absence(config: SimConfig, random: Random) -> SimConfig:
-    """Replace all faults by one long absence with a slow return, so that any penalty is due to that."""
+    """Replace all faults by one long absence with a slow return, so that nothing else can cause a peer's penalty."""
     mines = find_protocol(config.protocol).seals
     nodes = min(config.nodes, fitted_size(config.protocol, _NODES))
-    away = random.between(*(_AWAY_MINING_S if mines else _AWAY_S)) * SECOND
+    away_ns = random.between(*(_AWAY_MINING_S if mines else _AWAY_S)) * SECOND
     rate = 1 if mines else _RATE
-    node, times = random.below(nodes), random.between(*_TIMES_RETURNED)
+    node, slowdown = random.below(nodes), random.between(*_RETURN_SLOWDOWN)
     # The load continues until the node must have caught up.
-    end = 2 * SECOND + away + time_to_level(away) + 2 * SECOND
-    gone: Fault = Crash(2 * SECOND, node, "clean", away)
+    end = 2 * SECOND + away_ns + time_to_level(away_ns) + 2 * SECOND
+    absence: Fault = Crash(2 * SECOND, node, "clean", away_ns)
     if random.chance(1, 3):
-        gone = Standstill(2 * SECOND, node, away, suspended=random.chance(1, 2), cut=random.chance(1, 2))
+        absence = Standstill(2 * SECOND, node, away_ns, suspended=random.chance(1, 2), cut=random.chance(1, 2))
     return replace(
         config,
         # The weights belong to the original committee.
@@ -100,7 +103,7 @@ def _long_absence(config: SimConfig, random: Random) -> SimConfig:
         network="lan",
         topology="full",
         workload=Workload(count=rate * (end // SECOND), interval=SECOND // rate),
-        faults=(gone, SlowProcessor(2 * SECOND, node, end - 2 * SECOND, times)),
+        faults=(absence, SlowProcessor(2 * SECOND, node, end - 2 * SECOND, slowdown)),
         liars={},
         hash_shares=(),
         balances=(),

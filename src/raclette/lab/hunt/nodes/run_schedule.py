@@ -1,4 +1,8 @@
-"""Running one schedule of whole nodes, and counting what happened in it."""
+"""Running one schedule of whole nodes, and counting what happened in it.
+
+A *schedule* is the simulator's configuration for one run of the hunt. The outcome has the violated invariants
+(*breaches*) and the counters for the coverage report, including the checks that were skipped (*excused*).
+"""
 
 from collections import Counter
 
@@ -24,7 +28,8 @@ class ForkCounter:
 
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
-        self._heads: dict[int, bytes] = {}
+        # By height, the first block that any honest node adopted.
+        self._first_hashes: dict[int, bytes] = {}
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Count the forks, reorganisations and final blocks in a node's notice."""
@@ -35,7 +40,7 @@ class ForkCounter:
                 self.counts["reorganisations"] += 1
                 self.counts["deepest-reorganisation"] = max(self.counts["deepest-reorganisation"], len(notice.removed))
             for header in notice.added:
-                if self._heads.setdefault(header.number, header.hash) != header.hash:
+                if self._first_hashes.setdefault(header.number, header.hash) != header.hash:
                     self.counts["forks"] += 1
         elif isinstance(notice, NewFinal):
             self.counts["final-blocks"] += 1
@@ -44,21 +49,21 @@ class ForkCounter:
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule in the simulator."""
     simulation = FailingEngines(schedule.config, schedule.errors, sink)
-    seen, penalties = ForkCounter(), PenaltyWatch(schedule.config)
-    simulation.world.observers += seen, penalties
+    counter, penalties = ForkCounter(), PenaltyWatch(schedule.config)
+    simulation.world.observers += counter, penalties
     report = _run(simulation)
-    seen.counts.update(simulation.upkeep.counts)
-    seen.counts["pruned-blocks"] = sum(node.chain.first for _, node in running_nodes(simulation.world))
-    seen.counts["engine-errors"] = simulation.raised.total()
-    seen.counts["resets"] = len(simulation.resets.made)
-    seen.counts.update(simulation.usage.counts)
-    seen.counts.update(EXCUSED + reason for reason in simulation.excuses)
+    counter.counts.update(simulation.upkeep.counts)
+    counter.counts["pruned-blocks"] = sum(node.chain.first for _, node in running_nodes(simulation.world))
+    counter.counts["engine-errors"] = simulation.raised.total()
+    counter.counts["resets"] = len(simulation.resets.made)
+    counter.counts.update(simulation.usage.counts)
+    counter.counts.update(EXCUSED + reason for reason in simulation.excuses)
     breaches = tuple(
-        Breach(found["checker"], found["detail"], found["time_ms"] * MILLISECOND, found["node"])
-        for found in report.violations
+        Breach(violation["checker"], violation["detail"], violation["time_ms"] * MILLISECOND, violation["node"])
+        for violation in report.violations
     )
     return Outcome(
-        schedule.seed, tactic, breaches + penalties.breaches, _happened(schedule, report, seen), report.digest
+        schedule.seed, tactic, breaches + penalties.breaches, _happened(schedule, report, counter), report.digest
     )
 
 
@@ -72,9 +77,10 @@ def _run(simulation: Simulation) -> SimReport:
     return simulation.finish()
 
 
-def _happened(schedule: NodeSchedule, report: SimReport, seen: ForkCounter) -> dict[str, int]:
+def _happened(schedule: NodeSchedule, report: SimReport, counter: ForkCounter) -> dict[str, int]:
+    """Return the run's non-zero event counters, for `Outcome.happened`."""
     config = schedule.config
-    counts: Counter[str] = Counter(seen.counts)
+    counts: Counter[str] = Counter(counter.counts)
     counts["view-changes"] = report.messages.get("view-change", 0)
     counts["new-views"] = report.messages.get("new-view", 0)
     counts["evidence"] = report.evidence

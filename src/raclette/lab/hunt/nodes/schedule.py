@@ -1,4 +1,9 @@
-"""Schedule of the tactic `nodes`, with its shrinking and its JSON form."""
+"""Schedule of the tactic `nodes`, with its shrinking and its JSON form.
+
+A *schedule* determines one run of the hunt, here of whole nodes in the simulator. Shrinking minimises a failing one by
+removing its `parts` and trying `simpler` forms. *Liars* are Byzantine nodes. A *restore* is a fault in which a node
+loses its database; it signs again only after a *renewal*, which is a validator change that names it.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, fields, replace
@@ -17,8 +22,8 @@ from raclette.sim.faults import Move, SignAgain, fault_from_json, fault_to_json
 from raclette.sim.liars import LiarSpec
 from raclette.sim.usage.plan import NO_USAGE
 
-# Written in a form of their own.
-_APART = ("faults", "liars", "workload", "network", "changes", "usage", "settings")
+# Fields of `SimConfig` that `to_json` encodes separately.
+_SPECIAL_FIELDS = ("faults", "liars", "workload", "network", "changes", "usage", "settings")
 
 
 @dataclass(frozen=True)
@@ -45,45 +50,49 @@ class NodeSchedule(Schedule):
         return {node: spec.name for node, spec in self.config.liars.items()}
 
     @property
-    def _is_recipe(self) -> bool:
-        """Whether the run has a waiver or a move. It is not shrunk: a part of it may fail even without a bug."""
+    def _is_procedure(self) -> bool:
+        """Whether an operator runs `db sign-again` or moves a node to another machine.
+
+        Such a run is not shrunk, since a part of the procedure may fail even without a bug.
+        """
         return any(isinstance(fault, SignAgain | Move) for fault in self.config.faults)
 
     @property
     def parts(self) -> Sequence[Any]:
         """Faults, engine errors, then liars (as their numbers)."""
-        return () if self._is_recipe else (*self.config.faults, *self.errors, *sorted(self.config.liars))
+        return () if self._is_procedure else (*self.config.faults, *self.errors, *sorted(self.config.liars))
 
     def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
-        if self._is_recipe:
+        if self._is_procedure:
             return self
         faults = tuple(part for part in kept if not isinstance(part, int | EngineError))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
         errors = (part for part in kept if isinstance(part, EngineError))
-        # A culprit that is no liar would be an honest node that gets muted.
+        # A lasting error makes the other nodes ignore `error.node`, so it stays only while that node is a liar.
         kept_errors = tuple(error for error in errors if error.how in TRANSIENT or error.node in liars)
         config = replace(self.config, faults=faults, liars=liars)
-        # Renewals and old machines are valid only after their restores.
+        # A renewal, or the return of a node's old machine, is valid only after its restore, and is removed with it.
         if config.restores != self.config.restores:
             faults = tuple(fault for fault in faults if fault not in config.returns_without_loss)
             config = replace(config, faults=faults, changes=tuple(without_needless_renewals(config)))
         return NodeSchedule(config, kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
-        if self._is_recipe:
+        if self._is_procedure:
             return iter(())
-        valid = (schedule for schedule in self._with_less() if is_valid(schedule.config))
+        valid = (schedule for schedule in self._simpler_candidates() if is_valid(schedule.config))
         # Without a renewal, a later loss may halt the chain for another reason than the finding's.
         if self.config.restores and self.config.changes and survives_losses(self.config):
             return (schedule for schedule in valid if survives_losses(schedule.config))
         return valid
 
-    def _with_less(self) -> Iterator["NodeSchedule"]:
+    def _simpler_candidates(self) -> Iterator["NodeSchedule"]:
+        """Yield schedules that are simpler in one way each; some may be invalid."""
         config, load = self.config, self.config.workload
-        # Unknown rules are valid only before a reset.
+        # Drop the last change, unless it may belong to a pair: a switch to unknown `rules` needs the reset after it.
         if config.changes and not any(change.rules for change in config.changes[-2:]):
             yield self._with(changes=config.changes[:-1])
-        # The windows of pruning and snapshots fit only each other.
+        # The retention windows of pruning and snapshots depend on each other, so none of them is removed.
         windows = {setting for setting in config.settings if setting.name.startswith("limits.retention.")}
         yield from (self._with(settings=rest) for rest in with_one_removed(config.settings) if windows <= {*rest})
         yield from (self._with(usage=usage) for usage in config.usage.simpler())
@@ -99,7 +108,7 @@ class NodeSchedule(Schedule):
             yield self._with(workload=replace(load, outputs=ONE_OUTPUT))
         if config.ledger != DEFAULT_LEDGER and config.usage == NO_USAGE:
             yield self._with(ledger=DEFAULT_LEDGER, workload=replace(load, outputs=ONE_OUTPUT))
-        for name, plain in (
+        for name, simplest in (
             ("network", "lan"),
             ("topology", "full"),
             ("fsync_us", 200),
@@ -107,8 +116,8 @@ class NodeSchedule(Schedule):
             ("hash_shares", ()),
             ("slowness", ()),
         ):
-            if getattr(config, name) != plain:
-                yield self._with(**{name: plain})
+            if getattr(config, name) != simplest:
+                yield self._with(**{name: simplest})
         yield from self._fewer_nodes()
         if config.duration > SECOND:
             yield self._with(duration=config.duration // 2)
@@ -151,13 +160,13 @@ class NodeSchedule(Schedule):
         lines += config.usage.describe()
         lines += [f"n{node:02d} lies: {spec}" for node, spec in sorted(config.liars.items())]
         for fault in sorted(config.faults, key=lambda fault: fault.at):
-            words = fault_to_json(fault)
-            kind, at = words.pop("kind"), words.pop("at")
-            said = " ".join(f"{key}={_brief(key, value)}" for key, value in words.items())
-            lines.append(f"{at / SECOND:>9.3f} s  {kind:<11} {said}")
+            values = fault_to_json(fault)
+            kind, at = values.pop("kind"), values.pop("at")
+            details = " ".join(f"{key}={_format_value(key, value)}" for key, value in values.items())
+            lines.append(f"{at / SECOND:>9.3f} s  {kind:<11} {details}")
         for change in config.changes:
-            words = {key: value for key, value in codec.write(change).items() if value and key != "at"}
-            lines.append(f"{change.at / SECOND:>9.3f} s  change      {format_pairs(words)}")
+            values = {key: value for key, value in codec.write(change).items() if value and key != "at"}
+            lines.append(f"{change.at / SECOND:>9.3f} s  change      {format_pairs(values)}")
         return lines + [error.describe() for error in self.errors]
 
     def to_json(self) -> dict[str, Any]:
@@ -167,7 +176,7 @@ class NodeSchedule(Schedule):
         for field in fields(config):
             value = getattr(config, field.name)
             default = field.default if field.default is not MISSING else None
-            if field.name not in _APART and value != default:
+            if field.name not in _SPECIAL_FIELDS and value != default:
                 out[field.name] = list(value) if isinstance(value, tuple) else value
         out["parameters"] = dict(config.parameters)
         out["network"] = str(config.network)
@@ -196,7 +205,7 @@ class NodeSchedule(Schedule):
         if not isinstance(raw_faults, list) or not isinstance(raw_liars, Mapping):
             raise ConfigError(f"{path}: faults are a list and liars an object")
         faults = tuple(
-            fault_from_json(fault, f"{path}.faults.{place}", config.nodes) for place, fault in enumerate(raw_faults)
+            fault_from_json(fault, f"{path}.faults.{index}", config.nodes) for index, fault in enumerate(raw_faults)
         )
         liars = {_node(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()}
         config = replace(config, faults=faults, liars=liars)
@@ -216,9 +225,9 @@ def is_valid(config: SimConfig) -> bool:
 def _read_errors(values: Any, nodes: int, path: str) -> tuple[EngineError, ...]:
     if not isinstance(values, list):
         raise ConfigError(f"{path}: accepted is a list")
-    errors = tuple(codec.read(EngineError, one, f"{path}.{place}") for place, one in enumerate(values))
-    for place, error in enumerate(errors):
-        error.check(nodes, f"{path}.{place}")
+    errors = tuple(codec.read(EngineError, item, f"{path}.{index}") for index, item in enumerate(values))
+    for index, error in enumerate(errors):
+        error.check(nodes, f"{path}.{index}")
     return errors
 
 
@@ -226,7 +235,8 @@ def _shorter(fault: Any) -> list[Any]:
     return [replace(fault, lasting=fault.lasting // 2)] if fault.lasting > 2 * MILLISECOND else []
 
 
-def _brief(key: str, value: Any) -> Any:
+def _format_value(key: str, value: Any) -> Any:
+    """Format a fault's field in seconds if it holds a time (ns); return other values unchanged."""
     return (
         f"{value / SECOND:g}s" if key in ("lasting", "skew", "extra", "fsync", "away_ns", "late_ns", "by_ns") else value
     )
