@@ -1,4 +1,9 @@
-"""Test cases of the tactic `borders`, their schedule, and assertion helpers."""
+"""Test cases of the tactic `borders`, their schedule, and assertion helpers.
+
+This tactic of the hunt compares a consensus engine's answers at boundary values with the specification. A *schedule*
+holds the cases of one seed. Engines run on *light chains*, which are in memory and execute nothing, with simulated
+signatures and *seals* (proofs of work).
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -54,8 +59,10 @@ class Case:
     def complete(self) -> dict[str, Any]:
         """The parameters, with the validators where genesis names them."""
         model = find_protocol(self.protocol).parameters
-        named = {"validators": ["0x" + node.hex() for node in self.ids]} if "validators" in model.model_fields else {}
-        return {**self.parameters, **named}
+        validators = (
+            {"validators": ["0x" + node.hex() for node in self.ids]} if "validators" in model.model_fields else {}
+        )
+        return {**self.parameters, **validators}
 
     @cached_property
     def read(self) -> Any:
@@ -86,10 +93,10 @@ class Case:
 
     def describe(self) -> str:
         """Describe the case in one line."""
-        told = format_pairs(self.parameters, ", ") or "every parameter as usual"
-        owned = f" with stakes {list(self.stakes)}" if self.stakes else ""
+        parameters_text = format_pairs(self.parameters, ", ") or "every parameter as usual"
+        stakes_text = f" with stakes {list(self.stakes)}" if self.stakes else ""
         moved = f", later {[list(stakes) for stakes in self.moved]}" if self.moved else ""
-        return f"{self.nodes} nodes{owned}{moved}: {told}"
+        return f"{self.nodes} nodes{stakes_text}{moved}: {parameters_text}"
 
 
 @dataclass(frozen=True)
@@ -115,9 +122,9 @@ class BorderSchedule(Schedule):
         return [f"{self.protocol}, {case.describe()}" for case in self.cases]
 
     def check(self, path: str) -> None:
-        for place, case in enumerate(self.cases):
+        for index, case in enumerate(self.cases):
             if case.protocol != self.protocol:
-                raise ConfigError(f"{path}.cases.{place}.protocol: {case.protocol!r}; accepted is {self.protocol!r}")
+                raise ConfigError(f"{path}.cases.{index}.protocol: {case.protocol!r}; accepted is {self.protocol!r}")
 
 
 # --- answers ----------------------------------------------------------------------------------------------------------
@@ -134,6 +141,7 @@ def expect(what: str, found: object, wanted: object) -> None:
         fail(f"{what}: the engine says {found!r}, the rule {wanted!r}")
 
 
+# Verdicts on a header: valid, not valid yet, invalid.
 TAKEN, EARLY, REFUSED = "taken", "early", "refused"
 
 
@@ -148,4 +156,5 @@ def verdict(engine: Engine, header: Header, parent: Header, lookup: Lookup, now:
     return TAKEN
 
 
+# A protocol's test of one case; it raises Violation for a wrong answer.
 Ask = Callable[[Case], None]

@@ -1,6 +1,10 @@
 """Boundary values of protocols whose committee is in genesis: seats, quorums, leaders, block times and progress.
 
 `ask` needs no knowledge of the protocol. `ask_in_dialect` checks more, with messages that a `Dialect` makes.
+
+To *ask* is to compare an engine's behaviour with the specification. A `Case` is one committee with its parameters,
+which `case.read` has in parsed form. A *seat* is a unit of voting weight, and `weights` are the seats of each member. A
+*turn* is one leader's view or round, and `turns` lists the leaders of one rotation. A *world* is a simulated network.
 """
 
 from abc import ABC, abstractmethod
@@ -27,15 +31,15 @@ from raclette.sim.harness.world import EngineWorld
 _STREAM = 121
 # All subsets are tested up to this committee size; for larger committees `SUBSETS` are drawn.
 ALL_SUBSETS_MAX, SUBSETS = 6, 60
-# Certificates may show headers above their block; longer chains than this are seldom worth building.
+# A certificate may include headers above its block. Their limit is tested only if it is at most this.
 SHORT_CHAIN = 9
 # Largest committee for the timeout test.
 FEW = 4
-# A world decides within a full timeout for each seat whose owner is down; with more seats that takes long.
+# Most seats in the test of progress, where each offline seat may cost a timeout; and the timeout in such tests.
 SEATS_MAX, TIMEOUT_MS = 16, 100
 # Turn length assumed for an unknown protocol with default parameters.
 PLAIN_TIMEOUT_MS = 2_000
-_SEATED = ("weights", "alternate")
+_SEAT_PARAMETERS = ("weights", "alternate")
 UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
 
 
@@ -47,6 +51,7 @@ class Dialect(ABC):
     timing: Mapping[str, Any]
     # Kinds of messages without which no leader makes progress.
     lost: Sequence[str]
+    # The checker of the protocol's timeout back-off.
     patience: type[Patience]
 
     @abstractmethod
@@ -78,7 +83,7 @@ class Dialect(ABC):
     ) -> dict[str, Header]:
         """Return variants of a valid header that only this protocol refuses, by description.
 
-        `good` is of `turn`, its parent of turn `begun`; `turns` has the leader of each turn of a round.
+        `good` is of `turn`, its parent of turn `begun`; `turns` has the leader of each turn of a rotation.
         """
         return {}
 
@@ -104,25 +109,25 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
 
 def ask_in_dialect(dialect: Dialect, case: Case) -> None:
     """Check numbers, leaders, certificates, headers and timeouts. Raise Violation for a wrong answer."""
-    random, given = Random(case.seed, _STREAM), case.read
-    weights = list(given.weights) or [1] * case.nodes
-    turns = turns_of(weights, alternate=given.alternate)
+    random, parameters = Random(case.seed, _STREAM), case.read
+    weights = list(parameters.weights) or [1] * case.nodes
+    turns = turns_of(weights, alternate=parameters.alternate)
     engine, _ = case.engine(random.below(case.nodes + 1))
     _ask_numbers(case, engine, weights)
     expect("rewards", [engine.reward(number) for number in (0, 1, 2, 1 << 40)], [0] * 4)
     expect("weight of a block", engine.weight(GENESIS), 1)
     _ask_leaders(case, engine, dialect, turns, random)
     _ask_certificates(case, engine, dialect, weights, random)
-    _ask_chains(case, engine, dialect, given)
+    _ask_chains(case, engine, dialect, parameters)
     _ask_headers(case, engine, dialect, turns, random)
-    _ask_followers(case, dialect, weights, random)
+    _ask_timeout_joining(case, dialect, weights, random)
     if sum(weights) <= SEATS_MAX and random.chance(1, 4):
         _ask_decisions(case, dialect.timing, weights, TIMEOUT_MS)
     if case.nodes <= FEW and random.chance(1, 3):
-        _ask_patience(case, dialect, weights)
+        _ask_timeouts(case, dialect, weights)
 
 
-def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
+def _ask_timeouts(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
     """Check that timeouts shrink again after leaders were lost for long enough to reach the cap."""
     if max(weights) >= quorum_of(sum(weights)):
         return  # a replica that is a quorum alone never times out
@@ -148,12 +153,15 @@ def ask(case: Case) -> None:
     engine, _ = case.engine(random.below(case.nodes + 1))
     _ask_numbers(case, engine, weights)
     if sum(weights) <= SEATS_MAX // 2 and random.chance(1, 5):
-        plain = replace(case, parameters={name: case.parameters[name] for name in _SEATED if name in case.parameters})
+        plain = replace(
+            case, parameters={name: case.parameters[name] for name in _SEAT_PARAMETERS if name in case.parameters}
+        )
         slots = slots_of(case.protocol)
         _ask_decisions(plain, {}, weights, max(PLAIN_TIMEOUT_MS, slots.unit_ms if slots else 0))
 
 
 def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
+    """Check the engine's validators, seats, tolerated faults and quorum, and that genesis has no reward."""
     seats, status, model = sum(weights), engine.status(), type(case.read)
     expect("validators", list(engine.validators()), case.ids)
     if "quorum" in status:  # optional for custom engines
@@ -196,6 +204,7 @@ def _subsets(weights: Sequence[int], random: Random) -> list[tuple[int, ...]]:
 
 
 def _votes(signers: Sequence[int]) -> tuple[tuple[int, bytes], ...]:
+    """Return (member's number, placeholder signature) for each signer."""
     return tuple((number, bytes((number,)) * SIGNATURE_BYTES) for number in signers)
 
 
@@ -207,19 +216,19 @@ def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> lis
         return None
 
 
-def _ask_chains(case: Case, engine: Any, dialect: Dialect, given: Any) -> None:
+def _ask_chains(case: Case, engine: Any, dialect: Dialect, parameters: Any) -> None:
     """Check that the headers between a certificate and its block are linked, and not too many."""
-    longest = dialect.longest(given)
+    longest = dialect.longest(parameters)
     if longest > SHORT_CHAIN:
         return
     headers = [dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)]
     for number in range(longest + 1):
         headers.append(dialect.header(_child(headers[-1], EPOCH_S), case.ids[0], number + 2))
     all_votes = _votes(range(case.nodes))
-    for above, taken in ((longest, True), (longest + 1, False)):
+    for above, is_valid in ((longest, True), (longest + 1, False)):
         certificate = dialect.certificate(engine, all_votes, headers[1 : above + 1])
         proves = _signers(case, engine, headers[0], certificate) is not None
-        expect(f"a certificate {above} headers above its block, at most {longest}", proves, taken)
+        expect(f"a certificate {above} headers above its block, at most {longest}", proves, is_valid)
     other = dialect.header(_child(GENESIS, EPOCH_S + 1), case.ids[0], 1)
     proves = _signers(case, engine, other, dialect.certificate(engine, all_votes, headers[1:2])) is not None
     expect("a certificate for the child of another block", proves, False)
@@ -232,44 +241,44 @@ def _child(parent: Header, timestamp: int) -> Header:
 def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
     """Check timestamps: not before the parent, nor beyond `clock_drift_s` unless the parent is."""
     drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)
-    at = now + random.choice((-5, 0, drift, drift + 7))
-    begun = random.between(1, 5)
-    parent = dialect.header(Header(bytes(32), random.between(1, 5), at), case.ids[0], begun)
-    turn = begun + random.between(1, len(turns) + 1)
+    parent_time = now + random.choice((-5, 0, drift, drift + 7))
+    parent_turn = random.between(1, 5)
+    parent = dialect.header(Header(bytes(32), random.between(1, 5), parent_time), case.ids[0], parent_turn)
+    turn = parent_turn + random.between(1, len(turns) + 1)
     leader = case.ids[turns[turn % len(turns)]]
-    clock = now * SECOND + random.below(SECOND)
+    clock_ns = now * SECOND + random.below(SECOND)
 
     def answer(header: Header) -> str:
-        return verdict(engine, header, parent, lambda block_hash: None, clock)
+        return verdict(engine, header, parent, lambda block_hash: None, clock_ns)
 
-    for time in {at - 1, at, at + 1, now + drift, now + drift + 1}:
-        wanted = REFUSED if time < at else TAKEN if time in (at, min(time, now + drift)) else EARLY
+    for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
+        expected = REFUSED if time < parent_time else TAKEN if time in (parent_time, min(time, now + drift)) else EARLY
         header = dialect.header(_child(parent, time), leader, turn)
-        expect(f"a block {time - at} s after its parent, {time - now} s from now", answer(header), wanted)
-    good = dialect.header(_child(parent, at), leader, turn)
-    odd = {
+        expect(f"a block {time - parent_time} s after its parent, {time - now} s from now", answer(header), expected)
+    good = dialect.header(_child(parent, parent_time), leader, turn)
+    invalid = {
         "of difficulty 2": replace(good, difficulty=2),
         "of difficulty 0": replace(good, difficulty=0),
         "with a number too high": replace(good, number=good.number + 1),
         "with a nonce": replace(good, nonce=b"\1" * 8),
         "by a stranger": dialect.header(good, b"\x0b" * 32, turn),
     }
-    odd |= dialect.invalid_headers(good, turn, begun, case, turns)
-    for what, header in odd.items():
+    invalid |= dialect.invalid_headers(good, turn, parent_turn, case, turns)
+    for what, header in invalid.items():
         expect(f"a block {what}", answer(header), REFUSED)
 
 
-def _ask_followers(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
+def _ask_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
     """Check that a replica joins a timeout exactly when more than f seats have reported one."""
-    me, heard, now = random.below(case.nodes), 0, EPOCH_S * SECOND
-    engine, _ = case.engine(me)
+    receiver, timed_out_seats, now = random.below(case.nodes), 0, EPOCH_S * SECOND
+    engine, _ = case.engine(receiver)
     engine.handle(Started(now))
     for sender in random.sample(range(case.nodes), case.nodes):
-        if sender != me:
+        if sender != receiver:
             engine.handle(Received(now, case.ids[sender], dialect.gives_up(engine, sender)))
-            heard += weights[sender]
-            what = f"does a replica follow when {heard} of {sum(weights)} seats have given up"
-            expect(what, dialect.follows(engine.status()), heard > faults_of(sum(weights)))
+            timed_out_seats += weights[sender]
+            what = f"does a replica follow when {timed_out_seats} of {sum(weights)} seats have given up"
+            expect(what, dialect.follows(engine.status()), timed_out_seats > faults_of(sum(weights)))
 
 
 def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
@@ -284,13 +293,15 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
     tolerated = faults_under(type(case.read), sum(weights))
     needed = sum(weights) - tolerated if find_adapter(case.protocol).may_be_clocked else quorum
     enough = min((chosen for chosen in subsets if seats[chosen] >= needed), key=lambda chosen: (seats[chosen], chosen))
-    short = max((chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=())
-    for alive, wanted in ((enough, True), (short, False)):
+    too_few = max(
+        (chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=()
+    )
+    for alive, must_decide in ((enough, True), (too_few, False)):
         if alive:
             # A group that must not decide is watched for two leaders' turns.
-            patience = (sum(weights) + 4 if wanted else 2) * 4 * timeout_ms
-            decided = _decides(case, timing, alive, patience)
-            expect(f"do {alive} of seats {list(weights)} decide", decided, wanted)
+            wait_ms = (sum(weights) + 4 if must_decide else 2) * 4 * timeout_ms
+            decided = _decides(case, timing, alive, wait_ms)
+            expect(f"do {alive} of seats {list(weights)} decide", decided, must_decide)
 
 
 def _decides(case: Case, timing: Mapping[str, Any], alive: Sequence[int], ms: int) -> bool:

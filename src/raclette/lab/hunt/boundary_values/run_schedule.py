@@ -2,6 +2,9 @@
 
 A protocol's module `lab.boundary_values` exports `ask(case)`, which raises Violation for a wrong answer. It may also
 export `draw_parameters(random, nodes)`, which returns values that the general draw seldom reaches.
+
+This *tactic* (kind of run) of the hunt compares an engine with its specification at boundary values. A *case* is one
+committee with its genesis parameters.
 """
 
 from types import ModuleType
@@ -33,6 +36,7 @@ def has_borders(protocol: str) -> bool:
 
 
 def _rules_of(protocol: str) -> ModuleType:
+    """Return the module with the protocol's checks: its own, or else the general one for committees."""
     return find_protocol(protocol).lab("boundary_values") or committees
 
 
@@ -43,16 +47,17 @@ def draw_borders(protocol: str, seed: int) -> BorderSchedule:
 
 
 def _draw(protocol: str, random: Random) -> Case:
+    """Draw one case, with stakes if the protocol weights votes by stake (`enrolls`)."""
     nodes = random.choice(SIZES)
     case = Case(protocol, random.below(1 << 40), nodes)
-    named = dict(case.complete)
-    special = getattr(_rules_of(protocol), "draw_parameters", None)
-    if special is not None:
-        named |= special(random, nodes)
+    base = dict(case.complete)
+    draw_special = getattr(_rules_of(protocol), "draw_parameters", None)
+    if draw_special is not None:
+        base |= draw_special(random, nodes)
     model = find_protocol(protocol).parameters
-    if not accepts(model, named):
-        named = case.complete
-    drawn = draw_parameters(model, named, random, CHANGES_MAX)
+    if not accepts(model, base):
+        base = case.complete
+    drawn = draw_parameters(model, base, random, CHANGES_MAX)
     drawn.pop("validators", None)
     if not find_protocol(protocol).enrolls:
         return Case(protocol, case.seed, nodes, drawn)
@@ -67,8 +72,8 @@ def _stakes(random: Random, nodes: int) -> tuple[int, ...]:
     if kind == 0:
         return (random.choice((1, 10**18)),) * nodes
     if kind == 1:
-        alone = random.below(nodes)
-        return tuple(10**18 if place == alone else 0 for place in range(nodes))
+        owner = random.below(nodes)
+        return tuple(10**18 if node == owner else 0 for node in range(nodes))
     return tuple(random.choice((0, 1, 1, 2, 3, 100, 10**18)) for _ in range(nodes))
 
 
