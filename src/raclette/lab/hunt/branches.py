@@ -3,6 +3,9 @@
 During measurement the protocol's functions run from code recompiled with a mark at each comparison and condition, which
 slows a run by at most a tenth. Code that no schedule can reach is left to exams and tests: parameters, malformed
 messages, and the built-in protocols' limits far above what a short run holds.
+
+A *mark* is an inserted call that records the number of a `Branch`. *Exams* are the conformance tests, and a *schedule*
+is the input of one randomised run. A protocol is *custom* (`is_own`) if a user supplies it.
 """
 
 import ast
@@ -25,8 +28,9 @@ from raclette.store.sources import sources_of
 _MARK, _MARK_VALUE = "__mark_branch__", "__mark_value__"
 # Characters of a condition that its name shows.
 WORDS_MAX = 70
+# Submodules of a protocol that are not instrumented.
 _LEFT_OUT = ("parameters", "codec", "lab")
-# Suffix of the names of limits.
+# Part of the names of limits. In a built-in protocol, a condition that contains it gets no mark.
 _LIMIT = "_MAX"
 
 
@@ -38,38 +42,45 @@ class Branch(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        what = self.name.partition(": ")[2]
-        text, _, outcome = what.rpartition(": ")
-        never = {"yes": f"never true: {text}", "no": f"never false: {text}"}.get(outcome, f"never entered: {what}")
+        description = self.name.partition(": ")[2]
+        text, _, outcome = description.rpartition(": ")
+        never = {"yes": f"never true: {text}", "no": f"never false: {text}"}.get(
+            outcome, f"never entered: {description}"
+        )
         return f"{self.file}:{self.line}: {never}"
 
 
 class _Marker(ast.NodeTransformer):
-    """Transformer that rewrites a condition `x` to `(mark(k) is None) if x else (mark(k + 1) is not None)`."""
+    """Transformer that rewrites a condition `x` to `(mark(k) is None) if x else (mark(k + 1) is not None)`.
+
+    A mark returns None, so the rewritten expression has the truth value of `x`.
+    """
 
     skips_limits = True
 
     def __init__(self, module: ModuleType, file: str, branches: list[Branch]) -> None:
-        self._path, self._file = [module.__name__.removeprefix("raclette.protocols.")], file
+        self._scope, self._file = [module.__name__.removeprefix("raclette.protocols.")], file
         self._globals = vars(module)
         self._branches = branches
 
-    def _number(self, what: str, line: int) -> int:
-        self._branches.append(Branch(self._file, line, f"{'.'.join(self._path)}: {what}"))
+    def _add_branch(self, description: str, line: int) -> int:
+        """Register a branch of the current function and return its number."""
+        self._branches.append(Branch(self._file, line, f"{'.'.join(self._scope)}: {description}"))
         return len(self._branches) - 1
 
     def _mark(self, number: int) -> ast.expr:
         return ast.Call(ast.Name(_MARK, ast.Load()), [ast.Constant(number)], [])
 
-    def _outcomes(self, node: ast.expr) -> tuple[int, int]:
-        words = ast.unparse(node)
-        words = words if len(words) <= WORDS_MAX else words[: WORDS_MAX - 3] + "..."
-        return self._number(f"{words}: yes", node.lineno), self._number(f"{words}: no", node.lineno)
+    def _add_outcomes(self, node: ast.expr) -> tuple[int, int]:
+        """Register both outcomes of a condition; return the numbers of its true and its false branch."""
+        source = ast.unparse(node)
+        source = source if len(source) <= WORDS_MAX else source[: WORDS_MAX - 3] + "..."
+        return self._add_branch(f"{source}: yes", node.lineno), self._add_branch(f"{source}: no", node.lineno)
 
-    def _both_ways(self, node: ast.expr) -> ast.expr:
+    def _mark_both_outcomes(self, node: ast.expr) -> ast.expr:
         if self.skips_limits and _LIMIT in ast.unparse(node):
             return node
-        yes, no = self._outcomes(node)
+        yes, no = self._add_outcomes(node)
         is_none = ast.Compare(self._mark(yes), [ast.Is()], [ast.Constant(None)])
         is_some = ast.Compare(self._mark(no), [ast.IsNot()], [ast.Constant(None)])
         inner: Any = self.generic_visit(node) if isinstance(node, ast.Compare) else self.visit(node)
@@ -83,10 +94,10 @@ class _Marker(ast.NodeTransformer):
         if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not):
             node.operand = self._condition(node.operand)
             return node
-        return node if isinstance(node, ast.Constant) else self._both_ways(node)
+        return node if isinstance(node, ast.Constant) else self._mark_both_outcomes(node)
 
     def visit_Compare(self, node: ast.Compare) -> ast.expr:
-        return self._both_ways(node)
+        return self._mark_both_outcomes(node)
 
     def visit_If(self, node: ast.If) -> ast.AST:
         node.test = self._condition(node.test)
@@ -111,38 +122,38 @@ class _Marker(ast.NodeTransformer):
 
     def visit_match_case(self, node: ast.match_case) -> Any:
         self.generic_visit(node)
-        return self._enter(node, f"case {ast.unparse(node.pattern)}")
+        return self._mark_entry(node, f"case {ast.unparse(node.pattern)}")
 
     def visit_ExceptHandler(self, node: ast.ExceptHandler) -> Any:
         self.generic_visit(node)
-        return self._enter(node, f"except {ast.unparse(node.type) if node.type else ''}")
+        return self._mark_entry(node, f"except {ast.unparse(node.type) if node.type else ''}")
 
-    def _enter(self, node: Any, what: str) -> Any:
-        number = self._number(what, node.body[0].lineno)
+    def _mark_entry(self, node: Any, description: str) -> Any:
+        number = self._add_branch(description, node.body[0].lineno)
         node.body.insert(0, ast.copy_location(ast.Expr(self._mark(number)), node.body[0]))
         return node
 
     def visit_ClassDef(self, node: ast.ClassDef) -> ast.AST:
-        return self._inside(node)
+        return self._visit_scope(node)
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
-        return self._inside(node)
+        return self._visit_scope(node)
 
-    def _inside(self, node: ast.ClassDef | ast.FunctionDef) -> ast.AST:
-        self._path.append(node.name)
+    def _visit_scope(self, node: ast.ClassDef | ast.FunctionDef) -> ast.AST:
+        self._scope.append(node.name)
         node.body = [self.visit(step) for step in node.body]
-        self._path.pop()
+        self._scope.pop()
         return node
 
 
 class _OwnMarker(_Marker):
-    """Marker of a custom protocol, whose author is told of each untested guard: also of limits and of calls."""
+    """Marker of a custom protocol, which also marks conditions on limits and the calls inside `and` and `or`."""
 
     skips_limits = False
 
-    def _number(self, what: str, line: int) -> int:
-        """Keep equal conditions of one function apart."""
-        number = super()._number(what, line)
+    def _add_branch(self, description: str, line: int) -> int:
+        """Register a branch, with its number in its name if the function already has an equal condition."""
+        number = super()._add_branch(description, line)
         branch = self._branches[number]
         if any(other.name == branch.name for other in self._branches[:number]):
             self._branches[number] = branch._replace(name=branch.name.replace(": ", f"#{number}: ", 1))
@@ -166,12 +177,12 @@ class _OwnMarker(_Marker):
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
         """Mark the calls of an `and` or `or` whose value is used, and keep that value."""
-        for place, value in enumerate(node.values):
-            outcomes = self._outcomes(value) if isinstance(value, ast.Call) and not self._is_default(value) else ()
-            node.values[place] = self.visit(value)
+        for index, value in enumerate(node.values):
+            outcomes = self._add_outcomes(value) if isinstance(value, ast.Call) and not self._is_default(value) else ()
+            node.values[index] = self.visit(value)
             if outcomes:
-                arguments = [node.values[place], *map(ast.Constant, outcomes)]
-                node.values[place] = ast.copy_location(
+                arguments = [node.values[index], *map(ast.Constant, outcomes)]
+                node.values[index] = ast.copy_location(
                     ast.Call(ast.Name(_MARK_VALUE, ast.Load()), arguments, []), value
                 )
         return node
@@ -184,6 +195,7 @@ class Branches:
         self._marker = _OwnMarker if is_own else _Marker
         self.all: list[Branch] = []
         self.seen: set[int] = set()
+        # (function, original code, instrumented code)
         self._functions: list[tuple[FunctionType, CodeType, CodeType]] = []
         self.files: list[str] = []
         trees: dict[ModuleType, ast.Module] = {}
@@ -191,23 +203,24 @@ class Branches:
             with suppress(OSError, TypeError):  # no source to instrument
                 trees[module] = ast.parse(inspect.getsource(module))
         self._modules = list(trees)
-        of_proof = proof_functions(trees.values())
+        proof_only = proof_functions(trees.values())
         for module, tree in trees.items():
-            tree.body = [step for step in tree.body if step not in of_proof]
+            tree.body = [statement for statement in tree.body if statement not in proof_only]
             self._compile(module, tree)
         self.names = [branch.name for branch in self.all]
 
     def _compile(self, module: ModuleType, tree: ast.Module) -> None:
-        first, path = len(self.all), Path(module.__file__ or module.__name__)
+        """Compile the instrumented module, and pair each of its loaded functions with the new code."""
+        first_branch, path = len(self.all), Path(module.__file__ or module.__name__)
         marked = ast.fix_missing_locations(self._marker(module, path.name, self.all).visit(tree))
         code = compile(marked, path, "exec", dont_inherit=True)
-        codes = {(one.co_qualname, one.co_firstlineno): one for one in _codes_in(code)}
-        found = [function for function in _functions_of(module) if _place(function.__code__) in codes]
-        if not found:
-            del self.all[first:]
+        codes = {(inner.co_qualname, inner.co_firstlineno): inner for inner in _codes_in(code)}
+        matched = [function for function in _functions_of(module) if _code_key(function.__code__) in codes]
+        if not matched:
+            del self.all[first_branch:]
             return
         self.files.append(path.name)
-        self._functions += [(function, function.__code__, codes[_place(function.__code__)]) for function in found]
+        self._functions += [(function, function.__code__, codes[_code_key(function.__code__)]) for function in matched]
 
     def _mark_value(self, value: object, yes: int, no: int) -> object:
         self.seen.add(yes if value else no)
@@ -230,7 +243,7 @@ class Branches:
 
     @property
     def passed(self) -> frozenset[str]:
-        """Names of all that was seen."""
+        """Names of the branches taken since `watched` was last entered."""
         return frozenset(self.names[number] for number in self.seen)
 
 
@@ -238,7 +251,7 @@ def _is_function(node: ast.AST) -> bool:
     return isinstance(node, ast.FunctionDef | ast.Lambda)
 
 
-def _place(code: CodeType) -> tuple[str, int]:
+def _code_key(code: CodeType) -> tuple[str, int]:
     return code.co_qualname, code.co_firstlineno
 
 
@@ -254,18 +267,18 @@ def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
     for value in list(vars(module).values()):
         if getattr(value, "__module__", None) != module.__name__:
             continue
-        for one in list(vars(value).values()) if isinstance(value, type) else [value]:
+        for member in list(vars(value).values()) if isinstance(value, type) else [value]:
             # Unwrap properties and static methods.
-            for held in (one, *(getattr(one, name, None) for name in ("fget", "func", "__func__"))):
-                function = inspect.unwrap(held) if callable(held) else None
+            for candidate in (member, *(getattr(member, name, None) for name in ("fget", "func", "__func__"))):
+                function = inspect.unwrap(candidate) if callable(candidate) else None
                 if isinstance(function, FunctionType) and function.__module__ == module.__name__:
                     yield function
 
 
 def branches_of(protocol: str) -> Branches:
     """Instrument the protocol's package, and the code that a custom one builds on. Raises ConfigError if unknown."""
-    found = find_protocol(protocol)
-    return _instrument(found.module, is_own=found.own is not None)
+    entry = find_protocol(protocol)
+    return _instrument(entry.module, is_own=entry.own is not None)
 
 
 @lru_cache
@@ -285,13 +298,13 @@ def _used_by(protocol: ModuleType) -> Iterator[ModuleType]:
             yield module
     maker = getattr(protocol, "make_engine", None)
     for base in inspect.getmro(maker) if inspect.isclass(maker) else ():
-        if (home := inspect.getmodule(base)) and hasattr(home, "make_engine"):
-            yield home
+        if (base_module := inspect.getmodule(base)) and hasattr(base_module, "make_engine"):
+            yield base_module
 
 
 def _modules_of(package: ModuleType) -> Iterator[ModuleType]:
     """Import and yield a package and all modules below it, except those named in `_LEFT_OUT`."""
     yield package
-    for found in iter_modules(getattr(package, "__path__", [])):
-        if found.name not in _LEFT_OUT:
-            yield from _modules_of(import_module(f"{package.__name__}.{found.name}"))
+    for submodule in iter_modules(getattr(package, "__path__", [])):
+        if submodule.name not in _LEFT_OUT:
+            yield from _modules_of(import_module(f"{package.__name__}.{submodule.name}"))

@@ -1,11 +1,13 @@
-"""Tactic `bursts`: whole nodes get many transactions, and nothing goes wrong.
+"""Tactic `bursts`: performance tests in which simulated nodes get many transactions and no fault is injected.
 
-Most seeds draw a run of the package `healthy`. This module has the others, in which validators with slow uplinks get
-large transactions at once. The links *need* the time in which a node that got transactions sends them to all others.
-The invariant `efficiency`:
+A *tactic* draws a *schedule*, the input of one run, from a seed and plays it. Most seeds of this one draw a run of the
+package `healthy`. This module has the others, in which validators with slow uplinks get large transactions at once.
+
+A node's *share* is the bytes needed to send its clients' transactions to every other node. The links *need* the time
+that the largest share takes on one uplink. The invariant `efficiency` requires that:
 
 - all transactions are final at every node within `TIME_FACTOR` times that time, or within `LEAST_S` seconds;
-- no node sends more than `BYTES_FACTOR` times the bytes of the busiest node's share.
+- no node sends more than `BYTES_FACTOR` times the largest share.
 """
 
 from collections import Counter
@@ -32,12 +34,14 @@ from raclette.sim.upkeep import running_nodes
 _STREAM = 253
 _STREAM_KIND = 258
 TIME_FACTOR, LEAST_S, BYTES_FACTOR = 3, 15, 2
-# Data of one transaction, up to the most that a pool takes. It is zeros, which cost least gas.
+# Bytes of data in one transaction, up to about the most that a mempool takes. The data is zeros, which cost least gas.
 SIZES = (3_000, 12_000, 48_000, 120_000)
 KBIT_PER_S = (1_000, 2_000, 4_000, 10_000)
+# Range of a burst's total size.
 BURST_BYTES = (1_500_000, 3_000_000)
 COUNT_MAX = 200
 RECEIVER = bytes(19) + b"\xff"
+# (minimum, maximum) of each field of a schedule that is read from a file.
 _LIMITS = {
     "nodes": (4, 16),
     "count": (1, 10_000),
@@ -78,9 +82,9 @@ class BurstSchedule(Schedule):
         ]
 
     def check(self, path: str) -> None:
-        for key, (least, most) in _LIMITS.items():
-            if not least <= getattr(self, key) <= most:
-                raise ConfigError(f"{path}.{key}: {getattr(self, key)}; accepted are {least:,} to {most:,}")
+        for key, (minimum, maximum) in _LIMITS.items():
+            if not minimum <= getattr(self, key) <= maximum:
+                raise ConfigError(f"{path}.{key}: {getattr(self, key)}; accepted are {minimum:,} to {maximum:,}")
 
 
 def has_bursts(protocol: str) -> bool:
@@ -146,36 +150,42 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
     config = config_of(schedule)
     simulation = Simulation(config, sink)
     world, transactions = simulation.world, simulation.clients.transactions
-    copies = [len(transaction.raw) * (config.nodes - 1) for transaction in transactions]
-    busiest = max(sum(copies[node :: config.nodes]) for node in range(config.nodes))
-    needed = busiest * 8 * SECOND // (1_000 * schedule.kbit_per_s)
+    relay_bytes = [len(transaction.raw) * (config.nodes - 1) for transaction in transactions]
+    largest_share = max(sum(relay_bytes[node :: config.nodes]) for node in range(config.nodes))
+    needed_ns = largest_share * 8 * SECOND // (1_000 * schedule.kbit_per_s)
     start = config.workload.start
-    end = start + max(TIME_FACTOR * needed, LEAST_S * SECOND)
+    end = start + max(TIME_FACTOR * needed_ns, LEAST_S * SECOND)
 
     def unfinished() -> int:
-        places = ((node.chain, node.chain.locate(one.hash)) for _, node in running_nodes(world) for one in transactions)
-        return sum(place is None or place[0].number > chain.finalized.number for chain, place in places)
+        """Count the pairs of a running node and a transaction that is not final there."""
+        locations = (
+            (node.chain, node.chain.locate(tx.hash)) for _, node in running_nodes(world) for tx in transactions
+        )
+        return sum(location is None or location[0].number > chain.finalized.number for chain, location in locations)
 
-    sent: Counter[int] = Counter()
-    world.network.on_sent = lambda frame: sent.update({frame.sender: len(frame.payload)})
+    bytes_sent: Counter[int] = Counter()
+    world.network.on_sent = lambda frame: bytes_sent.update({frame.sender: len(frame.payload)})
     world.run_until(start)
     while world.kernel.now < end and (simulation.clients.waiting or unfinished()):
         world.run_until(min(end, world.kernel.now + SECOND // 2))
-    report, faults = simulation.report(), []
-    took, most = world.kernel.now - start, max(sent.values())
+    report, problems = simulation.report(), []
+    elapsed_ns, max_bytes_sent = world.kernel.now - start, max(bytes_sent.values())
     if left := unfinished():
-        share = f"{left} of {len(transactions) * config.nodes} copies of the transactions"
-        faults.append(f"{share} are not final after {took / SECOND:.1f} s; the links need {needed / SECOND:.1f} s")
-    if most > BYTES_FACTOR * busiest:
-        faults.append(f"a node has sent {most:,} bytes, where the largest share is {busiest:,}")
+        subject = f"{left} of {len(transactions) * config.nodes} copies of the transactions"
+        problems.append(
+            f"{subject} are not final after {elapsed_ns / SECOND:.1f} s; the links need {needed_ns / SECOND:.1f} s"
+        )
+    if max_bytes_sent > BYTES_FACTOR * largest_share:
+        problems.append(f"a node has sent {max_bytes_sent:,} bytes, where the largest share is {largest_share:,}")
     breaches = [
-        Breach(one["checker"], one["detail"], one["time_ms"] * MILLISECOND, one["node"]) for one in report.violations
+        Breach(entry["checker"], entry["detail"], entry["time_ms"] * MILLISECOND, entry["node"])
+        for entry in report.violations
     ]
-    breaches += [Breach("efficiency", fault, world.kernel.now) for fault in faults]
+    breaches += [Breach("efficiency", problem, world.kernel.now) for problem in problems]
     happened = {
         "blocks": report.height,
         "events": report.events,
-        "burst-ms": took // MILLISECOND,
-        "bytes-sent": sent.total(),
+        "burst-ms": elapsed_ns // MILLISECOND,
+        "bytes-sent": bytes_sent.total(),
     }
     return Outcome(schedule.seed, tactic, tuple(breaches), happened, report.digest)

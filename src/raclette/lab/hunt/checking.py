@@ -1,4 +1,9 @@
-"""Validation of edited schedules, so that a typing error is not reported as a protocol bug or as a clean run."""
+"""Validation of edited schedules, so that a typing error is not reported as a protocol bug or as a clean run.
+
+A *schedule* is the input of one run of the hunt; users may edit it in a replay file. This module checks what depends on
+the protocol, whose *adapter* lists its message kinds, *lies* (forgeries of outgoing messages) and *retorts* (forged
+answers). `path` is the schedule's location in the file, for error messages.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -21,6 +26,7 @@ def check_schedule(schedule: Schedule, path: str) -> Schedule:
 
     Raises ConfigError for a parameter, message kind or lie that the protocol does not have.
     """
+    # A schedule of whole nodes has its parameters in `config`; some schedules have none.
     parameters = getattr(getattr(schedule, "config", schedule), "parameters", {})
     if isinstance(schedule, EngineSchedule):
         adapter = find_adapter(schedule.protocol)
@@ -32,8 +38,8 @@ def check_schedule(schedule: Schedule, path: str) -> Schedule:
         raise ConfigError(f"{path}.parameters.{unknown[0]}: unknown; {accepted_are(unknown[0], model.model_fields)}")
     try:
         parse_parameters(model, _with_validators(parameters) if "validators" in model.model_fields else parameters)
-    except ConfigError as wrong:
-        raise ConfigError(f"{path}.parameters: {wrong}") from None
+    except ConfigError as error:
+        raise ConfigError(f"{path}.parameters: {error}") from None
     if isinstance(schedule, EngineSchedule):
         return replace(schedule, parameters=WithDefaults(schedule.parameters, schedule.protocol, parameters))
     return schedule
@@ -51,27 +57,29 @@ def _completed(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping
     """Return the parameters, completed with those derived from the committee."""
     ids = [replica_id(number) for number in range(schedule.nodes)]
     try:
-        found = adapter.parameters(schedule.parameters, ids)
+        completed = adapter.parameters(schedule.parameters, ids)
+        # These two calls only reveal parameters that the adapter needs and the schedule lacks.
         adapter.unit_ms(schedule.parameters)
-        adapter.power(found, schedule.nodes)
+        adapter.power(completed, schedule.nodes)
     except KeyError as missing:
         raise ConfigError(f"{path}.parameters.{missing.args[0]}: missing") from None
     except (TypeError, ValueError):
         return schedule.parameters  # the protocol's model reports the error
-    return found
+    return completed
 
 
 def _check_steps(adapter: Adapter, schedule: EngineSchedule, path: str) -> None:
+    """Raise ConfigError if a step names a message kind or a lie that the protocol does not have."""
     kinds = dict.fromkeys([*adapter.kinds, *adapter.phases, *(kind for own in adapter.lies.values() for kind in own)])
     kinds |= dict.fromkeys(KINDS if isinstance(schedule, TermSchedule) else ())
     lies = dict.fromkeys([*adapter.lies, *adapter.retorts])
     for number, step in enumerate(schedule.steps):
         message = getattr(step, "message", None)
-        for key, said, known in (
+        for key, names, known in (
             ("kinds", getattr(step, "kinds", ()), kinds),
             ("message", () if message is None else (message,), kinds),
             ("lie", (step.lie,) if hasattr(step, "lie") else (), lies),
         ):
-            for name in said:
+            for name in names:
                 if name not in known:
                     raise ConfigError(f"{path}.steps.{number}.{key}: {name!r} is unknown; {accepted_are(name, known)}")

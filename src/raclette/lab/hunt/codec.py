@@ -3,6 +3,9 @@
 Tuples are lists in JSON, and a field at its default is left out. A field that holds a dataclass, or a tuple of them, is
 nested and always written. A member of a family (a step, a fault) also has "kind", its name in the family; the field
 that holds such members has the metadata `{FAMILY: {name: class}}`.
+
+The hunt stores schedules in replay files in this form. A *family* is a tagged union of dataclasses. `path` is the
+dotted location of a value in the file, for error messages.
 """
 
 from collections.abc import Mapping
@@ -20,12 +23,12 @@ def write(value: Any, kind: str = "") -> dict[str, Any]:
     """Convert a dataclass to a JSON object."""
     out: dict[str, Any] = {"kind": kind} if kind else {}
     for field in fields(value):
-        held = getattr(value, field.name)
+        field_value = getattr(value, field.name)
         if FAMILY in field.metadata:
             kinds = {cls: name for name, cls in field.metadata[FAMILY].items()}
-            out[field.name] = [write(item, kinds[type(item)]) for item in held]
-        elif held != field.default or _item_class(field) is not None or is_dataclass(field.type):
-            out[field.name] = _plain(held)
+            out[field.name] = [write(item, kinds[type(item)]) for item in field_value]
+        elif field_value != field.default or _item_class(field) is not None or is_dataclass(field.type):
+            out[field.name] = _to_json_value(field_value)
     return out
 
 
@@ -35,13 +38,13 @@ def _item_class(field: Field[Any]) -> Any:
     return item if is_dataclass(item) else None
 
 
-def _plain(value: Any) -> Any:
+def _to_json_value(value: Any) -> Any:
     if is_dataclass(value):
         return write(value)
     if isinstance(value, tuple):
-        return [_plain(item) for item in value]
+        return [_to_json_value(item) for item in value]
     if isinstance(value, Mapping):
-        return {str(key): _plain(item) for key, item in value.items()}
+        return {str(key): _to_json_value(item) for key, item in value.items()}
     return value
 
 
@@ -63,13 +66,13 @@ def read(cls: type[T], values: Any, path: str) -> T:
 def _read_field(field: Field[Any], value: Any, path: str) -> Any:
     if isinstance(field.type, type) and is_dataclass(field.type):
         return read(field.type, value, path)
-    family, item = field.metadata.get(FAMILY), _item_class(field)
-    if family is None and item is None:
+    family, item_class = field.metadata.get(FAMILY), _item_class(field)
+    if family is None and item_class is None:
         return _typed(field.type, value, path)
     if not isinstance(value, list | tuple):
         raise ConfigError(f"{path}: accepted is a list")
-    reader = partial(read_one_of, family) if family else partial(read, item)
-    return tuple(reader(one, f"{path}.{place}") for place, one in enumerate(value))
+    reader = partial(read_one_of, family) if family else partial(read, item_class)
+    return tuple(reader(element, f"{path}.{index}") for index, element in enumerate(value))
 
 
 def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:
@@ -87,17 +90,19 @@ def _typed(annotation: Any, value: Any, path: str) -> Any:
     if name.startswith("tuple"):
         if not isinstance(value, list | tuple):
             raise ConfigError(f"{path}: {value!r}; accepted is a list")
-        kinds = arguments[:1] * len(value) if ... in arguments else arguments or (Any,) * len(value)
-        if len(kinds) != len(value):
-            raise ConfigError(f"{path}: {value!r}; accepted is a list of {len(kinds)}")
-        return _tupled([_typed(kinds[place], item, f"{path}.{place}") for place, item in enumerate(value)])
+        item_types = arguments[:1] * len(value) if ... in arguments else arguments or (Any,) * len(value)
+        if len(item_types) != len(value):
+            raise ConfigError(f"{path}: {value!r}; accepted is a list of {len(item_types)}")
+        return _tupled([_typed(item_types[index], item, f"{path}.{index}") for index, item in enumerate(value)])
     if name in ("Mapping", "dict"):
         if not isinstance(value, Mapping):
             raise ConfigError(f"{path}: {value!r}; accepted is a JSON object")
         for key, item in value.items() if arguments else ():
             _typed(arguments[1], item, f"{path}.{key}")
-    wanted = {"int": int, "str": str, "bool": bool}.get(name)
-    if wanted is not None and (not isinstance(value, wanted) or (wanted is int and isinstance(value, bool))):
+    expected_type = {"int": int, "str": str, "bool": bool}.get(name)
+    if expected_type is not None and (
+        not isinstance(value, expected_type) or (expected_type is int and isinstance(value, bool))
+    ):
         raise ConfigError(f"{path}: {value!r}; accepted is {name}")
     return value
 

@@ -1,4 +1,8 @@
-"""Animation (film) of a replayed hunt run."""
+"""Conversion of a replayed run of the hunt to a *film*, the narrated animation that the explorer shows.
+
+The run's schedule supplies the nodes: `places` is their number, and `lies` names the behaviour of each Byzantine one.
+The outcome's *breaches* are the violated invariants.
+"""
 
 from typing import Any
 
@@ -14,17 +18,21 @@ from raclette.sim.liars import LIARS
 
 
 def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, command: str) -> Film:
-    """Build the film of a replay. Raises Misuse if nothing happened in the run."""
+    """Build the film of a replay. Raises Misuse if nothing happened in the run.
+
+    `recorder` has received the run's log, and `command` is the command line that the film shows.
+    """
     schedule = replay.schedule
-    lies = {place: _how(lie) for place, lie in schedule.lies.items()}
-    actors = [Actor(f"node {place}", lie=lies.get(place, "")) for place in range(schedule.places)]
+    lies = {node: _describe_behaviour(lie) for node, lie in schedule.lies.items()}
+    actors = [Actor(f"node {node}", lie=lies.get(node, "")) for node in range(schedule.places)]
     broken = [Broken(breach.checker, breach.detail, breach.time, breach.node) for breach in outcome.breaches]
-    quorum = quorum_of(schedule.protocol, schedule.places) if _is_even(schedule) else 0
+    # A quorum can be given as a number of nodes only if all have equal votes.
+    quorum = quorum_of(schedule.protocol, schedule.places) if _has_equal_votes(schedule) else 0
     scenes = recorder.scenes(actors, max(recorder.now, *(breach.time for breach in outcome.breaches), 1))
-    first = what_broke(broken[0].checker) if broken else "Nothing broke"
+    headline = what_broke(broken[0].checker) if broken else "Nothing broke"
     planted = f" with the bug {replay.mutant} planted in it" if replay.mutant else ""
     return Film(
-        title=f"{schedule.protocol}, seed {schedule.seed}: {first[0].lower()}{first[1:]}",
+        title=f"{schedule.protocol}, seed {schedule.seed}: {headline[0].lower()}{headline[1:]}",
         scenes=scenes,
         steps=tell(scenes, broken, quorum),
         broken=broken,
@@ -36,15 +44,15 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
     )
 
 
-def _how(lie: str) -> str:
+def _describe_behaviour(lie: str) -> str:
     """Describe a Byzantine behaviour as a phrase that follows "it"."""
     if lie in LIARS:
         return LIARS[lie].summary
     return "runs twice with one key" if lie.startswith("twin") else "sends randomly forged messages"
 
 
-def _is_even(schedule: Schedule) -> bool:
+def _has_equal_votes(schedule: Schedule) -> bool:
     """Return whether all nodes have one vote each."""
-    run: Any = getattr(schedule, "config", schedule)
-    weights = getattr(run, "parameters", {}).get("weights")
-    return not (getattr(run, "observers", ()) or weights or getattr(run, "twins", ()))
+    settings: Any = getattr(schedule, "config", schedule)
+    weights = getattr(settings, "parameters", {}).get("weights")
+    return not (getattr(settings, "observers", ()) or weights or getattr(settings, "twins", ()))

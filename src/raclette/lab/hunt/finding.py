@@ -2,6 +2,9 @@
 
 The replay file holds all inputs of the run (protocol, mutant, tactic, schedule, omitted invariants) and the checkers
 that fired. `raclette hunt PROTOCOL --replay FILE` runs it again.
+
+A *schedule* is the data that determines a run, its *tactic* is the code that generates and runs it, and a *mutant* is a
+planted bug. A *breach* is a violation of an invariant, reported by a *checker*.
 """
 
 import json
@@ -50,7 +53,7 @@ class Replay:
 
     def to_text(self) -> str:
         """Return the text of the replay file: indented JSON."""
-        return _readable(self.to_json()) + "\n"
+        return _format_json(self.to_json()) + "\n"
 
 
 def read_replay(path: Path, protocol: str) -> Replay:
@@ -59,7 +62,8 @@ def read_replay(path: Path, protocol: str) -> Replay:
     if not isinstance(values, dict) or values.get("format") != FORMAT:
         raise ConfigError(f"{path}: accepted is a replay file of format {FORMAT}")
     if values.get("tactic") == "forks" and isinstance(values.get("schedule"), dict):
-        # An attack names only kinds of messages, so it fits every protocol that has them. Its seed matters little.
+        # A schedule of `forks` names only message kinds, so it fits every protocol that has them. Its seed matters
+        # little.
         values["schedule"] = {"seed": 0, **values["schedule"], "protocol": protocol}
     elif values.get("protocol") != protocol:
         raise ConfigError(f"{path}: protocol: this is a run of {values.get('protocol')!r}, not of {protocol!r}")
@@ -107,11 +111,11 @@ def keep_finding(
         (folder / DIAGRAM).unlink(missing_ok=True)
 
 
-def _readable(value: Any, indent: str = "") -> str:
+def _format_json(value: Any, indent: str = "") -> str:
     """Format JSON with a line for each key, and one for each object in a list, such as a step."""
     inner = indent + " "
     if isinstance(value, dict) and value:
-        lines = (f"{inner}{json.dumps(str(key))}: {_readable(item, inner)}" for key, item in value.items())
+        lines = (f"{inner}{json.dumps(str(key))}: {_format_json(item, inner)}" for key, item in value.items())
         return "{\n" + ",\n".join(lines) + f"\n{indent}}}"
     if isinstance(value, list) and value and isinstance(value[0], dict):
         return "[\n" + ",\n".join(inner + json.dumps(item) for item in value) + f"\n{indent}]"
@@ -140,8 +144,8 @@ def diagram(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry]) -> s
     timed = [breach for breach in outcome.breaches if breach.time >= 0]
     first = min(timed, key=lambda breach: breach.time, default=None)
     start, end = around(entries, entries[-1].time if first is None else first.time)
-    broke = outcome.checkers[0] if outcome.breaches else "nothing broke"
-    title = f"{schedule.protocol}, seed {schedule.seed}: {broke}"
+    headline = outcome.checkers[0] if outcome.breaches else "nothing broke"
+    title = f"{schedule.protocol}, seed {schedule.seed}: {headline}"
     if first is not None and first.checker == "agreement" and (fork := before_fork(entries)):
         entries, title = fork, f"{title}; the messages before each of the two decisions"
         start = min((entry.detail["sent"] for entry in fork if entry.what == "receive"), default=0)

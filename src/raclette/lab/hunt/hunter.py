@@ -1,4 +1,9 @@
-"""Main loop of the hunt: run seeds in parallel up to a limit, then shrink and save the failing ones."""
+"""Main loop of the hunt: run seeds in parallel up to a limit, then shrink and save the failing ones.
+
+Each seed selects a *tactic*, which generates a *schedule* (the nodes, load and faults of one run) and runs it. A
+*breach* is a violation of an invariant, named after its *checker*. A *mutant* is a planted bug that the hunt should
+catch. The tactics in `NARRATED` also return a *story*, a round-by-round summary of the run.
+"""
 
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -24,7 +29,7 @@ from raclette.protocols import find_protocol
 from raclette.system.shell import quote
 from raclette.system.usage import usable_cores
 
-# Failing seeds that are shrunk and drawn in one hunt: each for another checker.
+# Number of different checkers whose first failing seed is shrunk and written to files.
 FINDINGS_MAX = 3
 SHRINK_SECONDS = 30.0
 # Failing seeds that a report lists one by one.
@@ -55,7 +60,10 @@ class HuntConfig:
     ledger: str = ""
 
     def aimed(self) -> "HuntConfig":
-        """Return the settings with `first` among the seeds of their ledger, if they have one. Raises ConfigError."""
+        """Return the settings with `first` among the seeds of their ledger, if they have one. Raises ConfigError.
+
+        Each built-in ledger has a range of seeds whose runs all use it (`ledger_seeds`).
+        """
         ledger = self.ledger or (self.mutant and find_mutant(self.protocol, self.mutant).ledger)
         return replace(self, first=first_seed_of(ledger) + self.first % SEEDS_PER_LEDGER) if ledger else self
 
@@ -92,12 +100,14 @@ class Finding:
     seed: int
     tactic: str
     breach: Breach
+    # The command line that repeats the seed's run.
     replay: str
     folder: str = ""
     unwritten: str = ""
     shrunk: list[str] = field(default_factory=list)
+    # The number of runs that shrinking took.
     tries: int = 0
-    # The shrunk run, round by round, if its tactic tells it.
+    # A round-by-round summary of the shrunk run, if its tactic provides one.
     story: tuple[str, ...] = ()
     shrink_timed_out: bool = False
     # The same breach in the shrunk run, whose nodes and heights may differ.
@@ -191,9 +201,9 @@ def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | Non
     findings = [_finding_of(config, outcome) for outcome in failures[:LISTED_MAX]]
     try:
         if config.dissect and not interrupted:
-            _look_closely(config, findings)
+            _dissect_findings(config, findings)
     except KeyboardInterrupt:
-        interrupted = True  # the remaining findings are reported as drawn
+        interrupted = True  # the remaining findings are reported without shrinking
     return HuntReport(config, coverage, findings, len(failures), seconds, interrupted)
 
 
@@ -202,9 +212,9 @@ def _outcomes(config: HuntConfig, jobs: int, started: float, failures: list[Outc
 
     def seeds() -> Iterator[int]:
         for seed in count(config.first):
-            over = config.seeds and seed >= config.first + config.seeds
-            late = config.seconds and time.monotonic() - started >= config.seconds
-            if over or late or (config.mutant and failures):
+            is_past_last = config.seeds and seed >= config.first + config.seeds
+            is_out_of_time = config.seconds and time.monotonic() - started >= config.seconds
+            if is_past_last or is_out_of_time or (config.mutant and failures):
                 return
             yield seed
 
@@ -218,18 +228,18 @@ def _finding_of(config: HuntConfig, outcome: Outcome) -> Finding:
     return Finding(outcome.seed, outcome.tactic, outcome.breaches[0], command)
 
 
-def _look_closely(config: HuntConfig, findings: list[Finding]) -> None:
+def _dissect_findings(config: HuntConfig, findings: list[Finding]) -> None:
     """Shrink and write the first finding of up to `FINDINGS_MAX` checkers, and the first exception with a story."""
-    seen: list[str] = []
+    checkers: list[str] = []
     for finding in findings:
         checker = finding.breach.checker
-        if checker not in seen and len(seen) < FINDINGS_MAX:
-            seen.append(checker)
+        if checker not in checkers and len(checkers) < FINDINGS_MAX:
+            checkers.append(checker)
             if checker not in (TIMEOUT, DIED):
-                dissect(finding, config.folder(finding.seed, len(seen) - 1), config)
+                dissect(finding, config.folder(finding.seed, len(checkers) - 1), config)
     narrated = next((one for one in findings if one.breach.checker == EXCEPTION and one.tactic in NARRATED), None)
     if narrated is not None and not narrated.shrunk:
-        dissect(narrated, config.folder(narrated.seed, len(seen)), config)
+        dissect(narrated, config.folder(narrated.seed, len(checkers)), config)
 
 
 def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
@@ -252,8 +262,9 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     deadline = time.monotonic() + config.shrink_seconds
     shrinker = Shrinker(fails, lambda: time.monotonic() < deadline)
     shrunk = shrinker.shrink(schedule)
-    if tactic.spell_out is not None and fails(spelled := tactic.spell_out(shrunk.schedule)):
-        shrunk = shrinker.shrink(spelled)
+    # Where the tactic can, replace the choices made during the run by explicit steps, and shrink those too.
+    if tactic.spell_out is not None and fails(explicit := tactic.spell_out(shrunk.schedule)):
+        shrunk = shrinker.shrink(explicit)
     finding.shrink_timed_out = not shrunk.finished
     if finding.shrink_timed_out and tactic.name in NARRATED:
         shrunk.schedule = drop_unplayed(shrunk.schedule, run(shrunk.schedule).played, fails)

@@ -1,7 +1,8 @@
-"""Seeds whose runs all use one built-in ledger.
+"""Ranges of seeds whose runs all use one built-in ledger, for `raclette hunt --ledger`.
 
-An ordinary seed draws its ledger from those with a `hunt_weight`; one more would change what recorded seeds draw. Each
-built-in ledger therefore also has a range of seeds of its own, so that the seed alone still replays a run.
+An *ordinary* seed, outside these ranges, draws its ledger (the chain's application) from those whose trait
+`hunt_weight` is above 0. Adding a ledger to that draw would change the runs of recorded seeds. Each built-in ledger
+therefore also has a range of seeds of its own, so that the seed alone still replays a run.
 """
 
 from collections.abc import Iterable
@@ -22,11 +23,11 @@ def first_seed_of(ledger: str) -> int:
 
 def ledger_of_seed(seed: int) -> str | None:
     """Return the ledger in whose range the seed lies; None for an ordinary seed."""
-    place = seed // SEEDS_PER_LEDGER - 1
-    return BUILT_IN[place] if 0 <= place < len(BUILT_IN) else None
+    index = seed // SEEDS_PER_LEDGER - 1
+    return BUILT_IN[index] if 0 <= index < len(BUILT_IN) else None
 
 
 def ledgers_for(seed: int, names: Iterable[str]) -> list[str]:
     """Return the ledgers that a seed draws from: its own, or else those of `names` that ordinary seeds use."""
-    own = ledger_of_seed(seed)
-    return [own] if own else [name for name in names if traits_of(name).hunt_weight]
+    ledger = ledger_of_seed(seed)
+    return [ledger] if ledger else [name for name in names if traits_of(name).hunt_weight]

@@ -12,6 +12,9 @@ each; elsewhere the second node has an old copy of the same chain. Then they are
 
 If the adapter has a `shared_chain`, the second node then sends cheap messages about old blocks, each of which may cost
 `OLD_CALLS` calls (`work-of-event`).
+
+A *tactic* is one of the hunt's kinds of run, and the *adapter* describes a protocol to the hunt. A *world* is the
+simulated network, and a *place* is a node's index in it.
 """
 
 import sys
@@ -45,16 +48,19 @@ from raclette.store.memory import MemoryStore
 _STREAM, _STREAM_OLD = 153, 155
 # A page of headers costs 30,000 calls, and a block that is executed 500.
 EVENT_CALLS, UNDO_CALLS, BLOCK_CALLS = 60_000, 1_000, 3_000
+# Virtual time within which the nodes must agree, and the interval at which that is polled.
 LEVEL_S, LOOK_MS = 60, 200
 GROW_S_MAX = 4_000
+# Both directions of the link between the two nodes.
 WAYS = ((0, 1), (1, 0))
 # Heights at which the second node's disk is copied: a newcomer that mines at once, one below and one above the number
 # of blocks that fork choice keeps in memory, and one just behind.
 HEIGHTS = (1, 300, 600, 650)
-# Above what fork choice keeps in memory.
+# Default height of the first node: more blocks than fork choice keeps in memory.
 HEIGHT = 660
 # The first node holds so few headers that the other branch counts as too long to hold.
 HEADERS_HELD = 16
+# Parameters with which a protocol without settings for this tactic makes empty blocks quickly.
 IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
 # Old blocks are drawn below this height, whose states a node no longer keeps; reading one costs over 10,000 calls.
 OLD_BELOW, OLD_BLOCKS, OLD_CALLS = 200, 4, 3_000
@@ -92,6 +98,7 @@ class LongSchedule(Schedule):
 def has_long_chain(protocol: str) -> bool:
     """Return whether two nodes of this protocol make hundreds of blocks in a few CPU seconds."""
     entry = find_protocol(protocol)
+    # Mining (`seals`), stake-weighted (`enrolls`) and custom (`own`) protocols need settings from their adapter.
     return (_mined(protocol) or _shared(protocol)) is not None or not (entry.seals or entry.enrolls or entry.own)
 
 
@@ -110,8 +117,8 @@ def _shared(protocol: str) -> SharedChain | None:
 
 
 def _config(protocol: str) -> SimConfig:
-    own = _mined(protocol) or _shared(protocol)
-    parameters = of_new_genesis(protocol, own.parameters if own else IDLE)
+    chain_settings = _mined(protocol) or _shared(protocol)
+    parameters = of_new_genesis(protocol, chain_settings.parameters if chain_settings else IDLE)
     config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
     # The calls of invariants around an engine would count as the node's work.
     # A restart of the engine would swallow its errors, and the violation that `Work` raises inside it.
@@ -147,16 +154,18 @@ def grown(protocol: str, height: int) -> Grown:
 def _copy(world: World, place: int) -> MemoryStore:
     """Copy a node's disk and restart the node."""
     world.crash(place, "clean")
-    kept = world.hosts[place].store
-    world.hosts[place].store = kept.crash()
+    snapshot = world.hosts[place].store
+    # `MemoryStore.crash` closes the store and returns an open copy of it.
+    world.hosts[place].store = snapshot.crash()
     world.restart(place)
-    return kept
+    return snapshot
 
 
 class Work:
     """Counter of the Python function calls that each event of a node costs."""
 
     def __init__(self, calls_max: int) -> None:
+        # Calls of all events so far, calls of the costliest event, and the limit of the total.
         self.calls, self.longest, self._calls_max = 0, 0, calls_max
         # Calls that one event may cost, by place.
         self.limits: dict[int, int] = {}
@@ -170,9 +179,9 @@ class Work:
         def counted(event: Any) -> Any:
             calls, limit = 0, self.limits[place]
 
-            def see(frame: FrameType, what: str, argument: Any) -> None:
+            def count_call(frame: FrameType, trace_event: str, argument: Any) -> None:
                 nonlocal calls
-                calls += what == "call"
+                calls += trace_event == "call"
                 if calls > limit:
                     kind = getattr(getattr(event, "parcel", None), "kind", type(event).__name__)
                     raise Violation("work-of-event", f"one event ({kind}) costs more than {limit:,} calls", place)
@@ -180,7 +189,7 @@ class Work:
             # A trace function is cheaper, since it sees no returns, but it would suspend a debugger's.
             install: Any
             install, before = (sys.settrace, None) if sys.gettrace() is None else (sys.setprofile, sys.getprofile())
-            install(see)
+            install(count_call)
             try:
                 return handle(event)
             finally:
@@ -237,16 +246,16 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     for place, disk in enumerate((disks.first, disks.second[behind])):
         world.hosts[place].store = disk.crash()
         world.restart(place)
-    apart = sum(view_of(host).head.number for host in world.hosts)
+    total_blocks = sum(view_of(host).head.number for host in world.hosts)
     height = view_of(world.hosts[0]).head.number
-    work = Work(EVENT_CALLS + BLOCK_CALLS * apart)
+    work = Work(EVENT_CALLS + BLOCK_CALLS * total_blocks)
     breaches: tuple[Breach, ...] = ()
     try:
-        # The second node has the lighter branch, all of it its own.
-        own = view_of(world.hosts[1]).head.number if mined else 0
-        lighter = view_of(world.hosts[1]).canonical(1) if mined else None
+        # With mining, the second node has the lighter branch, and shares only genesis with the first.
+        blocks_to_undo = view_of(world.hosts[1]).head.number if mined else 0
+        lighter_root = view_of(world.hosts[1]).canonical(1) if mined else None
         work.watch(world, 0, EVENT_CALLS)
-        work.watch(world, 1, EVENT_CALLS + UNDO_CALLS * own)
+        work.watch(world, 1, EVENT_CALLS + UNDO_CALLS * blocks_to_undo)
         world.unblock(WAYS)
         end = world.kernel.now + LEVEL_S * SECOND
         if mined:
@@ -256,14 +265,14 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
                 heights = " and ".join(str(view_of(host).head.number) for host in world.hosts)
                 raise Violation("catching-up", f"{LEVEL_S} s after they were linked, the nodes are at {heights}")
             world.run_until(world.kernel.now + LOOK_MS * MILLISECOND)
-        if lighter is not None and view_of(world.hosts[0]).header(lighter.hash) is not None:
-            raise Violation("work-of-return", f"it has fetched blocks of a lighter branch of {own:,}", 0)
+        if lighter_root is not None and view_of(world.hosts[0]).header(lighter_root.hash) is not None:
+            raise Violation("work-of-return", f"it has fetched blocks of a lighter branch of {blocks_to_undo:,}", 0)
         if shared := _shared(schedule.protocol):
             work.limits[0] = OLD_CALLS
             _send_about_old_blocks(simulation, shared, Random(schedule.seed, _STREAM_OLD))
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.kernel.now, violation.node),)
-    # Not the number of calls: it depends on what this process has cached.
+    # The number of calls is not reported, since it depends on what this process has cached.
     happened = {"blocks": schedule.height}
     return Outcome(schedule.seed, tactic, breaches, happened, view_of(world.hosts[0]).head.hash.hex()[:16])
 

@@ -1,4 +1,8 @@
-"""Hunts of all mutants in turn: whether each is caught, by which invariant, and after how many seeds."""
+"""Hunts of all mutants in turn: whether each is caught, by which invariant, and after how many seeds.
+
+A *mutant* is a deliberately planted bug, and a *hunt* runs seeded fault-injection tests until an invariant fails. The
+results therefore measure the hunt itself.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -24,6 +28,7 @@ def hunt_all(
             raise ConfigError(f"--only {id}: no such mutant; {hint}accepted are {', '.join(known.values())}")
     for protocol in protocols:
         for mutant in mutants_of(protocol):
+            # Skip a mutant that was not chosen or, without a choice, one that no hunt can catch.
             if mutant.id.lower() not in only if only else not mutant.is_hunted:
                 continue
             config = HuntConfig(
@@ -32,17 +37,17 @@ def hunt_all(
             report = hunt(config)
             if report.interrupted:
                 raise KeyboardInterrupt  # an interrupted hunt has no valid result
-            found = report.to_json()
+            result = report.to_json()
             yield {
                 "protocol": protocol,
                 "id": mutant.id,
                 "title": mutant.title,
                 "source": mutant.source,
-                "caught": found["caught"],
-                "invariant": found["invariant"],
-                "expected": found["invariant"] in mutant.invariants,
-                "seed": found["seed"],
-                "seeds": found["seeds_tried"],
-                "seconds": found["seconds"],
-                "replay": found["replay"],
+                "caught": result["caught"],
+                "invariant": result["invariant"],
+                "expected": result["invariant"] in mutant.invariants,
+                "seed": result["seed"],
+                "seeds": result["seeds_tried"],
+                "seconds": result["seconds"],
+                "replay": result["replay"],
             }

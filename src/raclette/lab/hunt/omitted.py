@@ -13,13 +13,14 @@ from raclette.sim.harness.checker import is_omitted
 
 def drop_omitted(outcome: Outcome) -> Outcome:
     """Return the outcome with violations of omitted invariants counted as skipped checks."""
+    # A skipped check is a counter in `Outcome.happened` whose key is `EXCUSED` followed by the reason.
     dropped = {
         f"{EXCUSED}{name}: violated, and left out by --without": 1 for name in outcome.checkers if is_omitted(name)
     }
     if not dropped:
         return outcome
-    kept = tuple(breach for breach in outcome.breaches if not is_omitted(breach.checker))
-    return replace(outcome, breaches=kept, happened={**outcome.happened, **dropped})
+    remaining = tuple(breach for breach in outcome.breaches if not is_omitted(breach.checker))
+    return replace(outcome, breaches=remaining, happened={**outcome.happened, **dropped})
 
 
 def without_options(names: Iterable[str]) -> str:

@@ -1,22 +1,26 @@
-"""Result of one seed: violated invariants and event counts."""
+"""Result of one seed: violated invariants and event counts.
+
+Every *tactic* (kind of run) of the hunt returns an `Outcome` for a *schedule*, the data that determines a run. A step
+of the schedule is *played* if it took effect. A *checker* watches one invariant and gives a violation its name.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-# The checker's name for a run that ended in an exception, and for one that did not end in time.
+# Values of `Breach.checker` for a run that raised an exception, did not end in time, or lost its worker process.
 EXCEPTION = "exception"
 TIMEOUT = "timeout"
 DIED = "worker-died"
 # Prefix in `Outcome.happened` of a skipped or relaxed check; the reason follows.
 EXCUSED = "excused: "
-# Prefix in `Outcome.happened` of the size of a run that seeks a fork.
+# Prefix in `Outcome.happened` with which the tactic `forks` reports its number of replicas.
 FORKS_AMONG = "forks sought among "
-# Key in `Outcome.happened`, where the tactic tells final blocks from others.
+# Key in `Outcome.happened` of the number of final blocks, for tactics that count them separately.
 FINAL_BLOCKS = "final-blocks"
 # The name of a tactic, and the key in `Outcome.happened` that counts its probes.
 PROBES = "probes"
-# The tactics whose outcomes have a story and say which steps were played.
+# The tactics that fill in `Outcome.story` and `Outcome.played`.
 NARRATED = ("forks", PROBES)
 
 
@@ -36,7 +40,7 @@ class Breach:
     node_name: str = field(default="", compare=False)
 
     def named(self, name_of: Callable[[int], str]) -> "Breach":
-        """Return a copy that calls its node as the rest of the finding does."""
+        """Return a copy whose `node_name` is `name_of(node)`, so that all texts about the run use one name."""
         return replace(self, node_name=name_of(self.node)) if self.node >= 0 else self
 
     def to_json(self) -> dict[str, Any]:
@@ -47,8 +51,8 @@ class Breach:
 
     def __str__(self) -> str:
         name = self.node_name or f"n{self.node:02d}"
-        place = f" at {name}" if self.node >= 0 else ""
-        return f"{self.checker}{place}: {self.detail}" + (f" ({self.where})" if self.where else "")
+        at_node = f" at {name}" if self.node >= 0 else ""
+        return f"{self.checker}{at_node}: {self.detail}" + (f" ({self.where})" if self.where else "")
 
 
 @dataclass(frozen=True)
@@ -66,7 +70,7 @@ class Outcome:
     digest: str = ""
     # Not compared: it depends on what the process has cached from earlier runs.
     reached: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
-    # A logged run in short, where the tactic can tell it.
+    # A round-by-round summary of a logged run; empty if the tactic provides none.
     story: tuple[str, ...] = field(default=(), compare=False, repr=False)
     # The schedule's steps that could not happen, each with the reason, where the tactic can tell.
     unplayed: tuple[str, ...] = field(default=(), compare=False, repr=False)
@@ -83,7 +87,7 @@ class Outcome:
     @property
     def excused(self) -> tuple[str, ...]:
         """The checks that were skipped or relaxed, each with the reason."""
-        return tuple(what.removeprefix(EXCUSED) for what in self.happened if what.startswith(EXCUSED))
+        return tuple(key.removeprefix(EXCUSED) for key in self.happened if key.startswith(EXCUSED))
 
     @property
     def checkers(self) -> tuple[str, ...]:

@@ -2,6 +2,10 @@
 
 The tactic `borders` tests the ends of their ranges; here they are combined with crashes, lies and message loss. The
 draws use a separate random stream, so the rest of a schedule is unaffected.
+
+A *schedule* is the input of one run of the hunt, and a *tactic* generates such schedules. The unusual values are the
+`odd_values` of the protocol's *adapter*, its description for the hunt. *Liars* are the indices of Byzantine nodes, and
+a *seat* is a unit of voting weight.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -18,6 +22,7 @@ from raclette.sim.harness.seats import faults_of
 _STREAM = 126
 # One schedule in `ONE_IN` is varied, in at most `CHANGES_MAX` parameters.
 ONE_IN, CHANGES_MAX = 3, 4
+# Attempts to draw a valid combination.
 TRIES = 20
 # Odd values for every protocol whose committee is in genesis.
 COMMITTEE_VALUES: Mapping[str, Sequence[Any]] = {
@@ -28,13 +33,14 @@ COMMITTEE_VALUES: Mapping[str, Sequence[Any]] = {
     "idle_interval_ms": (0, 1_000),
 }
 # Varied only without Byzantine nodes: among few seats, a single one may own too many.
-_FOR_THE_HONEST = ("seats", "malicious", "faults", "quorum")
+_ONLY_WITHOUT_LIARS = ("seats", "malicious", "faults", "quorum")
 
 
 class WithDefaults(dict[str, Any]):
-    """Parameters whose lookup of an omitted key gives the value that an engine with `complete` uses.
+    """The `given` parameters as a dict, in which indexing an omitted key returns the value that the engine uses.
 
-    Iteration, `in` and `get` see only the given keys, so a schedule is written back as it was read.
+    That value comes from parsing `complete`, which also has the parameters derived from the committee. Iteration, `in`
+    and `get` see only the given keys, so a schedule is written back as it was read.
     """
 
     def __init__(self, given: Mapping[str, Any], protocol: str, complete: Mapping[str, Any]) -> None:
@@ -73,8 +79,9 @@ def varied(
     if not values or not random.chance(1, ONE_IN):
         return given
     model = find_protocol(protocol).parameters
+    # Placeholder validators, without which the model cannot validate a draw.
     ids = {"validators": [f"0x{number:064x}" for number in range(voters)]} if "validators" in model.model_fields else {}
-    names = [name for name in values if name not in without and not (liars and name in _FOR_THE_HONEST)]
+    names = [name for name in values if name not in without and not (liars and name in _ONLY_WITHOUT_LIARS)]
     for _ in range(TRIES):
         drawn = dict(given)
         for name in random.sample(names, random.between(1, min(CHANGES_MAX, len(names)))):

@@ -1,4 +1,8 @@
-"""Conversion of an exception in the code under test to a breach that names the user's line."""
+"""Conversion of an exception in the code under test to a breach that names the user's line.
+
+A *breach* is the hunt's record of a failed run. The *user's modules* are those loaded from outside Raclette, such as a
+custom protocol; `user_imports.digests` lists their files.
+"""
 
 from traceback import extract_tb, format_exception
 

@@ -2,6 +2,9 @@
 
 Work is counted in events, by the size of a typical run, and not by a clock. So a seed has the same tactic on every
 machine and with any number of processes.
+
+A *tactic* is one kind of randomised run (`tactics`), and a *turn* is one seed that is given to it. The turns form a
+cycle, which the seed indexes. A tactic with short runs needs more turns for the same share of the work.
 """
 
 from collections.abc import Mapping
@@ -10,9 +13,10 @@ from typing import NamedTuple
 
 
 class Share(NamedTuple):
-    """A tactic's work for each run, and its percentage of all work in three kinds of hunt.
+    """A tactic's cost per run, and its percentage of all work in three kinds of hunt.
 
-    `events` are those of an engine of `pbft`; other work counts as the events that take as long.
+    The unit of `events` is the time that a `pbft` engine takes for one event. The percentages are for the hunt of a
+    `built_in` protocol, of a user's `custom` protocol, and of one chosen `ledger`.
     """
 
     events: int
@@ -21,7 +25,7 @@ class Share(NamedTuple):
     ledger: int = 0
 
 
-# The first seeds run each tactic once, in this order.
+# A cycle begins with one turn of each tactic that has a share in it, in this order.
 SHARES: Mapping[str, Share] = {
     "nodes": Share(6_000, built_in=10, custom=12, ledger=14),
     "engines": Share(900, built_in=7, custom=10),
@@ -51,23 +55,24 @@ SHARES: Mapping[str, Share] = {
 }
 # Events after which the turns repeat.
 CYCLE_EVENTS = 800_000
-# A run of `ledger` with one ledger instead of all.
+# Cost of a run of the tactic `ledger` that tests one ledger instead of all.
 _ONE_LEDGER_EVENTS = 3_500
 # Tactics with runs up to this size have so many turns that they can spare some.
 _SHORT_EVENTS = 1_000
-# The first seeds hold a long run of each tactic, so half of their work needs more runs of `probes`. Some come before
-# most of the long runs, which a brief hunt does not get past.
+# Early seeds that `probes` may also take. The first seeds include the long runs of all tactics, so `probes` needs more
+# turns for half of their work. Some come before most of the long runs, which a brief hunt does not get past.
 _OPENING_PROBES = (3, 4, 5, 14, 17, 23)
 
 
 def _turns(kind: str) -> tuple[str, ...]:
-    """Return the tactics of one cycle of seeds, each spread evenly over it."""
-    places = []
+    """Return the tactics of one cycle of seeds, each spread evenly over it; `kind` is a percentage field of `Share`."""
+    # (position in the cycle from 0 to 1, tactic)
+    turns = []
     for name, share in SHARES.items():
         events = _ONE_LEDGER_EVENTS if name == kind == "ledger" else share.events
         runs = round(Fraction(CYCLE_EVENTS * getattr(share, kind), 100 * events))
-        places += [(Fraction(run, runs), name) for run in range(runs)]
-    return tuple(name for _, name in sorted(places, key=lambda place: place[0]))
+        turns += [(Fraction(run, runs), name) for run in range(runs)]
+    return tuple(name for _, name in sorted(turns, key=lambda turn: turn[0]))
 
 
 TURNS, CUSTOM_TURNS, LEDGER_TURNS = _turns("built_in"), _turns("custom"), _turns("ledger")
@@ -84,6 +89,9 @@ def yields_to_probes(tactic: str, seed: int) -> bool:
 
 
 def turn_of(tactic: str, seed: int) -> int:
-    """Return the number of a tactic's run, for one that works through a list: its earlier turns, or else the seed."""
-    cycles, place = divmod(seed, len(TURNS))
-    return cycles * TURNS.count(tactic) + TURNS[:place].count(tactic) if TURNS[place] == tactic else seed
+    """Return a run's serial number, for a tactic that works through a list of cases.
+
+    It is the number of the tactic's earlier turns in `TURNS`, or the seed itself if that is another tactic's turn.
+    """
+    cycles, offset = divmod(seed, len(TURNS))
+    return cycles * TURNS.count(tactic) + TURNS[:offset].count(tactic) if TURNS[offset] == tactic else seed

@@ -2,6 +2,8 @@
 
 It alternates delta debugging over the schedule's parts (Zeller and Hildebrandt, "Simplifying and Isolating
 Failure-Inducing Input", IEEE TSE 2002) with single simplifications (fewer nodes, shorter times, smaller numbers).
+
+A *schedule* is the data that determines one run of the hunt, and its *parts* are the removable pieces, such as faults.
 """
 
 from collections.abc import Callable, Sequence
@@ -38,13 +40,15 @@ class Shrinker:
         """Return the smallest failing schedule found. `schedule` itself must fail."""
         self.best = schedule
         try:
+            # `|` does not short-circuit, so both passes run each time.
             while self._drop_parts() | self._simplify():
                 pass
         except _OutOfTime:
-            return Shrunk(self.best, self.tries, False)
-        return Shrunk(self.best, self.tries, True)
+            return Shrunk(self.best, self.tries, finished=False)
+        return Shrunk(self.best, self.tries, finished=True)
 
     def _try(self, candidate: Schedule) -> bool:
+        """Run the candidate; if it still fails, make it the `best` and return True."""
         if not self._time_left():
             raise _OutOfTime
         self.tries += 1
@@ -89,16 +93,17 @@ class Shrinker:
 
 
 def drop_unplayed(schedule: Schedule, played: Sequence[bool], fails: Fails) -> Schedule:
-    """Return a failing schedule without the parts that its run has not `played`.
+    """Return a failing schedule without the parts that did not happen; `played` has a flag for each part.
 
-    A part that the failure needs stays: a lie that cannot be said still replaces the liar's copies, for example.
+    Such a part stays if the failure needs it. For example, a step that cannot forge its message still replaces what the
+    Byzantine node would have sent.
     """
     if all(played):
         return schedule
     if fails(candidate := schedule.with_parts(list(compress(schedule.parts, played)))):
         return candidate
-    for place in reversed(range(len(played))):
-        if not played[place] and fails(candidate := schedule.with_parts(_without(schedule.parts, place, place + 1))):
+    for index in reversed(range(len(played))):
+        if not played[index] and fails(candidate := schedule.with_parts(_without(schedule.parts, index, index + 1))):
             schedule = candidate
     return schedule
 

@@ -1,9 +1,14 @@
-"""Committee sizes for custom protocols. The sizes drawn for built-in protocols stay as they are."""
+"""Adjustment of the committee sizes that the hunt draws to a user's custom protocol.
+
+Sizes are drawn for protocols that tolerate f faults among 3f + 1 replicas, and so one among `BFT_MIN`. A custom
+protocol may need more replicas. The sizes of built-in protocols stay as drawn.
+"""
 
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import BFT_MIN
 
+# Number of the seed's random sequence that this module uses.
 _STREAM = 7_502
 # At 3f + 3 replicas the usual formulas for a quorum differ most: two sets of 2f + 1 need not even meet.
 _LOOSE_SIZE, _LOOSE_ONE_IN = 6, 5
@@ -15,6 +20,6 @@ def fitted_size(protocol: str, nodes: int) -> int:
 
 
 def varied_size(protocol: str, seed: int, nodes: int) -> int:
-    """Return the fitted size; for a custom protocol sometimes that of 3f + 3 instead."""
+    """Return `fitted_size` of `nodes`, or of `_LOOSE_SIZE` for one in `_LOOSE_ONE_IN` seeds of a custom protocol."""
     is_loose = find_protocol(protocol).own is not None and Random(seed, _STREAM).chance(1, _LOOSE_ONE_IN)
     return fitted_size(protocol, _LOOSE_SIZE if is_loose else nodes)

@@ -2,6 +2,9 @@
 
 A schedule is data that fully determines a run. Shrinking uses only `parts`, the removable pieces (faults, lies,
 Byzantine nodes, transactions), and `simpler`, which reduces the rest (fewer nodes, shorter times, rounder numbers).
+
+A tactic is one way in which the hunt, Raclette's randomised testing, generates (*draws*) and runs (*plays*) schedules.
+A *place* is the index of a node in a run.
 """
 
 from abc import ABC, abstractmethod
@@ -14,20 +17,21 @@ from raclette.lab.hunt.outcome import Outcome
 from raclette.primitives.errors import ConfigError
 from raclette.sim.log import Entry, node_name
 
+# Receiver of a run's log entries.
 Sink: TypeAlias = Callable[[Entry], None]
 T = TypeVar("T")
 
 
 def with_one_replaced(items: tuple[T, ...], forms: Callable[[T], Iterable[T]]) -> Iterator[tuple[T, ...]]:
     """Yield a copy of `items` for each item and each of the `forms` of that item."""
-    for place, item in enumerate(items):
+    for index, item in enumerate(items):
         for form in forms(item):
-            yield (*items[:place], form, *items[place + 1 :])
+            yield (*items[:index], form, *items[index + 1 :])
 
 
 def with_one_removed(items: tuple[T, ...]) -> Iterator[tuple[T, ...]]:
     """Yield `items` without each item in turn."""
-    return ((*items[:place], *items[place + 1 :]) for place in range(len(items)))
+    return ((*items[:index], *items[index + 1 :]) for index in range(len(items)))
 
 
 def with_one_key_removed(values: Mapping[str, T]) -> Iterator[dict[str, T]]:
@@ -58,7 +62,7 @@ class Schedule(ABC):
 
     @property
     def places(self) -> int:
-        """Return the number of lines in the run's diagram."""
+        """Return the number of nodes, each of which is a line in the run's diagram."""
         return 1
 
     @property
@@ -117,6 +121,7 @@ class Tactic:
     """One way to hunt.
 
     `draw(protocol, seed)` depends only on its arguments, the protocol's code and the omitted invariants.
+    `play(schedule, name, sink)` runs a schedule, and puts the tactic's name into the outcome.
     `read(protocol, values, path)` reads a schedule from JSON and raises ConfigError.
     `applies(protocol)` says whether the tactic can hunt that protocol. `spell_out(schedule)` replaces what
     a failing schedule draws during its run by steps that a reader can follow.

@@ -1,4 +1,10 @@
-"""Registry of tactics, and the assignment of tactics to seeds."""
+"""Registry of tactics, and the assignment of tactics to seeds.
+
+A *tactic* generates (*draws*) the *schedule* of a test run from a seed, and runs (*plays*) it. Some run *whole nodes*,
+others only their consensus *engines*. A *turn* is a seed that `shares` gives to a tactic. A protocol's *adapter*
+describes it to the hunt. A *term* is the period of one validator set, and its last block is the *border*; the tactic
+`borders`, however, tests boundary values. docs/reference/hunt-tactics.md describes each tactic.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -57,7 +63,7 @@ _Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]
 
 
 def _of_engines(name: str, draw: _Draw) -> Tactic:
-    """Make a tactic of engines with faults; the adapter may fit each schedule, or replace it by a planned one."""
+    """Make a tactic of engines with faults; the adapter may adjust each schedule, or replace it by a scripted one."""
 
     def drawn(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
@@ -85,7 +91,7 @@ def _draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
 
 
 def _draw_explored(protocol: str, seed: int) -> Schedule:
-    """Return the schedule without deviations, whatever the seed."""
+    """Return an exploration's default run of four replicas, whatever the seed."""
     return _read_explored(protocol, {"nodes": 4}, "schedule")
 
 
@@ -131,11 +137,11 @@ _ALL = (
     Tactic("bursts", bursts.draw_schedule, bursts.play, bursts.read_schedule, PROTOCOLS.__contains__),
     # Engines alone, message by message, with a random mix of faults.
     _of_engines("engines", draw_swarm),
-    # Engines of a custom protocol on the kit; one decides alone, and the others are led to another block.
+    # Engines of a custom protocol built on `protocols.kit`; one decides alone, and the others are led to another block.
     Tactic("forks", draw_forks, play_forks, ForkSchedule.from_json, has_forks, spell_out),
-    # Copies of such engines get forged and late events, and the protocol's lemmas judge what they sign.
+    # Copies of such engines get forged and late events, and the protocol's lemmas (proof steps) judge what they sign.
     Tactic(PROBES, draw_probes, play_probes, ProbeSchedule.from_json, has_probes),
-    # Engines with twins, and a partition for each round.
+    # Engines with twins (two instances with one key), and a partition for each round.
     _of_engines("twins", draw_twins),
     # Engines from which single phases of single rounds are withheld.
     _of_engines("phases", draw_phases),
@@ -149,7 +155,7 @@ _ALL = (
     Tactic("terms", draw_terms, play_terms, TermSchedule.from_json, _has_terms),
     # One such engine without peers, at the limits of the rules of approvals and borders.
     Tactic("term-rules", draw_rules, play_rules, RuleSchedule.from_json, _is_built_in_with_terms),
-    # The run of `nodes` with validator changes, so that gate and sync meet borders.
+    # The run of `nodes` with validator changes, so that the verification of frames and sync meet borders.
     Tactic("node-terms", draw_changes, nodes.play, nodes.NodeSchedule.from_json, _has_terms),
     # Whole nodes with small limits, whose operators prune, reset and change validators and permissions.
     Tactic("operations", draw_operations, nodes.play, nodes.NodeSchedule.from_json),
@@ -176,6 +182,7 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
         check_tactics(protocol, chosen)
         names = sorted(set(chosen))
         return TACTICS[names[seed % len(names)]]
+    # The first seeds replay known attacks.
     if has_forks(protocol) and seed < len(stored_attacks(protocol)):
         return TACTICS["forks"]
     if ledger := ledger_of_seed(seed):
@@ -204,8 +211,8 @@ def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
     accepted = [name for name in known if TACTICS[name].applies(protocol)]
     for name in chosen:
         if name not in accepted:
-            wrong = f"tactic {name!r} does not apply to {protocol}" if name in known else f"unknown tactic {name!r}"
-            raise ConfigError(f"--tactic: {wrong}; {accepted_are(name, accepted)}")
+            problem = f"tactic {name!r} does not apply to {protocol}" if name in known else f"unknown tactic {name!r}"
+            raise ConfigError(f"--tactic: {problem}; {accepted_are(name, accepted)}")
 
 
 def find_tactic(name: Any, path: str) -> Tactic:
