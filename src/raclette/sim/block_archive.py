@@ -1,4 +1,9 @@
-"""The simulator's own copy of every block that an honest node has adopted, so that no checker depends on pruning."""
+"""The simulator's own copy of every block that an honest node has adopted, so that no checker depends on pruning.
+
+Nodes may delete old blocks, but the checkers of a run need whole chains. They read a node through `view_of`, which adds
+the archived blocks to the node's read-only `NodeView`. A *whole node* is a real `Node`, as opposed to a Byzantine
+wrapper or a stub.
+"""
 
 from collections.abc import Iterator
 from typing import Any, cast
@@ -15,7 +20,10 @@ from raclette.sim.world import World
 
 
 class BlockArchive:
-    """Blocks and their receipts by hash. It must be the world's first observer."""
+    """Blocks and their receipts by block hash.
+
+    It must be first in `World.observers`, so that a new block is archived before other observers look for it.
+    """
 
     def __init__(self) -> None:
         self.blocks: dict[bytes, Block] = {}
@@ -30,7 +38,7 @@ class BlockArchive:
         """Return an honest node's view, with its blocks from the archive. Raises Misuse if it is no whole node."""
         if not isinstance(host.node, Node):
             raise Misuse(f"node {host.index} is not a whole node")
-        # The notice of the head may wait for the disk, or be lost in a crash.
+        # `observe` may not have seen this head: its `NewHead` notice can wait for an fsync, or be lost in a crash.
         self._copy(host, host.node.chain.head.hash)
         return self.view(host.node)
 
@@ -76,8 +84,8 @@ class _ArchivedView:
         return self._archive.blocks.get(block_hash) or self._node.chain.block(block_hash)
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        kept = self._archive.receipts.get(block_hash)
-        return self._node.chain.receipts(block_hash) if kept is None else kept
+        archived = self._archive.receipts.get(block_hash)
+        return self._node.chain.receipts(block_hash) if archived is None else archived
 
     def canonical(self, number: int) -> Header | None:
         if not 0 < number < self._node.chain.first:
@@ -92,6 +100,7 @@ class _ArchivedView:
         return self._node.view.locate(transaction_hash)
 
     def _pruned(self) -> Iterator[Block]:
+        """Return the blocks of the node's branch below `chain.first`, the oldest that it stores; newest first."""
         chain = self._node.chain
         branch = self._archive.branch(chain.head) if chain.first else ()
         return (block for block in branch if block.number < chain.first)

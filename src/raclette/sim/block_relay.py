@@ -1,5 +1,9 @@
 """Reference kernel for block relay in plain Python; the fast kernel must match it event by event.
 
+It is the network (the *wires*) under the mining engines of `relay.py`. `relay_network.py` defines its input (the
+*wiring*), its event kinds and its interface, `RelayKernel`. A block's *slot* is its number in order of creation, and a
+node's *place* is its region. Times are virtual ns.
+
 **Announced** relay is Bitcoin's before compact blocks. A node announces a block (INV); a neighbour that lacks it asks
 the first announcer (GETDATA), which sends it whole (BLOCK) after the blocks already queued for its uplink. A message
 takes the link's latency. Nodes relay at once, without consulting their engines.
@@ -70,6 +74,7 @@ from raclette.sim.relay_network import (
 
 _MASK = (1 << 64) - 1
 _TAIL_SHIFT = 64 - QUANTILE_BITS
+# Integers that a `Trace` buffers before it hashes them.
 _ROW_INTEGERS = 1 << 15
 
 
@@ -103,17 +108,17 @@ class Trace:
 
 
 class _Block:
-    """Per-node relay state of one block; `source` is the peer asked, `other` a second announcer.
-
-    `earliest` is the first announcement or pushed copy in flight; with loss, when the requested block is expected.
-    """
+    """Relay state of one block. `held` counts the nodes that have it; the other fields are indexed by node."""
 
     __slots__ = ("arrivals", "earliest", "held", "other", "source", "state")
 
     def __init__(self, nodes: int) -> None:
+        # UNKNOWN, REQUESTED, RECEIVED (but not checked), HELD (and announced) or KEPT (mined here, not announced).
         self.state = bytearray(nodes)
         self.arrivals = [-1] * nodes
+        # When the first announcement or pushed copy in flight arrives; with loss, when the requested block is expected.
         self.earliest = [NEVER] * nodes
+        # The peer that was asked for the block, and a second announcer to ask next; -1 for none.
         self.source = [-1] * nodes
         self.other = [-1] * nodes
         self.held = 0
@@ -140,12 +145,13 @@ class ReferenceRelay:
         self._port_free = [0] * self.nodes
         self._transfers = wiring.transfers()
         self._pushed = wiring.is_pushed
-        self._lead = wiring.lookahead
-        self._patient = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
+        self._push_lag = wiring.lookahead
+        self._postpones_retries = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
         self._cpu_free = [0] * self.nodes
         self._heap: list[tuple[int, int]] = []
         self._blocks = [_Block(0)]  # genesis is everywhere
         self._trace = Trace()
+        # The batch that `run` is collecting: its end time, and its deliveries as (time, node, sender, slot).
         self._limit = 0
         self._out: list[tuple[int, int, int, int]] = []
         self._cuts: dict[tuple[int, int], list[w.Cut]] = {}
@@ -192,7 +198,7 @@ class ReferenceRelay:
         if kind == PORT:
             happened = self._on_port(time, slot, node, peer)
         elif self._pushed and kind in (INV, RETRY, LINK):
-            happened = self._on_push(time - self._lead, kind, slot, node, peer)
+            happened = self._on_push(time - self._push_lag, kind, slot, node, peer)
         elif kind == INV:
             happened = self._on_inv(time, slot, node, peer)
         elif kind == GETDATA:
@@ -209,21 +215,21 @@ class ReferenceRelay:
             self._trace.add(time, code)
             self.events += kind != INV  # an announcement was counted when it was made
 
-    # Messages. Each handler returns whether anything changed.
+    # Messages. Each handler runs at `node` for a message from `peer`, and returns whether the event is traced.
 
     def announce(self, time: int, slot: int, node: int) -> None:
-        row = self._wiring.graph[node]
+        neighbours = self._wiring.graph[node]
         block = self._blocks[slot]
         if block.held == self.nodes:
-            self.events += len(row)
-            self.skipped += len(row)
+            self.events += len(neighbours)
+            self.skipped += len(neighbours)
             return
         block.state[node] = HELD
         if self._pushed:
-            self.events += len(row)
-            heappush(self._heap, (time + self._lead, pack(INV, slot, 0, node)))
+            self.events += len(neighbours)
+            heappush(self._heap, (time + self._push_lag, pack(INV, slot, 0, node)))
             return
-        for peer in row:
+        for peer in neighbours:
             self._tell(time, slot, block, peer, node)
 
     def _tell(self, time: int, slot: int, block: _Block, peer: int, node: int) -> None:
@@ -282,9 +288,9 @@ class ReferenceRelay:
         wiring = self._wiring
         _, _, path = self._transfers[wiring.places[node]][wiring.places[peer]]
         arrival = start + path + self._delay(pack(BLOCK, slot, peer, node))
-        return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._checking()
+        return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._check_ns()
 
-    def _checking(self) -> int:
+    def _check_ns(self) -> int:
         """Return the time for checking a block that is part of its BLOCK event."""
         return 0 if self._wiring.serial else self._wiring.processing
 
@@ -293,14 +299,14 @@ class ReferenceRelay:
         wiring = self._wiring
         sending, receiving, _ = self._transfers[wiring.places[node]][wiring.places[peer]]
         self._uplink_free[node] = arrival if wiring.stop_and_wait else start + sending
-        return self._send(start, arrival, pack(BLOCK, slot, peer, node), receiving and receiving + self._checking())
+        return self._send(start, arrival, pack(BLOCK, slot, peer, node), receiving and receiving + self._check_ns())
 
     def _on_port(self, time: int, slot: int, node: int, peer: int) -> bool:
         """Queue a block at the receiving port of `node`. Only its BLOCK event is traced."""
         places = self._wiring.places
         _, receiving, _ = self._transfers[places[peer]][places[node]]
         self._port_free[node] = max(time, self._port_free[node]) + receiving
-        arrival = self._port_free[node] + self._checking()
+        arrival = self._port_free[node] + self._check_ns()
         self._expect(slot, node, arrival)
         heappush(self._heap, (arrival, pack(BLOCK, slot, node, peer)))
         return False
@@ -308,7 +314,7 @@ class ReferenceRelay:
     def _expect(self, slot: int, node: int, arrival: int) -> None:
         """Postpone the node's next request for a block until `arrival`."""
         block = self._blocks[slot]
-        if self._patient and block.state[node] == REQUESTED:
+        if self._postpones_retries and block.state[node] == REQUESTED:
             block.earliest[node] = arrival
 
     # Pushed blocks. `time` is one look-ahead before the event.
@@ -316,25 +322,26 @@ class ReferenceRelay:
     def _on_push(self, time: int, kind: int, slot: int, node: int, peer: int) -> bool:
         """Carry out an INV, RETRY or LINK event of the pushed relay. Only the BLOCK events that follow are traced."""
         if kind == INV:
+            # Here `peer` is the pushing node, and `node` an index into its neighbours.
             self._push_round(time, slot, peer, node)
         elif kind == RETRY:
             self._push(time, slot, peer, node)
         else:
-            for known in range(1, len(self._blocks)):
-                block = self._blocks[known]
+            for block_slot in range(1, len(self._blocks)):
+                block = self._blocks[block_slot]
                 for sender, receiver in ((node, peer), (peer, node)):
                     if block.state[sender] == HELD and block.arrivals[sender] <= time:
-                        self._push(time, known, sender, receiver)
+                        self._push(time, block_slot, sender, receiver)
         return False
 
     def _push_round(self, time: int, slot: int, node: int, first: int) -> None:
         """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
-        row, state = self._wiring.graph[node], self._blocks[slot].state
-        for position in range(first, len(row)):
-            if state[row[position]] == UNKNOWN and self._uplink_free[node] > time:
-                heappush(self._heap, (self._uplink_free[node] + self._lead, pack(INV, slot, position, node)))
+        neighbours, state = self._wiring.graph[node], self._blocks[slot].state
+        for position in range(first, len(neighbours)):
+            if state[neighbours[position]] == UNKNOWN and self._uplink_free[node] > time:
+                heappush(self._heap, (self._uplink_free[node] + self._push_lag, pack(INV, slot, position, node)))
                 return
-            self.skipped += not self._push(time, slot, node, row[position])
+            self.skipped += not self._push(time, slot, node, neighbours[position])
 
     def _push(self, time: int, slot: int, node: int, peer: int) -> bool:
         """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
@@ -351,7 +358,7 @@ class ReferenceRelay:
             block.earliest[peer] = arrival
         else:
             again = max(start + self._wiring.retry, arrival)
-            heappush(self._heap, (again + self._lead, pack(RETRY, slot, peer, node)))
+            heappush(self._heap, (again + self._push_lag, pack(RETRY, slot, peer, node)))
         return True
 
     # Blocks that arrive
@@ -380,6 +387,7 @@ class ReferenceRelay:
         self._limit = min(self._limit, time + self.lookahead)
 
     def _hold(self, time: int, slot: int, node: int, state: int) -> None:
+        """Record that `node` has the block. Once all nodes have it, free the lists that only relaying needs."""
         block = self._blocks[slot]
         block.state[node] = state
         block.arrivals[node] = time
@@ -442,13 +450,15 @@ class ReferenceRelay:
     # Draws
 
     def _delay(self, code: int) -> int:
+        """Draw the latency of the message `code` from a table of quantiles, or exactly in the long tail (index 0)."""
         places = self._wiring.places
         delay, quantiles = self._delays[places[code & NODE_MASK]][places[code >> NODE_BITS & NODE_MASK]]
         draw = mix64((self._key + code * GOLDEN) & _MASK)
-        part = draw >> _TAIL_SHIFT
-        return quantiles[part] if part else delay.exact(draw)
+        index = draw >> _TAIL_SHIFT
+        return quantiles[index] if index else delay.exact(draw)
 
     def _fate(self, time: int, code: int) -> int:
+        """Return the uniform 64-bit draw that decides whether a message is lost or duplicated."""
         draw = mix64((self._fate_key + code * GOLDEN) & _MASK)
         return mix64((draw + time * GOLDEN) & _MASK)
 

@@ -1,4 +1,8 @@
-"""Percentiles of waiting times of which some had not ended when the run did."""
+"""Percentiles of waiting times of which some had not ended when the run did.
+
+Such a wait is *censored* in the statistical sense: only a lower bound of its length is known. An example is the latency
+of a transaction that is still pending. Leaving these out would make a stalled network look fast.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
@@ -7,7 +11,7 @@ from raclette.primitives.units import MILLISECOND
 
 
 class Waits(NamedTuple):
-    """Sorted nanoseconds: of waits that `ended`, and how long the `censored` ones had lasted at the end of the run."""
+    """Durations in ns, each list ascending: of the waits that `ended`, and of the `censored` ones so far."""
 
     ended: Sequence[int]
     censored: Sequence[int] = ()
@@ -24,14 +28,15 @@ class Waits(NamedTuple):
 
         Uses the estimator of Kaplan and Meier (JASA 53, 1958). Returns None if that time is beyond what was observed.
         """
-        # Between two censored waits the estimator's product reduces to one ratio; without any it is exact.
+        # `at_risk` waits are still running. The estimated fraction of longer waits is `survival * at_risk / base`,
+        # where `survival` and `base` are that fraction and `at_risk` just after the last censored wait.
         at_risk = base = len(self.ended) + len(self.censored)
-        survival, passed = 1.0, 0
+        survival, next_censored = 1.0, 0
         for time in self.ended:
-            while passed < len(self.censored) and self.censored[passed] < time:
+            while next_censored < len(self.censored) and self.censored[next_censored] < time:
                 survival *= at_risk / base
                 at_risk = base = at_risk - 1
-                passed += 1
+                next_censored += 1
             at_risk -= 1
             if survival * at_risk * 100 < (100 - percent) * base:
                 return time

@@ -1,4 +1,9 @@
-"""The part of a run's record about committees that are drawn by stake or elected by mining."""
+"""The part of a run's record about committees that are drawn by stake or elected by mining.
+
+`record.Recorder` feeds it during a simulation. A *committee* is the set of voters, and a member's *seats* are its
+voting weight. A protocol's `Declaration` may offer `draw`, which returns the committee that stake drew for one block,
+or `rotation`, which returns the latest committees that mining elected. An elected committee's period is a *day*.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -9,13 +14,17 @@ from raclette.node.view import NodeView
 from raclette.protocols import Declaration
 from raclette.protocols.committee_reports import Draw, ends_of, members_after
 
-# The unit of shares is one part in so many.
+# Shares are integers in billionths: this value stands for 100 %.
 PARTS = 10**9
 
 
 @dataclass(slots=True)
 class HolderRecord:
-    """A node's sums over the final blocks: its shares of stake and seats in `PARTS`, and the blocks it led and made."""
+    """One stakeholder's totals over all final blocks.
+
+    `stake` and `seats` sum the node's share at each block, in `PARTS`. `led` counts the blocks for which it was the
+    drawn leader, and `made` those that it actually proposed.
+    """
 
     stake: int = 0
     seats: int = 0
@@ -24,7 +33,11 @@ class HolderRecord:
 
 
 class DayRecord(NamedTuple):
-    """An elected committee: `seats` by node, and the first and last of its `mined` and `ordered` blocks, if any."""
+    """The committee of one day, with its `seats` by node number and its `state` as the protocol reports it.
+
+    `mined` is the range of mined blocks that elected it, and `ordered` that of the transaction blocks that it decided.
+    Each is [first height, last height], or empty.
+    """
 
     day: int
     seats: list[int]
@@ -39,6 +52,7 @@ class CommitteeRecorder:
     def __init__(self, declared: Declaration, nodes: Sequence[bytes]) -> None:
         self._declared = declared
         self._nodes = nodes
+        # The final height up to which committees have been read.
         self._height = 0
         self.holders = [HolderRecord() for _ in nodes] if declared.draw else []
         self.days: dict[int, DayRecord] = {}
@@ -66,13 +80,14 @@ class CommitteeRecorder:
         self._height = view.finalized.number
 
     def _count(self, view: NodeView, header: Header, draw: Draw) -> None:
+        """Add one final block to every holder's totals."""
         stakes = {member.node_id: member.stake for member in members_after(view, draw.staked_at)}
-        stake, seats = sum(stakes.values()), sum(draw.seats.values())
-        if not stake:  # pruned; no sum includes this block
+        total_stake, total_seats = sum(stakes.values()), sum(draw.seats.values())
+        if not total_stake:  # pruned; no sum includes this block
             return
         proposer = self._declared.proposer(header, self._nodes)
         for node, holder in zip(self._nodes, self.holders, strict=True):
-            holder.stake += PARTS * stakes.get(node, 0) // stake
-            holder.seats += PARTS * draw.seats.get(node, 0) // seats
+            holder.stake += PARTS * stakes.get(node, 0) // total_stake
+            holder.seats += PARTS * draw.seats.get(node, 0) // total_seats
             holder.led += node == draw.leader
             holder.made += node == proposer

@@ -1,4 +1,12 @@
-"""Configuration of a simulated run, and the genesis derived from it."""
+"""Configuration of a simulated run, and the genesis derived from it.
+
+`simulate.Simulation` builds a run from a `SimConfig` with the functions here. Nodes are numbered from 0, and times are
+virtual ns unless a name gives another unit. A *liar* is a Byzantine node, and its *lie* is its behaviour. *Sample
+accounts* are funded test accounts with fixed keys. A *term* is the period of one validator set (TERM-n are rules of
+spec/terms.md). A run has *settled* when the honest nodes share one head, whose chain has the clients' transactions.
+
+A protocol that `seals` uses proof of work, and one that `enrolls` weighs votes by stake.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -42,8 +50,9 @@ NODES_MAX = 1_000
 # What a simulated proof-of-work chain starts from: expected hashes of a block, and the seconds it should take.
 MINING_DIFFICULTY = 1 << 24
 MINING_INTERVAL_S = 5
+# Numbers of the seed's independent random streams.
 _STREAM_ARRIVALS, _STREAM_AMOUNTS = 9, 10
-# The smallest amount of a Pareto workload is this part of the largest.
+# Ratio of the largest to the smallest amount of a Pareto workload.
 _PARETO_SPAN = 1_000
 
 
@@ -144,6 +153,7 @@ class SimConfig:
     final_blocks: int = 0
     limit: int = HOUR
     settle: int = 120 * SECOND
+    # Microseconds that one fsync takes, and that a node is busy with each event.
     fsync_us: int = 200
     cpu_us: int = 0
     slowness: tuple[int, ...] = ()
@@ -190,10 +200,10 @@ class SimConfig:
 
     def validate(self) -> None:
         """Raise ConfigError for an invalid field, naming it and the accepted values."""
-        if wrong := unknown_protocol(self.protocol):
-            raise ConfigError(f"protocol: {wrong}")
-        if wrong := unknown_ledger(self.ledger):
-            raise ConfigError(f"ledger: {wrong}")
+        if error := unknown_protocol(self.protocol):
+            raise ConfigError(f"protocol: {error}")
+        if error := unknown_ledger(self.ledger):
+            raise ConfigError(f"ledger: {error}")
         if not 1 <= self.nodes <= NODES_MAX:
             raise ConfigError(f"nodes: {self.nodes}; accepted are 1 to {NODES_MAX}")
         if not 0 <= self.observers < self.nodes:
@@ -203,11 +213,11 @@ class SimConfig:
         for node, behaviour in self.liars.items():
             if not 0 <= node < self.nodes:
                 raise ConfigError(f"liars: there is no node {node}; accepted are 0 to {self.nodes - 1}")
-            kind = find_liar(behaviour.name, self.protocol, f"liars.{node}")
-            kind.read(dict(behaviour.parameters), f"liars.{node}")
-            if kind.ledgers and self.ledger not in kind.ledgers:
-                said = f"{kind.name!r} makes no sense on the ledger {self.ledger}; accepted with"
-                raise ConfigError(f"liars.{node}: {said} {', '.join(kind.ledgers)}")
+            liar_kind = find_liar(behaviour.name, self.protocol, f"liars.{node}")
+            liar_kind.read(dict(behaviour.parameters), f"liars.{node}")
+            if liar_kind.ledgers and self.ledger not in liar_kind.ledgers:
+                problem = f"{liar_kind.name!r} makes no sense on the ledger {self.ledger}; accepted with"
+                raise ConfigError(f"liars.{node}: {problem} {', '.join(liar_kind.ledgers)}")
         if self.hash_shares and (len(self.hash_shares) != self.nodes or min(self.hash_shares) < 0):
             raise ConfigError(f"hash_shares: accepted is one share of at least 0 for each of the {self.nodes} nodes")
         if self.slowness and (len(self.slowness) != self.nodes or min(self.slowness) < 0):
@@ -221,9 +231,9 @@ class SimConfig:
             raise ConfigError(f"workload.mischief: {self.workload.mischief}; accepted are 0 to {attacks_max}")
         if self.balances and (len(self.balances) != self.accounts or min(self.balances) < 0):
             raise ConfigError(f"balances: accepted is one of at least 0 for each of the {self.accounts} accounts")
-        for name, wanted in (("blocks", self.blocks), ("final_blocks", self.final_blocks)):
-            if wanted < 0:
-                raise ConfigError(f"{name}: {wanted}; accepted are 0 and more")
+        for name, height in (("blocks", self.blocks), ("final_blocks", self.final_blocks)):
+            if height < 0:
+                raise ConfigError(f"{name}: {height}; accepted are 0 and more")
         if not all(0 <= node < self.nodes for node in self.core):
             raise ConfigError(f"core: {list(self.core)}; accepted are nodes from 0 to {self.nodes - 1}")
         self.usage.check(self.ledger)
@@ -245,10 +255,10 @@ def protocol_parameters(config: SimConfig, ids: list[bytes]) -> dict[str, Any]:
     parameters = dict(config.parameters)
     defaults: dict[str, Any] = {}
     if "validators" in find_protocol(config.protocol).parameters.model_fields:
-        first = config.nodes - config.observers
+        validator_count = config.nodes - config.observers
         if isinstance(parameters.get("validators"), int):
-            first = parameters.pop("validators")
-        defaults["validators"] = ["0x" + node_id.hex() for node_id in ids[:first]]
+            validator_count = parameters.pop("validators")
+        defaults["validators"] = ["0x" + node_id.hex() for node_id in ids[:validator_count]]
     if find_protocol(config.protocol).seals:
         defaults["initial_difficulty"] = MINING_DIFFICULTY
         defaults["block_interval_s"] = MINING_INTERVAL_S
@@ -263,7 +273,7 @@ def with_defaults(protocol: str, parameters: Mapping[str, Any]) -> dict[str, Any
 
 
 def make_signers(config: SimConfig) -> list[Signer]:
-    """Return each node's signer: ideal, or Ed25519 with a key derived from the seed."""
+    """Return each node's signer: a cheap stand-in, or Ed25519 with a key derived from the seed."""
     if config.real_keys:
         seeds = [sha256(b"raclette world key %d %d" % (config.seed, i)).digest() for i in range(config.nodes)]
         return [Ed25519Signer(seed) for seed in seeds]
@@ -272,6 +282,7 @@ def make_signers(config: SimConfig) -> list[Signer]:
 
 
 def _placeholder_ids(config: SimConfig) -> list[bytes]:
+    """Return distinct dummy node ids, for checks that need no keys."""
     return [number.to_bytes(NODE_ID_BYTES, "big") for number in range(config.nodes)]
 
 
@@ -282,17 +293,20 @@ def planned_terms(config: SimConfig) -> list[PlannedTerm]:
     protocol, ids = find_protocol(config.protocol), _placeholder_ids(config)
     if not has_terms(protocol):
         accepted = ", ".join(name for name in PROTOCOLS if has_terms(find_protocol(name)))
-        said = f"the validators of {protocol.name} cannot be changed by approvals"
-        raise ConfigError(f"changes: {said}; accepted with {accepted} and protocols on the kit")
-    first = Terms.first(
+        problem = f"the validators of {protocol.name} cannot be changed by approvals"
+        raise ConfigError(f"changes: {problem}; accepted with {accepted} and protocols on the kit")
+    genesis_terms = Terms.first(
         protocol, protocol_parameters(config, ids), CHAIN_ID_DEFAULT, LightChain(CHAIN_ID_DEFAULT).genesis
     )
-    changes = [_with_codes(change, config, f"changes[{at}]") for at, change in enumerate(config.changes)]
-    return plan_terms(first.current, ids, changes, config.nodes - config.observers)
+    changes = [_with_codes(change, config, f"changes[{index}]") for index, change in enumerate(config.changes)]
+    return plan_terms(genesis_terms.current, ids, changes, config.nodes - config.observers)
 
 
 def _with_codes(change: ValidatorChange, config: SimConfig, path: str) -> ValidatorChange:
-    """Return the change with the parameter `renewal` for the nodes that it renews. Raises ConfigError."""
+    """Return the change with the parameter `renewal` for the nodes that it renews. Raises ConfigError.
+
+    A validator that has lost its voting record in a `Restore` signs again only after a change that names its code.
+    """
     salts = {restore.node: salt_of(restore.random) for restore in config.restores if restore.at <= change.at}
     for node in change.renew:
         if node not in salts:
@@ -332,7 +346,7 @@ def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
     """Return genesis' `config.ledger` as the clients and front-running liars need it."""
     accounts = config.accounts
     if any(spec.name == front_run.NAME for spec in config.liars.values()):
-        accounts += accounts_of(config.workload.mischief) + 1  # the last one is theirs
+        accounts += accounts_of(config.workload.mischief) + 1  # the last account is the front-runners'
     parameters = written_out(config.ledger, workload_parameters(config, accounts))
     for name in traits_of(config.ledger).unsimulated:
         parameters.pop(name, None)
@@ -352,8 +366,10 @@ def make_genesis(config: SimConfig, ids: list[bytes]) -> Genesis:
         timestamp=EPOCH_S,
     )
     # Hasty clients pay new accounts, which are the last sample accounts.
-    new = (sample_key(SAMPLE_ACCOUNTS - 1 - n).address for n in range(config.workload.count) if config.workload.hasty)
-    return with_usage(genesis, config.usage, new)
+    new_addresses = (
+        sample_key(SAMPLE_ACCOUNTS - 1 - n).address for n in range(config.workload.count) if config.workload.hasty
+    )
+    return with_usage(genesis, config.usage, new_addresses)
 
 
 def hash_power(config: SimConfig, genesis: Genesis) -> list[float]:

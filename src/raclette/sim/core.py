@@ -3,6 +3,9 @@
 An ordinary run ends every fault and lets clients resend, so a reconnect or a new transaction can hide a halt. With
 `SimConfig.core`, faults of the other nodes may last for ever, and the workload is not resent after `duration`. The
 bound is `SimConfig.settle`, counted from the last scheduled event: see `spec/repetition.md`.
+
+The *core* is a set of nodes that form a quorum. This file has only the mode's end condition, which `Simulation.missing`
+calls: no core node may be left with a transaction that it could get executed.
 """
 
 from collections.abc import Sequence
@@ -14,9 +17,9 @@ from raclette.sim.host import Host
 
 
 def unfinished_work(hosts: Sequence[Host], orders: Sequence[Transaction], ledger: Ledger, state: StateReader) -> str:
-    """Describe the first of the unexecuted `orders` that one of `hosts` owes; empty if they owe none.
+    """Describe the first of the unexecuted transactions `orders` that one of `hosts` owes; empty if they owe none.
 
-    A node owes a transaction that is executable on `state`, if it is in its pool or it has accepted it from a client.
+    A node *owes* a transaction that is executable on `state` and that it holds (see `_holds`).
     """
     for order in orders:
         owing = [host.index for host in hosts if _holds(host, order)]
@@ -25,14 +28,16 @@ def unfinished_work(hosts: Sequence[Host], orders: Sequence[Transaction], ledger
     return ""
 
 
-def _holds(host: Host, order: Transaction) -> bool:
-    is_pooled = isinstance(host.node, Node) and host.node.view.pooled(order.hash) is not None
-    return is_pooled or order.hash in host.promised
+def _holds(host: Host, transaction: Transaction) -> bool:
+    """Return whether the transaction is in the node's mempool, or was accepted from a client since its last start."""
+    is_pooled = isinstance(host.node, Node) and host.node.view.pooled(transaction.hash) is not None
+    return is_pooled or transaction.hash in host.promised
 
 
-def _is_executable(order: Transaction, ledger: Ledger, state: StateReader) -> bool:
+def _is_executable(transaction: Transaction, ledger: Ledger, state: StateReader) -> bool:
+    """Return whether the transaction has its sender's next nonce, is funded, and is not bound to fail (`futile`)."""
     try:
-        standing = ledger.admit(order, state)
+        admission = ledger.admit(transaction, state)
     except Refused:
         return False
-    return standing.futile is None and standing.next_nonce == order.nonce and standing.cost <= standing.funds
+    return admission.futile is None and admission.next_nonce == transaction.nonce and admission.cost <= admission.funds

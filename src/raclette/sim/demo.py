@@ -1,4 +1,4 @@
-"""The demo's scenario, in the simulator: load, a crash under it, a restart, and a node that joins late."""
+"""The simulated run of `raclette demo`: payments, a crash during them, a restart, and a node that joins late."""
 
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import SimConfig, Workload
@@ -17,11 +17,12 @@ def demo_config(
     Node 3 loses power after half of the load and restarts at its end; node 4 joins with an empty disk after three
     quarters. With the Internet's latencies a block holds many transactions, which keeps the run cheap.
     """
-    span = max(LOAD_MIN, transfers * INTERVAL_MIN)
-    load = Workload(count=transfers, interval=span // max(1, transfers), start=SECOND, patience=5 * SECOND)
+    load_ns = max(LOAD_MIN, transfers * INTERVAL_MIN)
+    load = Workload(count=transfers, interval=load_ns // max(1, transfers), start=SECOND, patience=5 * SECOND)
     faults = (
-        Crash(at=0, node=4, mode="clean", lasting=SECOND + span * 3 // 4, wipe=True),
-        Crash(at=SECOND + span // 2, node=3, mode="lose", lasting=span // 2),
+        # A late join is modelled as a crash at time 0. Mode "clean" keeps unsynced writes, and "lose" drops them.
+        Crash(at=0, node=4, mode="clean", lasting=SECOND + load_ns * 3 // 4, wipe=True),
+        Crash(at=SECOND + load_ns // 2, node=3, mode="lose", lasting=load_ns // 2),
     )
     return SimConfig(
         protocol=protocol,
@@ -33,6 +34,6 @@ def demo_config(
         accounts=accounts,
         workload=load,
         faults=faults,
-        duration=span + 4 * SECOND,
+        duration=load_ns + 4 * SECOND,
         settle=600 * SECOND,
     )

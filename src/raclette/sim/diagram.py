@@ -6,6 +6,9 @@ ring around it says that it is final, and a square is a mined block. Blocks of o
 nodes are named at their lines, and a red ring marks a violation. A flag marks the start of a term.
 Idle periods are shortened. Plain SVG 1.1 without scripts or fonts of its own, on white, so that it is
 readable on any page.
+
+The input is the simulator's event log (`log.Entry`), in which "found" means mined. A *term* is the period of one
+validator set, a *liar* is a Byzantine node, and a *wait* is a shortened idle period. Times are virtual ns.
 """
 
 from collections import Counter, defaultdict
@@ -28,8 +31,9 @@ ARROWS_READABLE = 120
 NODES_MAX = 40
 # About the width of a page's text, so that a page need not shrink the labels.
 WIDTH = 880
+# Pixels: three margins, and the distance between two nodes' lines.
 _LEFT, _RIGHT, _TOP, _ROW = 96, 16, 96, 56
-_WRONG, _LIAR = "#c0392b", "#a3307f"
+_ALERT, _LIAR = "#c0392b", "#a3307f"
 _INK, _FAINT, _PAPER = "#22252b", "#626977", "#ffffff"
 # Colours of the blocks of one height, the one that stays on the chain first.
 _RIVALS = (_INK, "#c2570c", "#5b3fb5", "#0b7a57")
@@ -37,7 +41,7 @@ _RIVALS = (_INK, "#c2570c", "#5b3fb5", "#0b7a57")
 _SIDES = ("#fff3d6", "#e3eefb", "#e6f4e4", "#f3e7f7")
 _FONT = "font-family='Inter, Helvetica, Arial, DejaVu Sans, sans-serif'"
 
-# Pixels between two times on the axis, and of a wait that has room for its length.
+# Minimum pixels between two ticks of the axis, and minimum width of a wait that is labelled with its duration.
 _TICK_DISTANCE, _WAIT_LABEL_WIDTH = 72, 50
 _MESSAGES = frozenset({"receive", "lost"})
 # Log entries that are drawn besides messages.
@@ -71,6 +75,8 @@ class _Arrow(NamedTuple):
 
 
 class _Span(NamedTuple):
+    """A period in which a node is impaired; `what` is "down", "paused" or "partition"."""
+
     what: str
     node: int
     start: int
@@ -79,6 +85,8 @@ class _Span(NamedTuple):
 
 
 class _Mark(NamedTuple):
+    """A block's symbol on a node's line; `what` is one of `_MARKED`."""
+
     node: int
     x: int
     height: int
@@ -101,15 +109,18 @@ def select(entries: Sequence[Entry], kinds: Collection[str] = ()) -> list[Entry]
     for kind in kinds:
         if kind not in seen | {ALL_KINDS}:
             raise Misuse(f"the run has no message of kind {kind!r}; {accepted_are(kind, [ALL_KINDS, *sorted(seen)])}")
-    kept = seen if ALL_KINDS in kinds else set(kinds) or seen - BACKGROUND
-    return [entry for entry in entries if entry.what not in _MESSAGES or entry.detail["kind"] in kept]
+    selected = seen if ALL_KINDS in kinds else set(kinds) or seen - BACKGROUND
+    return [entry for entry in entries if entry.what not in _MESSAGES or entry.detail["kind"] in selected]
 
 
 def around(entries: Sequence[Entry], moment: int, *, led_to: float = 0.75) -> tuple[int, int]:
-    """Return the time span (ns) around `moment` that fits one diagram; the share `led_to` of it comes before."""
+    """Return the time span (ns) around `moment` that fits one diagram.
+
+    Up to the fraction `led_to` of its arrows arrive by `moment`, and the rest afterwards.
+    """
     arrows = _arrows(entries)
-    room = round(ARROWS_READABLE * led_to)
-    before = [arrow.sent for arrow in arrows if arrow.arrived <= moment][-room:]
+    before_max = round(ARROWS_READABLE * led_to)
+    before = [arrow.sent for arrow in arrows if arrow.arrived <= moment][-before_max:]
     after = [arrow.arrived for arrow in arrows if arrow.arrived > moment][: ARROWS_READABLE - len(before)]
     return min(before, default=moment), max(after, default=moment)
 
@@ -119,16 +130,16 @@ def before_fork(entries: Sequence[Entry]) -> list[Entry] | None:
 
     Retransmissions between the two decisions would otherwise push the first out of the diagram. None without a fork.
     """
-    first: dict[int, Entry] = {}
+    first_final: dict[int, Entry] = {}
     for later in (entry for entry in entries if entry.what == "final"):
-        earlier = first.setdefault(later.detail["height"], later)
+        earlier = first_final.setdefault(later.detail["height"], later)
         if earlier.detail["block"] == later.detail["block"]:
             continue
         past = [entry for entry in select(entries) if entry.time <= later.time]
-        sent = [place for place, entry in enumerate(past) if entry.what in _MESSAGES]
-        room = ARROWS_READABLE // 3
-        kept = {*[place for place in sent if past[place].time <= earlier.time][-room:], *sent[-room:]}
-        return [entry for place, entry in enumerate(past) if place in kept or entry.what not in _MESSAGES]
+        messages = [index for index, entry in enumerate(past) if entry.what in _MESSAGES]
+        limit = ARROWS_READABLE // 3
+        shown = {*[index for index in messages if past[index].time <= earlier.time][-limit:], *messages[-limit:]}
+        return [entry for index, entry in enumerate(past) if index in shown or entry.what not in _MESSAGES]
     return None
 
 
@@ -157,8 +168,8 @@ class Diagram:
         self._broken = broken
         stop = entries[-1].time if end is None else end
         arrows = [arrow for arrow in _arrows(entries) if arrow.sent >= start and arrow.arrived <= stop]
-        self._cut = len(arrows) > ARROWS_MAX
-        if self._cut:
+        self._is_truncated = len(arrows) > ARROWS_MAX
+        if self._is_truncated:
             arrows = arrows[:ARROWS_MAX]
             stop = arrows[-1].arrived
         self._arrows = arrows
@@ -185,8 +196,8 @@ class Diagram:
             self._axis(),
             *(self._shade(span) for span in self._spans),
             self._lines(),
-            *reversed([self._draw_arrows(kind, place % 4) for place, kind in enumerate(self._colours)]),
-            self._wrong(),
+            *reversed([self._draw_arrows(kind, index % 4) for index, kind in enumerate(self._colours)]),
+            self._draw_violation(),
             *(self._flag(entry) for entry in self._entries if entry.what == "term-started"),
             *(_draw_mark(mark, self._y(mark.node)) for mark in self._marks),
             legend,
@@ -203,8 +214,8 @@ class Diagram:
             moments.add(self._broken.time)
         if len(moments) < 2:
             moments |= {start, stop}
-        ways = [arrow.arrived - arrow.sent for arrow in self._arrows if not arrow.lost]
-        return TimeScale(moments, median_low(ways) if ways else stop - start, _LEFT + 14, WIDTH - _RIGHT - 14)
+        latencies = [arrow.arrived - arrow.sent for arrow in self._arrows if not arrow.lost]
+        return TimeScale(moments, median_low(latencies) if latencies else stop - start, _LEFT + 14, WIDTH - _RIGHT - 14)
 
     def _x(self, time: int) -> float:
         return self._scale.x(time)
@@ -228,7 +239,7 @@ class Diagram:
 
     def _heading(self) -> str:
         length = _duration(self._end - self._start)
-        cut = f", the first {ARROWS_MAX} messages" if self._cut else f", {len(self._arrows)} messages"
+        cut = f", the first {ARROWS_MAX} messages" if self._is_truncated else f", {len(self._arrows)} messages"
         return (
             f"<text x='{_RIGHT}' y='28' font-size='17' font-weight='600' fill='{_INK}'>{escape(self._title)}</text>"
             f"<text x='{_RIGHT}' y='48' font-size='12' fill='{_FAINT}'>"
@@ -284,7 +295,7 @@ class Diagram:
                 )
         return "".join(parts)
 
-    def _wrong(self) -> str:
+    def _draw_violation(self) -> str:
         """Draw the marker of a violated property."""
         if self._broken is None or not self._start <= self._broken.time <= self._end:
             return ""
@@ -293,8 +304,8 @@ class Diagram:
         ring = f"<circle cx='{x}' cy='{self._y(node)}' r='17' fill='none' stroke-width='3'/>" if node >= 0 else ""
         anchor = "end" if x > WIDTH / 2 else "start"
         return (
-            f"<g stroke='{_WRONG}'><path d='M{x} {_TOP - 26}V{self._y(self._nodes - 1) + 28}' stroke-dasharray='5 4'/>"
-            f"{ring}</g><text x='{x}' y='{_TOP - 29}' font-size='13' font-weight='600' fill='{_WRONG}' "
+            f"<g stroke='{_ALERT}'><path d='M{x} {_TOP - 26}V{self._y(self._nodes - 1) + 28}' stroke-dasharray='5 4'/>"
+            f"{ring}</g><text x='{x}' y='{_TOP - 29}' font-size='13' font-weight='600' fill='{_ALERT}' "
             f"text-anchor='{anchor}'>{escape(self._broken.what)} violated{where}</text>"
         )
 
@@ -304,7 +315,7 @@ class Diagram:
         fill = self._sides.get(span.label, "url(#hatch)")
         body = f"<rect x='{x}' y='{y - 24}' width='{width}' height='48' rx='4' fill='{fill}'/>"
         # Its first moment is marked, for a short one is easily overlooked.
-        began = f"<path d='M{x} {y - 24}v48' stroke='{_WRONG}' stroke-width='2'/>" if span.start >= self._start else ""
+        began = f"<path d='M{x} {y - 24}v48' stroke='{_ALERT}' stroke-width='2'/>" if span.start >= self._start else ""
         return body + began
 
     def _draw_arrows(self, kind: str, shift: int) -> str:
@@ -334,6 +345,7 @@ class Diagram:
         """Return the marks of blocks, one per position: that of the greatest height, and of these the latest."""
         marks: dict[tuple[int, int], _Mark] = {}
         for entry in self._entries:
+            # Positions are buckets of 3 pixels on a node's line.
             height = entry.detail.get("height")
             if entry.what not in _MARKED or not isinstance(height, int):
                 continue
@@ -401,15 +413,15 @@ def _arrows(entries: Sequence[Entry]) -> list[_Arrow]:
     for entry in entries:
         detail = entry.detail
         if entry.what == "receive":
-            arrows.append(_Arrow(detail["kind"], detail["from"], entry.node, detail["sent"], entry.time, False))
+            arrows.append(_Arrow(detail["kind"], detail["from"], entry.node, detail["sent"], entry.time, lost=False))
         elif entry.what == "lost":
-            arrows.append(_Arrow(detail["kind"], entry.node, detail["to"], detail["sent"], entry.time, True))
+            arrows.append(_Arrow(detail["kind"], entry.node, detail["to"], detail["sent"], entry.time, lost=True))
     return arrows
 
 
 def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
     """Return the blocks of each height: those that stayed adopted, then those never adopted, then reverted ones."""
-    kept, unadopted, reverted = range(3)
+    adopted, unadopted, reverted = range(3)
     ranks: dict[int, dict[str, int]] = defaultdict(dict)
     chains: dict[int, dict[int, str]] = defaultdict(dict)
     for entry in entries:
@@ -423,7 +435,7 @@ def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
         if entry.detail.get("removed"):
             for old in [old for old in chain if old > height - entry.detail["added"]]:
                 ranks[old][chain.pop(old)] = reverted
-        chain[height], ranks[height][block] = block, kept
+        chain[height], ranks[height][block] = block, adopted
     return {height: sorted(blocks, key=blocks.__getitem__) for height, blocks in ranks.items()}
 
 

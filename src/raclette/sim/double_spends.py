@@ -1,4 +1,8 @@
-"""The count of a run's double spends, read from the blocks that honest nodes have executed."""
+"""The count of a run's double spends, read from the blocks that honest nodes have executed.
+
+The count goes into the simulator's report. Transactions are compared by their signed bytes (`raw`). The archive has
+every block that an honest node ever adopted, including those that a reorganisation removed.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -17,10 +21,12 @@ def count_double_spends(sent: Iterable[Transaction], archive: BlockArchive, hone
     """
     attempts = _rivals(sent)
     executed = _raws(archive.blocks.values()) if attempts else set()
-    twice = [rivals for rivals in attempts if len(rivals & executed) > 1]
-    kept = _raws(block for host in honest for block in archive.branch(archive.view_of(host).head)) if twice else set()
-    both_stayed = sum(len(rivals & kept) > 1 for rivals in twice)
-    return {"attempted": len(attempts), "replaced": len(twice) - both_stayed, "both_stayed": both_stayed}
+    doubled = [rivals for rivals in attempts if len(rivals & executed) > 1]
+    on_chain = (
+        _raws(block for host in honest for block in archive.branch(archive.view_of(host).head)) if doubled else set()
+    )
+    both_stayed = sum(len(rivals & on_chain) > 1 for rivals in doubled)
+    return {"attempted": len(attempts), "replaced": len(doubled) - both_stayed, "both_stayed": both_stayed}
 
 
 def _rivals(sent: Iterable[Transaction]) -> set[frozenset[bytes]]:

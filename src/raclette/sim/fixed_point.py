@@ -1,4 +1,4 @@
-"""Logarithms and powers in integers, for every draw that decides an order.
+"""Logarithms and powers in integers, for every random draw that affects the order of simulated events.
 
 A C library's `log` and `pow` may differ in their last bit from one processor to another, and one bit is enough to
 swap two events. Here a real number is an integer in units of 2**-48. Tables of 2,048 entries come from repeated
@@ -15,6 +15,7 @@ ONE = 1 << FRACTION_BITS
 # ln 2 in units of 2**-48.
 LN2 = 195103586505167
 TABLE_BITS = 11
+# Fraction bits below a table's index, and the higher precision at which the tables are computed.
 _STEP_BITS = FRACTION_BITS - TABLE_BITS
 _WORK_BITS = 80
 
@@ -41,6 +42,7 @@ def log_table() -> list[int]:
 @lru_cache(maxsize=1)
 def power_table() -> list[int]:
     """Return 2**(i / 2048) for every i, in units of 2**-48."""
+    # roots[k] is 2**(1 / 2**k). An entry is the product of the roots that the bits of i select.
     roots = [2 << _WORK_BITS]
     for _ in range(TABLE_BITS):
         roots.append(isqrt(roots[-1] << _WORK_BITS))
@@ -73,12 +75,12 @@ def exp2(exponent: int, scale: int = 1) -> int:
     """Return floor(scale * 2**exponent), with `exponent` in units of 2**-48. Raises ValueError if it is negative."""
     if exponent < 0:
         raise ValueError(f"exp2 needs an exponent of at least 0, not {exponent}")
-    whole, part = exponent >> FRACTION_BITS, exponent & (ONE - 1)
-    rest = (part & ((1 << _STEP_BITS) - 1)) * LN2 >> FRACTION_BITS
+    whole, fraction = exponent >> FRACTION_BITS, exponent & (ONE - 1)
+    rest = (fraction & ((1 << _STEP_BITS) - 1)) * LN2 >> FRACTION_BITS
     # e^t = 1 + t + t^2/2 + t^3/6 + ..., with t < 2**-11.
     square = rest * rest >> FRACTION_BITS
     series = ONE + rest + (square >> 1) + (square * rest >> FRACTION_BITS) // 6
-    return (scale * power_table()[part >> _STEP_BITS] * series << whole) >> (2 * FRACTION_BITS)
+    return (scale * power_table()[fraction >> _STEP_BITS] * series << whole) >> (2 * FRACTION_BITS)
 
 
 def surprisal(draw: int) -> int:

@@ -1,4 +1,13 @@
-"""Forgeries of an honest snapshot, each of which breaks one rule of spec/network.md."""
+"""Forgeries of an honest snapshot, each of which breaks one rule of spec/network.md.
+
+`checkers/snapshots.py` uses them to test that the verification of snapshots refuses each. A *snapshot* is a file from
+which a node starts without the history: a manifest, and database rows with the state, the latest headers, bodies and
+receipts, their certificates (quorum signatures), and the borders.
+
+A *term* is the period of one validator set. A `Border` proves a change of term: it has the old term's last header, its
+certificate, and the new term's `record`. A *reset* is a border that operators impose without a certificate. A *slot* is
+one entry of a contract's storage.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -17,12 +26,13 @@ from raclette.store.contract import Table
 from raclette.store.row_file import Row
 
 Rows = Mapping[bytes, bytes]
+# The order in which an `Offer` yields its tables. Borders are in CONSENSUS, keyed by the new term's number.
 ORDER = (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES, Table.BODIES, Table.RECEIPTS, Table.STATE, Table.META)
 
 
 @dataclass(frozen=True)
 class Offer:
-    """The content of a snapshot's file, which can stand for its reader."""
+    """A snapshot in memory. It has a manifest and yields rows, so it can replace the reader of a snapshot's file."""
 
     manifest: dict[str, Any]
     tables: Mapping[Table, Rows]
@@ -58,10 +68,10 @@ def flipped(data: bytes) -> bytes:
 
 
 class Forger:
-    """Maker of forgeries of `honest`, the snapshot after the last block of `line`, which begins at block 0."""
+    """Maker of forgeries of the snapshot `honest`. `line` is the chain from block 0 to the snapshot's block."""
 
     def __init__(self, honest: Offer, line: Sequence[Block], terms: Terms, random: Random) -> None:
-        self._honest, self._line, self._terms, self._random = honest, line, terms, random
+        self._honest, self._chain_blocks, self._terms, self._random = honest, line, terms, random
         self._top = line[-1].header
 
     def forgeries(self) -> Iterator[tuple[str, Offer]]:
@@ -70,8 +80,8 @@ class Forger:
         yield "an unknown format", replace(honest, manifest=honest.manifest | {"snapshot_format": 2})
         yield "another genesis", replace(honest, manifest=honest.manifest | {"genesis": "0x" + ZERO_HASH.hex()})
         yield "a row of table meta", honest.put(Table.META, b"key", b"value")
-        for part in (self._state, self._headers, self._certificates, self._blocks, self._borders):
-            yield from part()
+        for forge in (self._state, self._headers, self._certificates, self._blocks, self._borders):
+            yield from forge()
 
     def _state(self) -> Iterator[tuple[str, Offer]]:
         honest, state = self._honest, self._honest[Table.STATE]
@@ -82,18 +92,21 @@ class Forger:
         yield "code under another hash", honest.put(Table.STATE, code_key(ZERO_HASH), b"\x01")
         for slot in [key for key in sorted(state) if is_slot(key)][:1]:
             yield "a missing slot", honest.without(Table.STATE, slot)
+            # A slot's key is a prefix byte, its contract's address, and its key in that contract's storage.
             owner = slot[1 : 1 + ADDRESS_BYTES]
             rooted = honest.put(Table.STATE, owner, with_root(state[owner], self._storage_root(owner)))
             yield "a storage root in place of its slots", rooted.without(Table.STATE, *self._slots(owner))
-        if codes := [key for key in state if is_code(key) and any(one.endswith(key[1:]) for one in state.values())]:
+        # A code's key is a prefix byte and its hash. An account that uses the code ends with that hash.
+        if codes := [key for key in state if is_code(key) and any(row.endswith(key[1:]) for row in state.values())]:
             yield "a missing code", honest.without(Table.STATE, codes[0])
             yield "another code", honest.put(Table.STATE, codes[0], flipped(state[codes[0]]))
-        richer = honest.put(Table.STATE, b"more", b"\x01")
-        yield "a further key in its state", richer
-        top = replace(self._top, state_root=root_of_state(richer[Table.STATE]))
+        extended = honest.put(Table.STATE, b"more", b"\x01")
+        yield "a further key in its state", extended
+        # Make the top header match the forged state, and move its rows to its new hash. Its certificate stays the old.
+        top = replace(self._top, state_root=root_of_state(extended[Table.STATE]))
         tables = {
             table: {top.hash if key == self._top.hash else key: value for key, value in rows.items()}
-            for table, rows in richer.tables.items()
+            for table, rows in extended.tables.items()
         }
         yield "another state and its root", replace(honest, tables=tables).put(Table.HEADERS, top.hash, top.encoded)
 
@@ -106,8 +119,8 @@ class Forger:
 
     def _headers(self) -> Iterator[tuple[str, Offer]]:
         honest = self._honest
-        headers = [block.header for block in self._line[::-1][: len(honest[Table.HEADERS])]]
-        below = self._line[headers[-1].number - 1].header
+        headers = [block.header for block in self._chain_blocks[::-1][: len(honest[Table.HEADERS])]]
+        below = self._chain_blocks[headers[-1].number - 1].header
         yield "no headers", honest.without(Table.HEADERS, *honest[Table.HEADERS])
         yield "too few headers", honest.without(Table.HEADERS, headers[-1].hash)
         yield "too many headers", honest.put(Table.HEADERS, below.hash, below.encoded)
@@ -122,10 +135,10 @@ class Forger:
             yield "a certificate of no block", unproven.put(Table.CERTIFICATES, ZERO_HASH, certificates[self._top.hash])
         for other in list(certificates)[1:2]:
             yield "another block's certificate", honest.put(Table.CERTIFICATES, self._top.hash, certificates[other])
-        for block in self._line:
+        for block in self._chain_blocks:
             if block.hash in certificates:
-                false = self._badly_signed(block.header, certificates[block.hash])
-                yield f"a false signature for block {block.number}", honest.put(Table.CERTIFICATES, block.hash, false)
+                forged = self._badly_signed(block.header, certificates[block.hash])
+                yield f"a false signature for block {block.number}", honest.put(Table.CERTIFICATES, block.hash, forged)
 
     def _badly_signed(self, header: Header, certificate: bytes) -> bytes:
         signature = self._random.choice(self._terms.claims(header, certificate)).signature
@@ -136,6 +149,7 @@ class Forger:
         for table in (Table.BODIES, Table.RECEIPTS):
             key = self._random.choice(keys)
             items = Block.decode_body(honest[table][key])
+            # Drop the first item, or add one (an empty RLP list) if there is none.
             yield f"changed {table.value}", honest.put(table, key, rlp.encode(list(items[1:] if items else [b"\xc0"])))
             yield f"too few {table.value}", honest.without(table, keys[-1])
         yield "no blocks", honest.without(Table.BODIES, *keys).without(Table.RECEIPTS, *keys)
@@ -146,8 +160,8 @@ class Forger:
         for term, border in zip(terms.all, terms.borders, strict=False):
             number = border.record.number
             if not border.is_reset:
-                false = border._replace(certificate=self._badly_signed(border.header, border.certificate))
-                yield f"a false signature for border {number}", honest.with_border(false)
+                forged = border._replace(certificate=self._badly_signed(border.header, border.certificate))
+                yield f"a false signature for border {number}", honest.with_border(forged)
                 record = replace(border.record, validators=(ZERO_HASH,), weights=(1,), previous=term.id)
                 yield f"other validators in term {number}", honest.with_border(border._replace(record=record))
                 yield f"no border {number}", honest.without(Table.CONSENSUS, number.to_bytes(4))

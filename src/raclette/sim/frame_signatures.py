@@ -1,4 +1,8 @@
-"""Protocol-independent access to the signatures in a frame, and corruption of one of them."""
+"""Protocol-independent access to the signatures in a frame, and corruption of one of them.
+
+`checkers/true_signatures.py` uses this to test that nodes verify every signature. A *frame* is an encoded message
+between peers. A *claim* is one signature to verify, with its author and the signed digest.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -18,18 +22,19 @@ def claims_in(engine: Engine, content: Any) -> tuple[Claim, ...]:
     if isinstance(content, ConsensusMessage):
         return tuple(content.message.claims())
     if isinstance(content, Headers):
+        # The answer to a fork check may come from a rival chain, so its certificates may be of another validator set.
         check = partial(rival_claims, engine) if content.request in FORK_REQUESTS else engine.check_certificate
-        proven = (check(header, proof) for header, proof in content.items if proof)
-        return tuple(claim for claims in proven for claim in claims)
+        claims_by_header = (check(header, certificate) for header, certificate in content.items if certificate)
+        return tuple(claim for claims in claims_by_header for claim in claims)
     return ()
 
 
 def with_false_signature(frame: bytes, claims: Sequence[Claim], random: Random) -> bytes | None:
     """Return `frame` with one bit flipped in one claim's signature; None if it contains none of them."""
-    written = [claim.signature for claim in claims if claim.signature and claim.signature in frame]
-    if not written:
+    signatures = [claim.signature for claim in claims if claim.signature and claim.signature in frame]
+    if not signatures:
         return None
-    signature = random.choice(written)
-    place = random.below(len(signature))
-    false = signature[:place] + bytes((signature[place] ^ 1 << random.below(8),)) + signature[place + 1 :]
-    return frame.replace(signature, false)
+    signature = random.choice(signatures)
+    index = random.below(len(signature))
+    corrupted = signature[:index] + bytes((signature[index] ^ 1 << random.below(8),)) + signature[index + 1 :]
+    return frame.replace(signature, corrupted)

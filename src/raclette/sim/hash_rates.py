@@ -1,4 +1,8 @@
-"""Hash rates of any size, and the mean time of a search at such a rate. All arithmetic is exact."""
+"""Hash rates of any size, and the mean time of a search at such a rate. All arithmetic is exact.
+
+Simulated miners compute no hashes: the duration of a *search* for a nonce is drawn around its mean. *Difficulty* is the
+expected number of hashes per block. *Kernels* are the simulator's event loops; compiled ones have only 64-bit integers.
+"""
 
 from collections.abc import Sequence
 from fractions import Fraction
@@ -21,14 +25,14 @@ def split_power(difficulty: int, interval_s: int, shares: Sequence[int]) -> list
 
     The rates are rounded down to integers if none changes by more than 0.1 %; otherwise all are exact fractions.
     """
-    whole = max(1, sum(shares))
-    rounded: list[Rate] = [difficulty // interval_s * share // whole for share in shares]
+    total_shares = max(1, sum(shares))
+    rounded: list[Rate] = [difficulty // interval_s * share // total_shares for share in shares]
     if all(
-        rate * interval_s * whole * ROUNDING_PARTS >= difficulty * share * (ROUNDING_PARTS - 1)
+        rate * interval_s * total_shares * ROUNDING_PARTS >= difficulty * share * (ROUNDING_PARTS - 1)
         for rate, share in zip(rounded, shares, strict=True)
     ):
         return rounded
-    return [Fraction(difficulty * share, interval_s * whole) for share in shares]
+    return [Fraction(difficulty * share, interval_s * total_shares) for share in shares]
 
 
 def whole_parts(rates: Sequence[Rate]) -> list[int]:
@@ -38,7 +42,7 @@ def whole_parts(rates: Sequence[Rate]) -> list[int]:
 
 
 def packed_search(work: int, rate: Rate) -> int:
-    """Return the mean time of a search in 64 bits, for compiled kernels; `work` is from `relay.search_work`.
+    """Return the mean time of a search in 64 bits, for compiled kernels; `work` is the expected hashes times 10**9.
 
     A value of 0 or more is in ns. A negative value is the negated mean in units of 2**`LONG_SEARCH_BITS` ns; it
     saturates at 10**14 years.

@@ -2,6 +2,11 @@
 
 Effects are carried out strictly in order. A `Flush` holds back later effects until the modelled fsync ends; flushes
 requested meanwhile share the next one (group commit). A crash drops all held effects, which tests persist-before-send.
+
+A node does no input or output: its host passes it events and carries out the *effects* that it returns
+(`node/host.py`). The effects of one event are an *emission*. A *frame* is an encoded message, and its *lane* is its
+priority class. The node's *gate* decodes and verifies (*opens*) a frame into a `Parcel`. To *seal* is to search for a
+proof of work. Times are in ns: `kernel.now` is the true virtual time, and `Host.now` the node's own clock.
 """
 
 from collections import deque
@@ -47,7 +52,7 @@ _STREAM_SEALING = 1 << 32
 MILLION = 1_000_000
 NO_PEERS: frozenset[bytes] = frozenset()
 _NOTICES = (NewHead, NewFinal, Accepted, Noted)
-# Looking a member up in its enumeration costs as much as a call.
+# Aliases for speed: looking a member up in its enumeration costs as much as a call.
 _CONSENSUS, _SYNCED, _TIMER = Lane.CONSENSUS, Kind.SYNCED, Kind.TIMER
 
 # (event class without `now`, its other fields), or (None, transaction) for a local client's submission.
@@ -56,33 +61,26 @@ QueuedEvent: TypeAlias = tuple[Any, tuple[Any, ...]]
 
 @lru_cache(maxsize=1024)
 def _content_of_name(name: str) -> int:
+    """Return the 64 bits that represent a timer's name in the run's digest."""
     return content_of(name.encode())
 
 
 class Host:
-    """Host of node number `index`. `honest` is False for a liar.
-
-    `skew` is how far its clock is ahead; `drifts` are (start, ppm). `stops` counts the faults that keep it down and
-    `disk_full` those that fill its disk; `failed` says that a full disk stopped it. `slow_disks` are imposed fsync
-    times. `processor` is None if work takes no time. The process is stopped until `still_until`.
-
-    `machines` has the node's first store and one for each restore or move; `store` supersedes the running one.
-    That is the last, unless old ones have `returned`, each as (time, place in `machines`).
-    """
+    """Host of node number `index`. `honest` is False for a Byzantine node."""
 
     __slots__ = (
         "_clock",
         "_clock_at",
-        "_count",
+        "_counter",
         "_emitted",
         "_held",
         "_inbox",
         "_paused_until",
+        "_reported_lead",
         "_seal_ticket",
         "_synced_through",
         "_syncing",
         "_timers",
-        "_told_ahead",
         "_wake",
         "_world",
         "alive",
@@ -119,44 +117,59 @@ class Host:
         self.node = node
         self.node_id = node.node_id
         self.store = store
+        # The stores of the machines that the node has run on: the first, and one for each fault `Restore` or `Move`.
+        # The running machine's entry may be outdated; `store` is current.
         self.machines = [store]
+        # Old machines that a fault has brought back, as (time, index in `machines`). The last of these runs, if any.
         self.returned: list[tuple[int, int]] = []
         self.alive = True
         self.honest = True
+        # How far the clock is ahead (ns), and its drifts as (start time, parts per million).
         self.skew = 0
         self.drifts: list[tuple[int, int]] = []
+        # Numbers of active faults that keep the node down, and that fill its disk.
         self.stops = 0
         self.disk_full = 0
+        # Whether a refused write has stopped the node.
         self.failed = False
+        # The normal duration of an fsync, and those that faults impose. The longest applies.
         self.fsync = 0
         self.slow_disks: list[int] = []
         self.hash_power: Rate = 0
         self.crashes = 0
         self.seals = 0
         self.syncs = 0
+        # Counts by reason: `refused` of requests by clients and operators, `misbehaved` of peers' invalid frames.
         self.refused: dict[str, int] = {}
         # The first message of each reason for which a transaction was refused.
         self.refusal_texts: dict[str, str] = {}
         self.misbehaved: dict[str, int] = {}
+        # The CPU model, if any. It then queues the events in place of `_inbox`.
         self.processor: Processor | None = None
-        self._count = 0
-        self._forget()
+        # Numbers the events that this host schedules, to break ties in the kernel.
+        self._counter = 0
+        self._reset_volatile()
 
-    def _forget(self) -> None:
+    def _reset_volatile(self) -> None:
         """Reset the state that a crash loses."""
+        # The node is busy or paused until this time.
         self.ready_at = 0
         # Hashes of the transactions that this process has accepted from clients.
         self.promised: set[bytes] = set()
+        # The ends of `stand_still` and of `pause`.
         self.still_until = self._paused_until = 0
-        # Each with the virtual time at which it is due.
+        # By name: (ticket of the kernel's event, virtual time at which it is due).
         self._timers: dict[str, tuple[Ticket, int]] = {}
         self._inbox: deque[QueuedEvent] = deque()
+        # Emissions that wait for an fsync, as (number, time of emission, remaining effects).
         self._held: deque[tuple[int, int, tuple[HostEffect, ...]]] = deque()
+        # The numbers of the latest emission, and of the latest that a finished fsync covers.
         self._emitted = 0
         self._synced_through = 0
+        # The monotonic time last given to the node, the virtual time of that, and the lead in the last `ClockSet`.
         self._clock = 0
         self._clock_at = 0
-        self._told_ahead = 0
+        self._reported_lead = 0
         self._syncing: Ticket | None = None
         self._wake: Ticket | None = None
         self._seal_ticket: Ticket | None = None
@@ -184,17 +197,18 @@ class Host:
         """Pass an arrived frame through the gate to the node."""
         if self.processor is not None:
             self.processor.receive(frame)
-        elif not self._is_put_aside(frame):
-            self.happen(self._judge(frame, self._world.open_frame(self.node, frame.payload)))
+        elif not self._try_defer(frame):
+            self.happen(self._event_of(frame, self._world.open_frame(self.node, frame.payload)))
 
     def open(self, frame: Frame) -> Parcel | PeerFault | None:
         """Open a queued frame at the gate; return None if its link is gone or the node defers it."""
         link = self._world.network.link(frame.sender, frame.receiver)
         if not link.up or link.session != frame.session:
             return None
-        return None if self._is_put_aside(frame) else self._world.open_frame(self.node, frame.payload)
+        return None if self._try_defer(frame) else self._world.open_frame(self.node, frame.payload)
 
-    def _is_put_aside(self, frame: Frame) -> bool:
+    def _try_defer(self, frame: Frame) -> bool:
+        """Offer the node a frame to keep unverified for later, as it may with votes; return whether it took it."""
         node = self.node
         if frame.lane != _CONSENSUS or not isinstance(node, Node):
             return False
@@ -202,9 +216,10 @@ class Host:
 
     def deliver(self, frame: Frame, opened: Parcel | PeerFault) -> tuple[HostEffect, ...]:
         """Pass an opened frame to the node; carry out and return its effects."""
-        return self.handle(self._judge(frame, opened))
+        return self.handle(self._event_of(frame, opened))
 
-    def _judge(self, frame: Frame, opened: Parcel | PeerFault) -> QueuedEvent:
+    def _event_of(self, frame: Frame, opened: Parcel | PeerFault) -> QueuedEvent:
+        """Return the node's event for an opened frame, and count the frame if the gate has rejected it."""
         peer = self._world.hosts[frame.sender].node_id
         if isinstance(opened, PeerFault):
             self.misbehaved[opened.reason] = self.misbehaved.get(opened.reason, 0) + 1
@@ -212,7 +227,7 @@ class Host:
         return Delivered, (peer, opened)
 
     def happen(self, queued: QueuedEvent) -> None:
-        """Handle now, or as soon as the node is awake and its processor free."""
+        """Handle an event now, or queue it until the node is neither paused nor busy."""
         if self.processor is not None:
             self.processor.happen(queued)
         elif self._inbox or self.ready_at > self._world.kernel.now:
@@ -225,7 +240,7 @@ class Host:
         """Pass an event to the node now; carry out and return its effects."""
         world = self._world
         event, fields = queued
-        now = self._tell_time()
+        now = self._advance_clock()
         if world.cpu_per_event:
             self.ready_at = world.kernel.now + world.cpu_per_event
         if event is None:
@@ -235,9 +250,10 @@ class Host:
             for listener in world.listeners:
                 listener.heard(world, self, peer, parcel)
         elif event is Fired:
+            # A timeout also tells the node whose frames are still queued or in transfer: their answers may yet come.
             moving = world.network.moving(self.index)
             busy = frozenset(world.hosts[peer].node_id for peer in moving) if moving else NO_PEERS
-            fields = (*fields, self._unheard(), busy)
+            fields = (*fields, self._queued_peers(), busy)
         try:
             effects = self.node.handle(event(now, *fields))
         except StoreRefused as refusal:
@@ -247,22 +263,26 @@ class Host:
             self.carry_out(effects)
         return effects
 
-    def _unheard(self) -> frozenset[bytes]:
+    def _queued_peers(self) -> frozenset[bytes]:
         """Return the peers with queued frames."""
         if self.processor is not None:
             return self.processor.unheard()
         return frozenset(fields[0] for event, fields in self._inbox if event is Delivered) if self._inbox else NO_PEERS
 
-    def _tell_time(self) -> int:
-        """Return the monotonic time for the next event; as `live.clock.NodeClock`, it runs at half speed if ahead."""
-        shown, half = self.now, (self._world.kernel.now - self._clock_at) // 2
-        now = self._clock + half
-        self._clock = now = now if now > shown else shown
+    def _advance_clock(self) -> int:
+        """Return the monotonic time for the next event.
+
+        After the wall clock was set back, this time runs at half speed until the wall clock has caught up, like
+        `live.clock.NodeClock`. A `ClockSet` event reports the lead to the node.
+        """
+        wall_clock, half_elapsed = self.now, (self._world.kernel.now - self._clock_at) // 2
+        now = self._clock + half_elapsed
+        self._clock = now = now if now > wall_clock else wall_clock
         # An odd nanosecond is counted the next time: else timers of one nanosecond would follow each other for ever.
-        self._clock_at += 2 * half
-        if ClockSet.is_due(now - shown, self._told_ahead):
-            self._told_ahead = now - shown
-            self.carry_out(self.node.handle(ClockSet(now, now - shown)))
+        self._clock_at += 2 * half_elapsed
+        if ClockSet.is_due(now - wall_clock, self._reported_lead):
+            self._reported_lead = now - wall_clock
+            self.carry_out(self.node.handle(ClockSet(now, now - wall_clock)))
         return now
 
     def _submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
@@ -284,7 +304,7 @@ class Host:
         """Carry out the effects of an operator's `call(now)` to the node, unless its process is stopped or paused."""
         if self.alive and max(self._paused_until, self.still_until) <= self._world.kernel.now:
             try:
-                self.carry_out(call(self._tell_time()))
+                self.carry_out(call(self._advance_clock()))
             except Refused as refusal:
                 self.refused[refusal.reason] = self.refused.get(refusal.reason, 0) + 1
             except StoreRefused as refusal:
@@ -308,7 +328,7 @@ class Host:
         if self.processor is not None:
             self.processor.stop_until(until)
 
-    # Its processor, where it is modelled
+    # The optional CPU model
 
     def slow_down(self, times: int, *, over: bool = False) -> None:
         """Multiply the node's CPU costs by `times`, or with `over` undo that."""
@@ -320,12 +340,12 @@ class Host:
 
     def stand_still(self, until: int, *, suspended: bool = False) -> None:
         """Stop the process and its output until virtual time `until`; `suspended` also postpones its timers."""
-        lasting = until - self._world.kernel.now
+        duration = until - self._world.kernel.now
         self._get_processor().stop_until(until)
         self.still_until = max(self.still_until, until)
         if suspended:
             for name, (_, due) in list(self._timers.items()):
-                self._set_timer(name, due + lasting)
+                self._set_timer(name, due + duration)
 
     def _get_processor(self) -> Processor:
         """Return the CPU model, created on first use."""
@@ -339,7 +359,7 @@ class Host:
         return self.processor
 
     def plan_wake(self, time: int, action: Callable[[None], None]) -> Ticket:
-        """Let its processor go on at `time`."""
+        """Schedule the CPU model's wake-up `action` at `time`."""
         return self._plan(time, Kind.WAKE, 0, action, None)
 
     # Effects out
@@ -385,19 +405,19 @@ class Host:
             self.store.sync()
             self.syncs += 1
             return False
-        covers = self._emitted
+        emission = self._emitted
         time = self._world.kernel.now + fsync
-        self._syncing = self._plan(time, _SYNCED, covers, self._finish_sync, covers)
+        self._syncing = self._plan(time, _SYNCED, emission, self._finish_sync, emission)
         return True
 
-    def _finish_sync(self, covers: int) -> None:
+    def _finish_sync(self, emission: int) -> None:
         if self.still_until > self._world.kernel.now:
-            self._syncing = self._plan(self.still_until, Kind.SYNCED, covers, self._finish_sync, covers)
+            self._syncing = self._plan(self.still_until, Kind.SYNCED, emission, self._finish_sync, emission)
             return
         self._syncing = None
         self.store.sync()
         self.syncs += 1
-        self._synced_through = covers
+        self._synced_through = emission
         while self._held and self._syncing is None:
             self._run(*self._held.popleft())
 
@@ -470,13 +490,13 @@ class Host:
         for ticket in (*timers, self._syncing, self._wake, wake, self._seal_ticket):
             if ticket is not None:
                 self._world.kernel.cancel(ticket)
-        self._forget()
+        self._reset_volatile()
         if self.processor is not None:
             self.processor.forget()
 
     @contextmanager
     def changing_machine(self) -> Iterator[None]:
-        """Put a stopped node's store aside while `machines` or `returned` change; then take the one that they name."""
+        """Save a stopped node's store, let the caller change `machines` or `returned`, and load the store that runs."""
         self.machines[self.machine] = self.store
         yield
         self.store = self.machines[self.machine]
@@ -484,7 +504,7 @@ class Host:
 
     @property
     def machine(self) -> int:
-        """The place in `machines` of the one that runs."""
+        """The index in `machines` of the machine that runs."""
         return self.returned[-1][1] if self.returned else len(self.machines) - 1
 
     def revive(self, node: HostedNode, store: MemoryStore) -> None:
@@ -495,5 +515,5 @@ class Host:
         self.failed = False
 
     def _plan(self, time: int, kind: Kind, content: int, action: Any, argument: Any) -> Ticket:
-        self._count += 1
-        return self._world.kernel.schedule(time, place(kind, self.index), self._count, content, action, argument)
+        self._counter += 1
+        return self._world.kernel.schedule(time, place(kind, self.index), self._counter, content, action, argument)

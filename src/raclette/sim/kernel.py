@@ -1,8 +1,9 @@
 """The reference kernel: virtual time, an ordered event queue, and a digest of all events.
 
-Events are ordered by `(time, where, counter)`, never by insertion, so a second kernel can agree bit by bit. `where`
-packs the kind, receiver and sender; `counter` counts within that place. The digest hashes each event as four 64-bit
-integers: time, where, counter, content.
+Every `World` of the simulator has one. Events are ordered by `(time, where, counter)`, never by insertion, so another
+implementation can agree bit by bit. `where` packs the kind, receiver and sender (see `place`), and the caller's
+`counter` orders events with equal `where`. The digest hashes each event as four 64-bit integers: time, where, counter,
+content. Equal digests mean equal runs.
 """
 
 from array import array
@@ -26,12 +27,12 @@ class Kind(IntEnum):
     START = 0
     FAULT = 1
     LINK = 2
-    SYNCED = 3
+    SYNCED = 3  # an fsync ends
     ARRIVAL = 4
-    UPLINK = 5
-    WAKE = 6
+    UPLINK = 5  # a sender can transmit its next queued frame
+    WAKE = 6  # a busy or paused node continues
     TIMER = 7
-    SEALED = 8
+    SEALED = 8  # a miner finds a nonce
     CLIENT = 9
     WATCH = 10
 
@@ -42,7 +43,7 @@ Action: TypeAlias = Callable[[Any], None]
 
 
 def place(kind: Kind, receiver: int, sender: int = 0) -> int:
-    """Pack kind, receiver and sender into an integer below 2**56."""
+    """Pack kind, receiver and sender into an event's `where`, an integer below 2**56."""
     return kind << 2 * _NODE_BITS | receiver << _NODE_BITS | sender
 
 
@@ -54,10 +55,13 @@ class Kernel:
     def __init__(self) -> None:
         self.now = 0
         self._hashed = 0
+        # Entries are (time, where, counter, content, action, argument).
         self._heap: list[tuple[int, int, int, int, Action, Any]] = []
         self._cancelled: set[tuple[int, int]] = set()
+        # Four integers for each event that has run and is not hashed yet; `_hashed` counts the integers before these.
         self._rows: list[int] = []
         self._hash = blake2b(digest_size=32)
+        # The horizon of `run_until`; -1 after `halt`.
         self._limit = 0
 
     def schedule(self, time: int, where: int, counter: int, content: int, action: Action, argument: Any) -> Ticket:
@@ -112,6 +116,7 @@ class Kernel:
         return True
 
     def _fold(self) -> None:
+        """Hash the buffered integers, little-endian on every machine, and empty the buffer."""
         packed = array("Q", self._rows)
         if byteorder == "big":
             packed.byteswap()

@@ -3,6 +3,9 @@
 All nodes share one register of headers, with a byte per node that says whether its tree has the block. Blocks are
 empty. Candidates are filled in from a template and hashed only when their search succeeds, because 10,000 miners build
 10,000 candidates per block.
+
+`miners.py` gives each consensus engine a `LightChain` in place of a real chain. A *candidate* is the block for which a
+miner searches a nonce. A block's *slot* is its index in the register; genesis has slot 0.
 """
 
 from copy import copy
@@ -31,7 +34,7 @@ class BlockRegistry:
         self.blocks: list[Block] = []
         self.slots: dict[bytes, int] = {}
         self.holders: list[bytearray] = []
-        # The last column is 1 in all slots below this one.
+        # The twin's column of `holders` is 1 in all slots below this one, so `twin` need not copy these again.
         self.twin_floor = 0
         self.add(Block(genesis))
         self.holders[0] = bytearray(b"\x01") * (nodes + 1)
@@ -76,14 +79,17 @@ class LightChain(Stateless):
         self._floor = 0
 
     def twin(self) -> "LightChain":
-        """Return an independent copy of this chain; it invalidates the run's previous copy."""
+        """Return a scratch copy of this chain, to which blocks can be added without affecting the node.
+
+        All copies use the one spare column of `holders`, so each invalidates the previous one.
+        """
         register, holders = self._register, self._holders
         while self._floor < len(holders) and holders[self._floor][self._node]:
             self._floor += 1
-        twin, last = copy(self), register.nodes
-        twin._node = last
-        for held in holders[min(self._floor, register.twin_floor) :]:
-            held[last] = held[self._node]
+        twin, spare_column = copy(self), register.nodes
+        twin._node = spare_column
+        for row in holders[min(self._floor, register.twin_floor) :]:
+            row[spare_column] = row[self._node]
         register.twin_floor = self._floor
         return twin
 
@@ -127,8 +133,8 @@ class LightChain(Stateless):
             self.contents += int.from_bytes(header.hash, "big")
 
 
-def _filled(kind: type[T], fields: dict[str, object]) -> T:
+def _filled(cls: type[T], fields: dict[str, object]) -> T:
     """Return `kind(**fields)` three times faster, bypassing a frozen dataclass's per-field calls."""
-    made = object.__new__(kind)
-    object.__setattr__(made, "__dict__", fields)
-    return made
+    instance = object.__new__(cls)
+    object.__setattr__(instance, "__dict__", fields)
+    return instance

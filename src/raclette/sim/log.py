@@ -3,6 +3,9 @@
     0.000512345 s  n01  receive    kind=pre-prepare from=n00 sent=0.000012000 bytes=412
 
 Time is virtual, in seconds with nanoseconds; nodes are numbered from 0; the rest is key=value in a fixed order.
+
+`EventLog` attaches to a simulated `World`. It logs the world's own events (such as arrivals and crashes), lost *frames*
+(encoded messages), and *notices*, which are a node's reports to its host.
 """
 
 from abc import ABC, abstractmethod
@@ -80,18 +83,18 @@ class EventLog:
         world.network.on_lost = self._lost
 
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
-        """Log an event."""
+        """Log an event of the world, which has put the frame or header concerned, if any, into `World.subject`."""
         subject = self._world.subject
-        self._tell(Entry(time, node, what, detail), (subject,) if isinstance(subject, Header) else subject)
+        self._emit(Entry(time, node, what, detail), (subject,) if isinstance(subject, Header) else subject)
 
-    def _tell(self, entry: Entry, about: Frame | tuple[Header, ...] | None = None) -> None:
+    def _emit(self, entry: Entry, about: Frame | tuple[Header, ...] | None = None) -> None:
         if self._witness is None:
             self._sink(entry)
         else:
-            self._witness.see(entry, self._read(about) if isinstance(about, Frame) else about)
+            self._witness.see(entry, self._decode(about) if isinstance(about, Frame) else about)
 
-    def _read(self, frame: Frame) -> Any:
-        """Decode a frame. Gates are pure, so this does not affect the run."""
+    def _decode(self, frame: Frame) -> Any:
+        """Return a frame's decoded content; None if it is invalid. Decoding does not affect the run."""
         opened = self._world.open_frame(self._world.hosts[frame.receiver].node, frame.payload)
         content = opened.content if isinstance(opened, Parcel) else None
         return content.message if isinstance(content, ConsensusMessage) else content
@@ -107,15 +110,15 @@ class EventLog:
                     "added": len(added),
                     "removed": len(removed),
                 }
-                self._tell(Entry(world.kernel.now, host.index, "head", detail), added)
+                self._emit(Entry(world.kernel.now, host.index, "head", detail), added)
             case NewFinal(header=header):
                 detail = {"height": header.number, "block": header.hash.hex()[:12]}
-                self._tell(Entry(world.kernel.now, host.index, "final", detail), (header,))
+                self._emit(Entry(world.kernel.now, host.index, "final", detail), (header,))
             case Accepted(transaction=transaction):
                 self.record(world.kernel.now, host.index, "accepted", {"transaction": transaction.hash.hex()[:12]})
-            case Noted(what=what, detail=said):
-                self.record(world.kernel.now, host.index, what, said)
+            case Noted(what=what, detail=note_detail):
+                self.record(world.kernel.now, host.index, what, note_detail)
 
     def _lost(self, frame: Frame, why: str) -> None:
         detail = {"kind": frame.kind, "to": frame.receiver, "sent": frame.sent, "why": why}
-        self._tell(Entry(self._world.kernel.now, frame.sender, "lost", detail), frame)
+        self._emit(Entry(self._world.kernel.now, frame.sender, "lost", detail), frame)

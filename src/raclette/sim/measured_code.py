@@ -1,7 +1,11 @@
-"""The decision of which code a measurement runs, and in which processes. All that measures calls `measured_code`.
+"""Guard that simulations run the code that is on disk, and the same code in every worker process.
 
-Edited files and imports of the wrong file are refused. Custom code that the program has imported or registered stays
-in its process, where the runs see its objects. Any other code may run in workers, which load the same files.
+An *extension* is a user's own protocol or ledger, and *the program* is the user's script or notebook. Python keeps
+running a module's old code after its file is edited, while a new worker loads the new code. So every measurement first
+calls `measured_code`, which refuses edited files and imports that resolve to the wrong file.
+
+If the program has imported or registered an extension itself, it may have changed its objects in memory. Runs then stay
+in the program's process (they are *tied* to it). Any other code may run in workers, which load the same files.
 """
 
 import inspect
@@ -24,16 +28,17 @@ from raclette.user_imports import digest_of
 from raclette.version import software, software_on_disk
 
 _RESTART = "restart Python or the notebook's kernel"
-# Read when the simulator is imported, since a later fingerprint could be that of an edit.
+# The fingerprint of Raclette's own code. It is taken at import, since a later one could be that of an edit.
 _LOADED = software()
 
 
 @dataclass(frozen=True)
 class MeasuredCode:
-    """Custom extensions by kind and name, and the hashes of their source files by name. It travels to the workers.
+    """Fingerprint of the code and data of a measurement. Workers receive it and `confirm` that they have the same.
 
-    `files` has the hashes of the data files by absolute path, and `registered` the names that the program has put into
-    a registry. `software` identifies Raclette itself.
+    `extensions` has (kind, name) pairs. `digests` has the hashes of their source files by name, and `files` those of
+    data files by absolute path. `registered` has the names that the program has put into a registry of protocols or
+    ledgers. `software` identifies Raclette itself.
     """
 
     extensions: tuple[tuple[Kind, str], ...] = ()
@@ -43,7 +48,7 @@ class MeasuredCode:
     software: str = _LOADED
 
     def tie_to_process(self) -> str:
-        """Say why no other process has this code as the program sees it; return "" if the files are all there is."""
+        """Return why runs must stay in this process; "" if a worker would get the same code from the files."""
         if self.registered:
             return f"the program has registered {self.registered[0]!r}"
         for source in _sources(self.extensions):
@@ -54,7 +59,7 @@ class MeasuredCode:
     def processes(self, wanted: int) -> int:
         """Return how many processes may share the runs: `wanted`, or else 1 with a notice.
 
-        Raises ConfigError for several after an edit of Raclette, which a worker would run and this process would not.
+        Raises ConfigError if several are wanted and Raclette's own files were edited: workers would run other code.
         """
         if wanted <= 1:
             return 1
@@ -65,7 +70,7 @@ class MeasuredCode:
         return wanted
 
     def send_to(self, others: str) -> None:
-        """Tell the user if `others`, such as "the workers of dask", will not see the program's objects."""
+        """Only warn the user if `others`, such as "the workers of dask", will not see the program's objects."""
         if tie := self.tie_to_process():
             _tell(f"Although {tie}, {others} use only the files.")
 
@@ -127,6 +132,7 @@ def _registered(protocols: Iterable[str], ledgers: Iterable[str]) -> Iterator[tu
     """Yield the names for which the program has added or replaced an entry of a registry, with the entry's module."""
     for name in protocols:
         entry = PROTOCOLS.get(name) or MINING_RULES.get(name)
+        # A built-in entry has no user module (`own`), and its key equals its name.
         if entry is not None and (entry.own is not None or entry.name != name):
             yield name, inspect.getmodule(entry.own)
     for name in ledgers:
@@ -139,19 +145,21 @@ def _registered(protocols: Iterable[str], ledgers: Iterable[str]) -> Iterator[tu
 
 def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
     """Return the files of the extensions. Raises ConfigError if one is missing or imports the wrong file."""
-    found: list[Source] = []
+    all_sources: list[Source] = []
     for kind, name in extensions:
         module = find(kind, name)
         if module is None:
             raise ConfigError(f"the {kind.word} {name!r} is missing")
         sources = sources_of(module)
-        if place := place_as_named(module, name):
-            folders = {place.parent.resolve(), place.resolve().parent}
-            beside = (source for source in sources if not folders.isdisjoint(source.path.resolve().parents))
-            refuse_shadowed(place, (name for source in beside for name in source.imports), sources)
-            refuse_borrowed(place, sources)
-        found += sources
-    return found
+        if location := place_as_named(module, name):
+            folders = {location.parent.resolve(), location.resolve().parent}
+            siblings = (source for source in sources if not folders.isdisjoint(source.path.resolve().parents))
+            # Refuse an import that names a file beside the extension but resolves elsewhere, and one that works only
+            # through another extension's folder.
+            refuse_shadowed(location, (name for source in siblings for name in source.imports), sources)
+            refuse_borrowed(location, sources)
+        all_sources += sources
+    return all_sources
 
 
 def _refuse_stale(sources: list[Source]) -> None:

@@ -1,7 +1,12 @@
 """Measurements of a recorded run: one definition of each, for every protocol, fidelity and command.
 
-Times are virtual nanoseconds. Each function returns None, or nothing, where the record has no measurement. The warm-up
-(`RunRecord.warm_up`) is excluded. A wait that had not ended with the run is censored: it is known only to be longer.
+The input is a `RunRecord` (`record.py`), which refers to blocks by their index in `record.blocks`; 0 is genesis. *The
+chain* is the canonical branch at the end of the run, and a block is `born` when it is proposed. An *order* is a
+client's transaction. The *observing* nodes are the honest ones that run at the end.
+
+Times are virtual nanoseconds. A function returns None or an empty result where the record has no measurement. Rates and
+latencies exclude the time before `RunRecord.warm_up`; `standstills`, `confirmations` and `reverted_blocks` include it.
+A wait that had not ended with the run is censored: it is known only to be longer.
 """
 
 from collections import Counter
@@ -40,7 +45,10 @@ def block_interval(record: RunRecord) -> float | None:
 
 
 def latencies(record: RunRecord, orders: Iterable[TransactionTimes] | None = None) -> Waits:
-    """Return the waits of the transactions submitted after the warm-up: to their execution, or as `orders` have it."""
+    """Return the times from submission to execution of the transactions submitted after the warm-up.
+
+    Pass `orders`, such as the result of `confirmations`, to measure up to other end times.
+    """
     orders = record.orders if orders is None else orders
     return Waits.of((order for order in orders if order.submitted >= record.warm_up), record.end)
 
@@ -48,15 +56,16 @@ def latencies(record: RunRecord, orders: Iterable[TransactionTimes] | None = Non
 def standstills(orders: Iterable[TransactionTimes], end: int) -> list[tuple[int, int]]:
     """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
     waits = sorted((end if done == NEVER else done, sent) for sent, done in orders if sent != NEVER)
+    # By time of execution: the earliest submission among the transactions executed then or later.
     begins: dict[int, int] = {}
-    first = end
+    earliest = end
     for done, sent in reversed(waits):
-        begins[done] = first = min(first, sent)
-    found, before = [], 0
+        begins[done] = earliest = min(earliest, sent)
+    periods, previous_done = [], 0
     for done, begin in sorted(begins.items()):
-        found.append((max(before, begin), done))
-        before = done
-    return found
+        periods.append((max(previous_done, begin), done))
+        previous_done = done
+    return periods
 
 
 def longest_pause(orders: Iterable[TransactionTimes], end: int) -> int:
@@ -96,24 +105,25 @@ def _traffic_per(record: RunRecord, count: int) -> list[float] | None:
 def finalities(record: RunRecord) -> Waits:
     """Return the times from proposal to finality: one for each height and each observing node.
 
-    A height that is not final waits since the proposal of the chain's block; above the tip, since the first honest one.
+    A height that a node has not finalised gives a censored wait, from the proposal of the chain's block there. Above
+    the chain's tip, it counts from the first honest proposal.
     """
     ended: list[int] = []
-    reached = dict.fromkeys(_observers(record), 0)
+    final_heights = dict.fromkeys(_observers(record), 0)
     for time, node, block in record.finalisations():
-        if node in reached:
-            reached[node] = max(reached[node], block.height)
+        if node in final_heights:
+            final_heights[node] = max(final_heights[node], block.height)
             if _is_timed(block, record):
                 ended.append(time - block.born)
     awaited: dict[int, BlockRecord] = {}
     for block in sorted(record.blocks[1:], key=lambda block: (not block.canonical, block.born)):
         if block.canonical or block.final or _is_honest(block, record):
             awaited.setdefault(block.height, block)
-    heights = Counter(reached.values())
+    nodes_by_height = Counter(final_heights.values())
     waiting = [
         record.end - block.born
         for block in (awaited.values() if ended else ())
-        for height, nodes in heights.items()
+        for height, nodes in nodes_by_height.items()
         if height < block.height and _is_timed(block, record)
         for _ in range(nodes)
     ]
@@ -121,34 +131,36 @@ def finalities(record: RunRecord) -> Waits:
 
 
 def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
-    """Return the orders, each ended when its block was first final at an honest node.
+    """Return the orders with `executed` set to when their block was first confirmed at an honest node.
 
-    That is when the node says so, or has `depth` blocks on top of it. With `depth` 0, only its word counts.
+    A block is confirmed when the node finalises it or, unless `depth` is 0, has `depth` blocks on top of it.
     """
-    moments = [final for final in record.finals if record.honest[final.node]] + list(_deep_blocks(record, depth))
-    ends, seen = [NEVER] * len(record.orders), {0, UNKNOWN}
-    for time, _, place in sorted(moments):
-        while place not in seen:
-            seen.add(place)
-            for order in record.blocks[place].orders:
+    confirmed = [final for final in record.finals if record.honest[final.node]] + list(_deep_blocks(record, depth))
+    ends, visited = [NEVER] * len(record.orders), {0, UNKNOWN}
+    for time, _, index in sorted(confirmed):
+        while index not in visited:
+            visited.add(index)
+            for order in record.blocks[index].orders:
                 ends[order] = time if ends[order] == NEVER else ends[order]
-            place = record.blocks[place].parent
+            index = record.blocks[index].parent
     return [TransactionTimes(order.submitted, end) for order, end in zip(record.orders, ends, strict=True)]
 
 
 def reverted_blocks(record: RunRecord, depth: int) -> set[int]:
     """Return the blocks that an honest node had `depth` blocks deep, and then replaced. Each counts once."""
-    blocks, deepest, reverted = record.blocks, [0] * record.nodes, set[int]()
+    blocks, last_deep, reverted = record.blocks, [0] * record.nodes, set[int]()
     for _, node, head, _ in record.heads if depth else ():
         if not record.honest[node]:
             continue
-        own, other = deepest[node], _ancestor(record, head, blocks[deepest[node]].height)
-        if _ancestor(record, own, blocks[other].height) != other:
-            while own != _ancestor(record, other, blocks[own].height):
-                reverted.add(own)
-                own = blocks[own].parent
+        # Compare the node's highest block that has been `depth` deep with its new branch. If they diverge, all blocks
+        # down to the common ancestor are reverted.
+        confirmed, adopted = last_deep[node], _ancestor(record, head, blocks[last_deep[node]].height)
+        if _ancestor(record, confirmed, blocks[adopted].height) != adopted:
+            while confirmed != _ancestor(record, adopted, blocks[confirmed].height):
+                reverted.add(confirmed)
+                confirmed = blocks[confirmed].parent
         deep = _ancestor(record, head, blocks[head].height - depth)
-        deepest[node] = max(own, deep, key=lambda place: blocks[place].height)
+        last_deep[node] = max(confirmed, deep, key=lambda index: blocks[index].height)
     return reverted
 
 
@@ -159,18 +171,19 @@ def _deep_blocks(record: RunRecord, depth: int) -> Iterator[Finality]:
             yield Finality(time, node, _ancestor(record, head, record.blocks[head].height - depth))
 
 
-def _ancestor(record: RunRecord, place: int, height: int) -> int:
-    """Return the block at this height on the branch of `place`; `place` itself if it is lower."""
-    while place > 0 and record.blocks[place].height > height:
-        place = record.blocks[place].parent
-    return max(place, 0)
+def _ancestor(record: RunRecord, index: int, height: int) -> int:
+    """Return the block at this height on the branch of `index`; `index` itself if it is lower."""
+    while index > 0 and record.blocks[index].height > height:
+        index = record.blocks[index].parent
+    return max(index, 0)
 
 
 def portion_waits(ends: Sequence[tuple[int, int]], items: int, pace: int) -> list[float]:
     """Return the mean wait of each portion of `items` transactions that became final; one arrives every `pace` ns.
 
-    This is the latency of bare engines, whose transactions have no identity and are taken to go in order. `ends` has
-    each block's time of finality, from the first arrival on, and its number of transactions.
+    This is the latency in runs of engines without nodes, where transactions arrive in equal batches (portions), have no
+    identity, and are taken to be included in order. `ends` has (time of finality since the first portion arrived,
+    number of transactions) for each block.
     """
     waits: list[float] = []
     total = filled = 0
@@ -192,15 +205,15 @@ def propagation(record: RunRecord, percent: int) -> float | None:
     successor, which measures the block interval. So are blocks of Byzantine nodes, which may be withheld. The result is
     None if a block never reached that many nodes.
     """
-    observers, made = _observers(record), Counter(block.height for block in record.blocks)
-    place, times = min(len(observers) - 1, len(observers) * percent // 100), []
+    observers, blocks_at = _observers(record), Counter(block.height for block in record.blocks)
+    rank, times = min(len(observers) - 1, len(observers) * percent // 100), []
     for block, reached in zip(record.blocks[1:], record.reached[1:], strict=True):
-        is_alone = block.canonical and made[block.height] == 1
+        is_alone = block.canonical and blocks_at[block.height] == 1
         if observers and is_alone and _is_honest(block, record) and _is_timed(block, record):
             arrivals = sorted(reached[node] for node in observers if reached[node] != NEVER)
-            if place >= len(arrivals):
+            if rank >= len(arrivals):
                 return None
-            times.append(arrivals[place] - block.born)
+            times.append(arrivals[rank] - block.born)
     return sum(times) / len(times) if times else None
 
 
@@ -218,4 +231,5 @@ def _is_in_window(time: int, record: RunRecord) -> bool:
 
 
 def _is_timed(block: BlockRecord, record: RunRecord) -> bool:
+    """Return whether the block's time of proposal is known and not in the warm-up."""
     return block.timed and block.born >= record.warm_up

@@ -1,4 +1,10 @@
-"""Setup of proof-of-work engines over a block relay: hash power and difficulty."""
+"""Setup of proof-of-work engines over a block relay: hash power and difficulty.
+
+`make_miners` assembles a simulation of thousands of miners that have a consensus engine but no node around it. The
+*wiring* describes their network, the *wires* simulate it, and the *relay* (`relay.py`) drives the engines over the
+wires. The `kernel` selects the implementation: "reference" (Python) or "fast" (compiled), with equal results. No hashes
+are computed for mining: the duration of each nonce *search* is drawn. A *mining rule* is a variant of `nakamoto`.
+"""
 
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
@@ -21,13 +27,13 @@ from raclette.sim.relay import Draws, Relay, Relayed
 from raclette.sim.relay_network import NEVER, SLOT_MASK, RelayKernel, RelayNetwork
 from raclette.sim.world import make_seal, make_signatures, node_ids
 
-# Hashes a second of a node: normal with this mean and deviation (SimBlock).
+# Hashes a second of a node: normal with this mean and deviation (as in the simulator SimBlock).
 POWER_MEAN, POWER_DEVIATION = 400_000, 100_000
 _STREAM_POWER = 6
 # A block's time may be as far ahead of the clock as the protocol allows: where blocks come faster than one a second,
 # their timestamps (whole seconds, each after the median) run ahead of it.
 FUTURE_LIMIT_S = 7_200
-# A candidate's timestamp is renewed this often.
+# A miner renews the timestamp of the block that it is working on this often.
 TIME_REFRESH_MS = 3_600_000
 
 
@@ -117,6 +123,7 @@ def make_miners(
     signatures = make_signatures(seed)
     for node, node_id in enumerate(node_ids(nodes, seed)):
         chain = LightChain(register, node, CHAIN_ID_DEFAULT)
+        # The last two arguments are the account that gets the rewards, and the engine's stored records (none).
         setup = EngineSetup(settings, chain, signatures.signer(node_id), sha256(node_id).digest()[:20], {})
         relay.join(node_id, chain, make_engine(protocol, setup, seal_check=seal))
     return relay

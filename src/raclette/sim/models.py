@@ -10,6 +10,9 @@ Both have two settings. `ports`: with "both" a node has a sending and a receivin
 frame occupies only its sender, at the rate of the link. `delays`: with "per-link" a link keeps a random delay for a
 period; with "per-message" each frame draws its own, and on an ordered link one slow draw then delays the frames behind
 it, so that latency grows with traffic.
+
+`network.py` applies these models to each *frame* (encoded message). A *draw* is a uniform 64-bit random number, and a
+link's *key* is the seed of its draws.
 """
 
 import json
@@ -34,8 +37,9 @@ PARETO_OFFSET_MS = 5
 Milliseconds: TypeAlias = int | Fraction
 WAN_LATENCY, WAN_JITTER, WAN_BITS_PER_S = 20 * MILLISECOND, 5 * MILLISECOND, 100_000_000
 PORTS, DELAYS = ("both", "sender"), ("per-link", "per-message")
-# How long a link keeps a random delay. Order delays a frame only where the delay falls between two periods: that adds
-# at most 1/192 of a uniform jitter to the mean, and under 3 % to the shortest latency of `internet-2019`.
+# How long a link keeps a random delay: a fixed time for `Regions`, and a multiple of the jitter for `Lan`. In-order
+# delivery then holds a frame back only when the delay drops from one period to the next. That adds at most 1/192 of a
+# uniform jitter to the mean, and under 3 % to the shortest latency of `internet-2019`.
 PARETO_PERIOD_NS = 250 * MILLISECOND
 JITTERS_PER_PERIOD = 8
 # The periods of a link are shifted by the bits of its key above this one, so that links do not change together.
@@ -87,7 +91,7 @@ class Lan:
 
 
 def pareto_delay(mean_ms: Milliseconds, draw: int) -> int:
-    """Return the delay (ns) of one message between places `mean_ms` apart."""
+    """Return the delay (ns) of one message between regions `mean_ms` apart."""
     shape = Fraction(mean_ms)
     scale = int((mean_ms - PARETO_OFFSET_MS) * MILLISECOND)
     return fixed_point.pareto(scale, shape.numerator, 5 * shape.denominator, draw)
@@ -104,7 +108,9 @@ def pareto_quantiles(mean_ms: Milliseconds) -> tuple[int, ...]:
 class RegionTable:
     """Latencies and bandwidths of regions, as in `data/internet-2019.json`.
 
-    `latency_ms[a][b]` is from region a to b, and exact with `fixed`. `share` is the relative number of nodes.
+    `latency_ms[a][b]` is the mean from region a to b, or with `fixed` the exact value; `overhead_ms` is added to it. By
+    region, `download` and `upload` are a node's bits per second, and `share` is the relative number of nodes.
+    `degree_per_1000` is the distribution of outbound links for `topology.bitcoin_like`.
     """
 
     names: tuple[str, ...]
@@ -146,13 +152,13 @@ def internet_2019() -> RegionTable:
 def assign_regions(nodes: int, share: Sequence[int], seed: int) -> list[int]:
     """Return a region for each node: cumulative shares are rounded, then the nodes are shuffled."""
     total = sum(share)
-    places: list[int] = []
-    reached = 0
-    for region, part in enumerate(share):
-        reached += part
-        places += [region] * ((reached * nodes + total // 2) // total - len(places))
-    Random(seed, _STREAM_REGIONS).shuffle(places)
-    return places
+    regions: list[int] = []
+    cumulative = 0
+    for region, weight in enumerate(share):
+        cumulative += weight
+        regions += [region] * ((cumulative * nodes + total // 2) // total - len(regions))
+    Random(seed, _STREAM_REGIONS).shuffle(regions)
+    return regions
 
 
 class Regions:
@@ -176,8 +182,8 @@ class Regions:
         mean = self.table.latency_ms[self.places[sender]][self.places[receiver]]
         if self.table.fixed:
             return self.overhead + int(mean * MILLISECOND)
-        part = draw >> _TAIL_SHIFT
-        return self.overhead + (pareto_quantiles(mean)[part] if part else pareto_delay(mean, draw))
+        quantile = draw >> _TAIL_SHIFT
+        return self.overhead + (pareto_quantiles(mean)[quantile] if quantile else pareto_delay(mean, draw))
 
     def bandwidth(self, sender: int, receiver: int) -> int:
         return min(self.table.upload[self.places[sender]], self.table.download[self.places[receiver]])
@@ -222,7 +228,10 @@ def delay_period(model: NetworkModel) -> int:
 
 
 def delay_number(key: int, period: int, start: int, number: int) -> int:
-    """Return which draw of the link with this `key` delays its frame `number`, whose first bit leaves at `start`."""
+    """Return the index of the draw that delays a link's frame `number`, whose first bit leaves at `start`.
+
+    All frames of one `period` share a draw; with period 0 each has its own.
+    """
     return (start + (key >> PHASE_SHIFT)) // period if period else number
 
 

@@ -1,4 +1,4 @@
-"""The wires: sending and receiving ports, latency, loss, partitions.
+"""The network of a simulated `World`: sending and receiving ports, latency, loss, partitions.
 
 A node sends one frame after another: start = max(now, uplink free), finish = start + bits / upload, then the
 link's delay. When more than a millisecond of sending is queued, frames wait in three lanes, and the lower lane goes
@@ -8,6 +8,9 @@ link breaks, what is under way on it is lost.
 
 Every draw is a function of (seed, link, number of the frame on that link, purpose), so that what happens on one link
 never disturbs the draws of another. For delays the number is that of the period (`models.delay_period`).
+
+A *frame* is one encoded message, and its *lane* is its priority class. A node's *uplink* is its sending port. The *live
+host* is what runs a node on real sockets. Nodes are numbers, and times are virtual ns.
 """
 
 from collections import Counter, defaultdict, deque
@@ -23,7 +26,7 @@ from raclette.sim.kernel import NODES_MAX, Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import FairPort, Transfer
 
-# Frames that wait in one lane of one node; beyond it new ones are dropped, as the live host does.
+# Bytes that may wait in one lane of one node; beyond this, new frames are dropped, as the live host does.
 # The same bound holds for the frames of one link that the receiving port has not finished.
 LANE_BYTES_MAX = 64 * MEBIBYTE
 # A node hands frames to the operating system while less than this is queued there; the lanes order the rest.
@@ -32,12 +35,13 @@ SOCKET_BUFFER_NS = MILLISECOND
 FRAME_OVERHEAD_BYTES = 90
 # A link counts as busy while its frames have waited for the uplink for so long, or one takes so long to transfer.
 BUSY_NS = 50 * MILLISECOND
-# ... or while the receiving port, which others share, owes it so many bytes after such a frame.
+# After such a long frame, it also counts as busy while more than this many of its bytes wait for the receiving port.
 BUSY_BYTES = 16_384
 MILLION = 1_000_000
+# The increment of the generator splitmix64.
 _GOLDEN = 0x9E3779B97F4A7C15
 _MASK = (1 << 64) - 1
-# The place of a sender in events of a receiving port itself; no node has this number.
+# The sender's number in a receiving port's own wake-up events; no node has this number.
 _PORT = NODES_MAX - 1
 
 
@@ -96,12 +100,7 @@ class Frame(NamedTuple):
 
 
 class Link:
-    """One direction of a connection. `session` counts how often it came up.
-
-    `last_begin` is when its latest frame reaches the receiving port, `unreceived` the bytes that the port owes it.
-    `where` is the place of its arrivals, `rates` the arguments of `transfer_times`, and `delay` that of draw `drawn`.
-    `queued` frames wait for the uplink, without a gap since `queued_at`, and a long transfer lasts until `busy_until`.
-    """
+    """One direction of a connection."""
 
     __slots__ = (
         "busy_until",
@@ -121,21 +120,27 @@ class Link:
     )
 
     def __init__(self, key: int, where: int, rates: tuple[int, int, int]) -> None:
+        # The seed of its draws, the kernel's sort key of its arrivals, and (link, upload, download) in bits per second.
         self.key, self.where, self.rates = key, where, rates
+        # The index of the latest draw of a delay, and that delay.
         self.drawn, self.delay = -1, 0
         self.up = False
+        # How often the link came up (frames of an earlier session are lost), and how many frames it has carried.
         self.session = 0
         self.counter = 0
+        # When its latest in-order frame is due, and when that frame reaches the receiving port.
         self.last_arrival = 0
         self.last_begin = 0
+        # Bytes that were sent and that the receiving port has not finished.
         self.unreceived = 0
+        # Frames that wait for the uplink, since when some have waited, and the end of the latest long transfer.
         self.queued = self.queued_at = self.busy_until = 0
 
     def is_busy(self, now: int) -> bool:
         """Return whether the link is busy with a transfer."""
-        is_received = self.busy_until > 0 and self.unreceived > BUSY_BYTES
+        is_receiving = self.busy_until > 0 and self.unreceived > BUSY_BYTES
         return self.up and (
-            self.busy_until > now or is_received or (self.queued > 0 and self.queued_at + BUSY_NS < now)
+            self.busy_until > now or is_receiving or (self.queued > 0 and self.queued_at + BUSY_NS < now)
         )
 
 
@@ -156,6 +161,11 @@ def content_of(frame: bytes) -> int:
 
 
 class _Uplink:
+    """A sending port, busy until `free_at`. `waiting` counts the frames in `lanes`, and `bytes` sums them by lane.
+
+    `turn` numbers the scheduled wake-ups; only the latest one is valid.
+    """
+
     __slots__ = ("bytes", "free_at", "lanes", "turn", "waiting")
 
     def __init__(self) -> None:
@@ -209,20 +219,20 @@ class Network:
 
     def link(self, sender: int, receiver: int) -> Link:
         """Return the link in that direction, created on first use."""
-        found = self._links.get((sender, receiver))
-        if found is None:
+        link = self._links.get((sender, receiver))
+        if link is None:
             key, where = mix64(self._seed ^ (sender << 24 | receiver)), place(Kind.ARRIVAL, receiver, sender)
             rates = self.model.bandwidth(sender, receiver), self._rates[sender][0], self._rates[receiver][1]
-            found = self._links[sender, receiver] = Link(key, where, rates)
-        return found
+            link = self._links[sender, receiver] = Link(key, where, rates)
+        return link
 
     def is_up(self, sender: int, receiver: int) -> bool:
         """Return whether the link is connected."""
-        found = self._links.get((sender, receiver))
-        return found is not None and found.up
+        link = self._links.get((sender, receiver))
+        return link is not None and link.up
 
     def moving(self, node: int) -> set[int]:
-        """Return the peers whose link with `node` is busy, as the live host's progress clocks report them."""
+        """Return the peers whose link with `node` is busy with a transfer, in either direction."""
         now, moving = self._kernel.now, set()
         for peer in tuple(self._busy.get(node, ())):
             out, back = self.link(node, peer), self.link(peer, node)
@@ -253,11 +263,11 @@ class Network:
         self._drop_unreceived(b, a)
 
     def block(self, sender: int, receiver: int) -> None:
-        """Drop all frames in this direction but keep the connection. Blocks add up."""
+        """Drop all frames in this direction but keep the connection. Each call needs its own `unblock`."""
         self._blocked[sender, receiver] += 1
 
     def unblock(self, sender: int, receiver: int) -> None:
-        """Take one block back."""
+        """Undo one call of `block`."""
         self._blocked[sender, receiver] -= 1
 
     def is_blocked(self, sender: int, receiver: int) -> bool:
@@ -282,20 +292,20 @@ class Network:
         self._impaired.clear()
 
     def repair(self, impairment: Impairment) -> None:
-        """Take back one like this. Raises ValueError if there is none."""
+        """Remove one impairment that equals this one. Raises ValueError if there is none."""
         self._impairments.remove(impairment)
         self._impaired.clear()
 
     def faults_on(self, sender: int, receiver: int) -> LinkFaults:
         """Return the combined faults of all impairments that cover the link."""
-        found = self._impaired.get((sender, receiver))
-        if found is None:
-            found = PERFECT
+        faults = self._impaired.get((sender, receiver))
+        if faults is None:
+            faults = PERFECT
             for impairment in self._impairments:
                 if impairment.covers(sender, receiver):
-                    found = impairment.faults if found is PERFECT else either(found, impairment.faults)
-            self._impaired[sender, receiver] = found
-        return found
+                    faults = impairment.faults if faults is PERFECT else either(faults, impairment.faults)
+            self._impaired[sender, receiver] = faults
+        return faults
 
     def clear_uplink(self, node: int) -> None:
         """Forget what `node` had not sent yet: it crashed."""
@@ -343,6 +353,7 @@ class Network:
         self._kernel.schedule(time, place(Kind.UPLINK, node), uplink.turn, 0, self._take_turn, (node, uplink.turn))
 
     def _take_turn(self, node_and_turn: tuple[int, int]) -> None:
+        """Transmit waiting frames, lowest lane first, until the socket buffer is full again."""
         node, turn = node_and_turn
         uplink = self._uplinks[node]
         if turn != uplink.turn:
@@ -478,4 +489,8 @@ class Network:
 
     @staticmethod
     def _draw(link: Link, number: int, purpose: int) -> int:
+        """Return a uniform 64-bit number; `draw * n >> 64` scales it to the range below n.
+
+        The purposes are 0: delay, 1: loss, 2 and 3: reordering and its delay, 4 and 5: duplication and its delay.
+        """
         return mix64((link.key + _GOLDEN * (8 * number + purpose + 1)) & _MASK)

@@ -1,6 +1,9 @@
 """Workload in which new accounts are paid and spend at once at another node.
 
 That node may not have executed the payment yet, and must not reject the spending permanently.
+
+The simulator adds these pairs of transactions if `Workload.hasty` is set. A *newcomer* is such a new account. All keys
+are those of the numbered test accounts (`sample_key`): payers use the first, funded ones, and newcomers the last.
 """
 
 from raclette.chain.genesis import Genesis
@@ -9,27 +12,28 @@ from raclette.chain.transaction import sign_transfer
 from raclette.ledgers import traits_of
 from raclette.sim.config import SimConfig
 
-# Of so many transactions one pays a newcomer, and the next is the newcomer's.
+# There is one pair (a payment to a newcomer, and its spending) for every this many transactions of the workload.
 PAIR_ONE_IN = 4
-# What a transfer uses, generously; a newcomer gets the price of two.
+# A generous bound on a transfer's gas. A newcomer receives the fees of two transfers, and 1 wei to send back.
 _GAS = 50_000
 
 
 def count_pairs(config: SimConfig) -> int:
     """Return the number of newcomers in this run."""
     load = config.workload
-    # A UTXO payment spends the change of the previous one, so it can be early without newcomers.
+    # UTXO ledgers need no newcomers: each payment already spends the possibly unconfirmed change of the previous one.
     wanted = load.hasty and not load.calls and traits_of(config.ledger).model == "accounts"
     return load.count // PAIR_ONE_IN if wanted else 0
 
 
 def newcomers(config: SimConfig, genesis: Genesis) -> list[bytes]:
-    """Return a payment and a spending for each newcomer. Payers are sample accounts, using their last nonces."""
+    """Return two signed transactions for each newcomer: the payment to it, and its spending."""
     pairs, accounts = count_pairs(config), config.accounts
-    signed = config.workload.count - 2 * pairs
+    # Ordinary transaction i has sender i % accounts and nonce i // accounts. The payments continue that sequence.
+    ordinary_count = config.workload.count - 2 * pairs
     raws = []
     for number in range(pairs):
-        index = signed + number
+        index = ordinary_count + number
         payer, newcomer = sample_key(index % accounts), sample_key(SAMPLE_ACCOUNTS - 1 - number)
         value = 1 + 2 * _GAS * genesis.base_fee
         for key, nonce, to, amount in (

@@ -4,8 +4,9 @@ A frame occupies the sender's port for size / upload and the receiver's port for
 (cut-through), so an idle path costs size / min(upload, download) once. A frame reaches the receiving port one port time
 before the moment at which it would arrive on an idle path.
 
-`FairPort` decides as time passes (whole nodes, the testbed). `Calendar` decides when a frame is sent, as the kernels
-for votes require. All times are in nanoseconds.
+A *frame* is one message. There are two models. `FairPort` decides a frame's arrival as time passes; `network.py` and
+the testbed of real processes use it. `Calendar` fixes the arrival when the frame is sent, as the large simulations of
+`engines/links.py` require. All times are in nanoseconds.
 """
 
 from bisect import bisect_left
@@ -16,7 +17,8 @@ from raclette.primitives.units import MILLISECOND
 
 T = TypeVar("T")
 
-# After a link has booked a `Calendar` for this long without a pause, it leaves 1/128 of that time to other links.
+# For callers of `Calendar`: after a link has booked it for this long without a pause, the link leaves 1/128 of that
+# time (a right shift by `PAUSE_SHIFT`) to other links.
 BURST_NS = 10 * MILLISECOND
 PAUSE_SHIFT = 7
 
@@ -44,9 +46,12 @@ class FairPort(Generic[T]):
     __slots__ = ("_active", "_clock", "_coming", "_count", "_tags", "_virtual")
 
     def __init__(self) -> None:
+        # Heaps of (begin, sequence number, transfer) before the port, and of (finish tag, ...) at the port.
         self._coming: list[tuple[int, int, Transfer[T]]] = []
         self._active: list[tuple[int, int, Transfer[T]]] = []
+        # Each sender's last finish tag.
         self._tags: dict[int, int] = {}
+        # The time up to which the port has served, its virtual time (on the scale of tags), and the sequence number.
         self._clock = self._virtual = self._count = 0
 
     def add(self, begin: int, transfer: Transfer[T]) -> None:
@@ -59,6 +64,7 @@ class FairPort(Generic[T]):
         coming, active, clock, virtual = self._coming, self._active, self._clock, self._virtual
         finished = []
         while True:
+            # Serve until the next transfer reaches the port, then admit that one and repeat.
             admits = coming and coming[0][0] <= now
             until = coming[0][0] if admits else now
             while active and clock < until:
@@ -111,13 +117,16 @@ class Calendar:
     def book(self, now: int, begin: int, length: int) -> int:
         """Book `length` of free time from `begin` (not before `now`) on; return the end of the last piece."""
         edges = self._edges
+        # Forget the spans that have ended; `& ~1` keeps the pairs whole.
         if edges and edges[1] < now:
             del edges[: bisect_left(edges, now) & ~1]
+        # The new pieces and the spans in edges[first:after] will merge into one span from `low` to `high`.
         first = after = bisect_left(edges, begin)
         low = time = begin
-        if first & 1:
+        if first & 1:  # an odd index: `begin` lies in a booked span
             low, time = edges[first - 1], edges[first]
             first, after = first - 1, first + 1
+        # Fill each gap that is too short for the rest.
         while after < len(edges) and edges[after] - time < length:
             length -= edges[after] - time
             time = edges[after + 1]

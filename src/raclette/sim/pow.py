@@ -5,6 +5,10 @@
 
 Fidelity "model" is one compiled loop (`fast.model`); "engine" runs the real `nakamoto` engine at every node. Equal
 seeds give equal figures and digests within the model's limits. Without numpy, "auto" selects the engines.
+
+The *kernel* is the implementation of the network: "reference" (Python) or "fast" (compiled). The *wiring* is the
+network's description, a `RelayNetwork`. To *seal* a block is to mine it. The *digest* is a hash of all events. Defaults
+follow the simulator SimBlock (Aoki et al. 2019).
 """
 
 from collections import Counter
@@ -105,24 +109,24 @@ class PowRun:
             delays = self.delays(block)
             if len(delays) == len(self.heads):
                 count += 1
-                for place, percent in enumerate(percents):
-                    sums[place] += delays[(len(delays) - 1) * percent // 100]
+                for index, percent in enumerate(percents):
+                    sums[index] += delays[(len(delays) - 1) * percent // 100]
         return [total / max(1, count) / MILLISECOND for total in sums]
 
     def region_medians_ms(self) -> dict[str, float]:
         """Return each region's median block delay (ms) over all its nodes and all blocks."""
-        by_place: list[list[int]] = [[] for _ in self.regions]
+        by_region: list[list[int]] = [[] for _ in self.regions]
         for block in range(1, self.blocks + 1):
             start = self.sealed_at[block]
-            for time, place in zip(self.arrivals(block), self.places, strict=True):
+            for time, region in zip(self.arrivals(block), self.places, strict=True):
                 if time >= 0:
-                    by_place[place].append(time - start)
-        found = {}
-        for name, delays in zip(self.regions, by_place, strict=True):
+                    by_region[region].append(time - start)
+        medians = {}
+        for name, delays in zip(self.regions, by_region, strict=True):
             if delays:
                 delays.sort()
-                found[name] = delays[(len(delays) - 1) // 2] / MILLISECOND
-        return found
+                medians[name] = delays[(len(delays) - 1) // 2] / MILLISECOND
+        return medians
 
 
 def make_wiring(
@@ -195,12 +199,12 @@ def run_pow(
 def engine_run(relay: Relayed, wiring: RelayNetwork) -> PowRun:
     """Return the result of a finished relay of engines."""
     register, slots = relay.register, relay.register.slots
-    found = register.blocks
+    blocks = register.blocks
     return PowRun(
         kernel=relay.wires.name,
         fidelity="engine",
         seed=wiring.seed,
-        parents=[0, *(slots[block.parent_hash] for block in found[1:])],
+        parents=[0, *(slots[block.parent_hash] for block in blocks[1:])],
         miners=relay.miners,
         sealed_at=relay.sealed_at,
         heads=[slots[head.hash] for head in relay.heads()],
@@ -220,7 +224,7 @@ def run_model(
     blocks: int,
     heard: Callable[[int], object] | None = None,
 ) -> PowRun:
-    """Run the compiled model; `heard` is as in `model.Model.run`. Raises ConfigError."""
+    """Run the compiled model. `heard` periodically gets the number of block arrivals so far. Raises ConfigError."""
     from raclette.sim.fast import model
 
     if len(power) != wiring.nodes:
@@ -247,6 +251,7 @@ def run_model(
 
 
 def _places(wiring: RelayNetwork) -> dict[str, Any]:
+    """Return the fields `places` and `regions` of a `PowRun`. Any six regions get the names of those of 2019."""
     names = internet_2019().names
     regions = names if len(wiring.delays) == len(names) else tuple(f"place {i}" for i in range(len(wiring.delays)))
     return {"places": wiring.places, "regions": regions}

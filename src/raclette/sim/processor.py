@@ -6,6 +6,10 @@ not slow the sender. Without this model, every event takes the same time, by def
 
 As on the live host (`live.frame_checks`), local events (due timers, links, clients) alternate with one frame, nearly
 always of the lowest non-empty lane. A deadline can therefore pass while the answer waits at the gate.
+
+A simulated `Host` with this model queues all its events here. A *frame* is an encoded message from a peer, and its
+*lane* is its priority class. The node's *gate* decodes and verifies (*opens*) it. A frame takes two steps, each with
+its cost: opening, and delivery to the node.
 """
 
 from collections import defaultdict, deque
@@ -36,29 +40,32 @@ SENDER_NS = 75_000
 SEND_BYTE_NS = 150
 BLOCK_NS = 2_000_000
 TRANSACTION_NS = 200_000
-# Share of that cost for a syncing node, which neither proposes, keeps nor announces these blocks before they are final
-# (then a block of one transfer takes 0.6 ms, one of ten 1.3 ms).
+# Divisor of the last two costs for a syncing node, which neither proposes, keeps nor announces blocks before they are
+# final (then a block of one transfer takes 0.6 ms, one of ten 1.3 ms).
 CATCHING_UP_PART = 2
-# Of a certificate, bytes that stand for one signature: 64 and its place in the committee.
+# Bytes per signature in a certificate: 64, and the signer's index in the committee.
 SIGNATURE_BYTES = 66
-# Signatures and senders that a process knows to be true, as `node.gate` and `node.decode_cache` remember them.
+# Size of the cache of verified signatures and senders, which models those of `node.gate` and `node.decode_cache`.
 KNOWN_MAX = 32_768
 
 
 class Processor:
-    """CPU of `host`, slower than the measured one by the largest of `times` and `imposed` (0: work is free)."""
+    """CPU of `host`. Costs are multiplied by the largest of `times` and the factors that faults have `imposed`.
+
+    With a factor of 0, work takes no time.
+    """
 
     __slots__ = (
-        "_at_hand",
         "_frames",
         "_free_at",
         "_host",
-        "_known",
-        "_own",
-        "_own_turns",
+        "_lane_orders",
+        "_local_events",
+        "_local_turns",
+        "_opened",
         "_queued",
         "_stopped",
-        "_turns",
+        "_verified",
         "_wake",
         "_world",
         "imposed",
@@ -73,17 +80,19 @@ class Processor:
 
     def forget(self) -> None:
         """Drop all queued work after a crash. The caller cancels the event from `take_wake`."""
-        self._own: deque[QueuedEvent] = deque()
+        self._local_events: deque[QueuedEvent] = deque()
         self._frames: tuple[deque[Frame], ...] = tuple(deque() for _ in Lane)
         # Number of those frames, by sender.
         self._queued: defaultdict[int, int] = defaultdict(int)
-        self._turns = cycle(TURNS)
-        self._at_hand: tuple[Frame, Parcel | PeerFault] | None = None
-        # How many of its own events still go before the next frame.
-        self._own_turns = 0
+        # For each frame, the order in which the lanes are tried.
+        self._lane_orders = cycle(TURNS)
+        # The frame that is opened and not yet delivered, with the gate's result.
+        self._opened: tuple[Frame, Parcel | PeerFault] | None = None
+        # How many local events still go before the next frame.
+        self._local_turns = 0
         self._free_at = 0
         self._stopped = False
-        self._known: set[Hashable] = set()
+        self._verified: set[Hashable] = set()
         self._wake: Ticket | None = None
 
     def take_wake(self) -> Ticket | None:
@@ -94,32 +103,32 @@ class Processor:
     @property
     def has_own_events(self) -> bool:
         """Whether local events, such as fired timers, are queued."""
-        return bool(self._own)
+        return bool(self._local_events)
 
     # Events in
 
     def adopt(self, waiting: Iterable["QueuedEvent"], free_at: int) -> None:
         """Take over the queued events of a host that had no CPU model."""
-        self._own.extend(waiting)
+        self._local_events.extend(waiting)
         self._free_at = free_at
-        self._go_on()
+        self._process()
 
     def receive(self, frame: Frame) -> None:
         """Queue an arrived frame."""
         self._frames[frame.lane].append(frame)
         self._queued[frame.sender] += 1
-        self._go_on()
+        self._process()
 
     def happen(self, queued: "QueuedEvent") -> None:
         """Queue a local event."""
-        self._own.append(queued)
-        self._go_on()
+        self._local_events.append(queued)
+        self._process()
 
     def unheard(self) -> frozenset[bytes]:
         """Return the peers with queued frames, as the live host's gate reports them."""
         senders = [sender for sender, count in self._queued.items() if count]
-        if self._at_hand is not None:
-            senders.append(self._at_hand[0].sender)
+        if self._opened is not None:
+            senders.append(self._opened[0].sender)
         return frozenset([self._world.hosts[sender].node_id for sender in senders])
 
     def stop_until(self, time: int) -> None:
@@ -129,79 +138,81 @@ class Processor:
 
     # Processing
 
-    def _go_on(self) -> None:
-        """Work until it is busy, then come back when it is free."""
+    def _process(self) -> None:
+        """Do queued steps while the CPU is free; if work remains, schedule a wake-up for when it is free again."""
         kernel = self._world.kernel
-        while self._wake is None and (self._at_hand is not None or self._own or any(self._frames)):
+        while self._wake is None and (self._opened is not None or self._local_events or any(self._frames)):
             if self._free_at > kernel.now:
                 self._wake = self._host.plan_wake(self._free_at, self._wake_up)
                 return
             if self._stopped:
                 self._stopped = False
-                self._own_turns = len(self._own)
+                self._local_turns = len(self._local_events)
             work = self._do_next()
             # A frame that was only opened is no event yet.
-            event = self._world.cpu_per_event if self._at_hand is None else 0
+            event = self._world.cpu_per_event if self._opened is None else 0
             self._free_at = kernel.now + work * max((self.times, *self.imposed)) + event
 
     def _wake_up(self, _: None) -> None:
         self._wake = None
-        self._go_on()
+        self._process()
 
     def _do_next(self) -> int:
         """Do one step; return its work in ns."""
-        if self._at_hand is not None:
-            (frame, opened), self._at_hand = self._at_hand, None
+        if self._opened is not None:
+            (frame, opened), self._opened = self._opened, None
             # Only the internal events that are queued now precede the next frame, so they cannot starve frames.
-            self._own_turns = len(self._own)
+            self._local_turns = len(self._local_events)
             return self._work_of(self._host.deliver(frame, opened))
-        if self._own and (self._own_turns or not any(self._frames)):
-            self._own_turns = max(0, self._own_turns - 1)
-            return EVENT_NS + self._work_of(self._host.handle(self._own.popleft()))
+        if self._local_events and (self._local_turns or not any(self._frames)):
+            self._local_turns = max(0, self._local_turns - 1)
+            return EVENT_NS + self._work_of(self._host.handle(self._local_events.popleft()))
         return self._open_next()
 
     def _open_next(self) -> int:
         """Pass a frame through the gate; the next step delivers it."""
-        frame = next(self._frames[lane].popleft() for lane in next(self._turns) if self._frames[lane])
+        frame = next(self._frames[lane].popleft() for lane in next(self._lane_orders) if self._frames[lane])
         self._queued[frame.sender] -= 1
         opened = self._host.open(frame)
         if opened is None:
             return 0
-        self._at_hand = frame, opened
-        return EVENT_NS + len(frame.payload) * OPEN_BYTE_NS + self._proofs(opened)
+        self._opened = frame, opened
+        return EVENT_NS + len(frame.payload) * OPEN_BYTE_NS + self._verification_ns(opened)
 
     def _work_of(self, effects: tuple[HostEffect, ...]) -> int:
+        """Return the ns needed to send the frames and execute the blocks of these effects."""
         work = 0
         for effect in effects:
             if isinstance(effect, Transmit):
                 work += len(effect.frame) * SEND_BYTE_NS
             elif isinstance(effect, NewHead):
-                adopted = len(effect.added) * BLOCK_NS + self._executed(effect) * TRANSACTION_NS
+                adopted = len(effect.added) * BLOCK_NS + self._transaction_count(effect) * TRANSACTION_NS
                 work += adopted // CATCHING_UP_PART if self._is_far_behind() else adopted
         return work
 
     def _is_far_behind(self) -> bool:
+        """Return whether the node is catching up, in which case its gate skips votes above a `ceiling` height."""
         node = self._host.node
         return isinstance(node, Node) and node.gate.ceiling is not None
 
-    def _executed(self, effect: NewHead) -> int:
+    def _transaction_count(self, effect: NewHead) -> int:
         node = self._host.node
         if not isinstance(node, Node):
             return 0
         blocks = (node.chain.block(header.hash) for header in effect.added)
         return sum(len(block.transactions) for block in blocks if block is not None)
 
-    def _proofs(self, opened: Parcel | PeerFault) -> int:
+    def _verification_ns(self, opened: Parcel | PeerFault) -> int:
         """Return the ns needed to verify the frame's unknown signatures."""
         if isinstance(opened, PeerFault):
             return SIGNATURE_NS
         work = 0
         for proof, cost in _proofs_of(opened.content):
-            if proof not in self._known:
-                self._known.add(proof)
+            if proof not in self._verified:
+                self._verified.add(proof)
                 work += cost
-        if len(self._known) > KNOWN_MAX:
-            self._known.clear()
+        if len(self._verified) > KNOWN_MAX:
+            self._verified.clear()
         return work
 
 

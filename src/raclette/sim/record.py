@@ -4,6 +4,11 @@ A `RunRecord` holds only integers, strings and lists; times are virtual ns, bloc
 the tree when any node adopts it, so withheld blocks are included; blocks never adopted are added at the end.
 
 Recording costs memory per event and a few percent of time, and does not change the digest.
+
+`Recorder` fills the record during a simulation, and `measures.py` computes metrics from it. A block's number (or
+*place*) is its index in `RunRecord.blocks`, not its height. An *order* is a client's transaction, a *liar* a Byzantine
+node, and a *frame* an encoded message. A *term* is the period of one validator set, and *seats* are voting weight.
+*Fidelity* says what ran: whole simulated nodes ("full"), only consensus engines, or real "processes" (the testbed).
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -30,6 +35,7 @@ from raclette.store.contract import Table
 
 # Version of the JSON form. A reader refuses others.
 RECORD_VERSION = 1
+# Placeholders for a time, and for the number of a block or node.
 NEVER = -1
 UNKNOWN = -1
 
@@ -94,7 +100,7 @@ def stretch_of(fault: Fault) -> FaultPeriod:
 
 
 class TermPeriod(NamedTuple):
-    """A term above the height `above`, whose block was first final at an honest node at `start` (ns).
+    """A term that begins after height `above`. That height was first final at an honest node at `start` (ns).
 
     `validators` are node numbers, with their `weights`; `quorum` counts seats.
     """
@@ -190,7 +196,10 @@ class RunRecord:
 
     @property
     def has_all_blocks(self) -> bool:
-        """Whether it has the proposals that lost. Voting engines keep none, and a testbed sees only nodes' heads."""
+        """Whether the record includes the proposals that did not reach the chain.
+
+        Runs of voting engines without nodes keep none of these, and a testbed sees only the nodes' heads.
+        """
         return self.by_node and (self.fidelity != "processes" or declaration_of(self.protocol).final_by_work)
 
     @property
@@ -233,28 +242,28 @@ class RunRecord:
         """Return the sorted ns from the block's creation to each honest node that had it, including its maker."""
         born = self.blocks[block].born
         times = self.reached[block]
-        whose = range(len(times)) if not self.by_node else [n for n in range(len(times)) if self.honest[n]]
-        return sorted(times[node] - born for node in whose if times[node] != NEVER)
+        counted = range(len(times)) if not self.by_node else [n for n in range(len(times)) if self.honest[n]]
+        return sorted(times[node] - born for node in counted if times[node] != NEVER)
 
     def delays_by_region(self, block: int) -> dict[str, list[int]]:
         """Return `delays` by region name; empty unless `by_node`."""
         if not self.by_node:
             return {}
         born = self.blocks[block].born
-        found: dict[str, list[int]] = {region: [] for region in sorted(set(self.regions))}
+        by_region: dict[str, list[int]] = {region: [] for region in sorted(set(self.regions))}
         for node, time in enumerate(self.reached[block]):
             if time != NEVER and self.honest[node]:
-                found[self.regions[node]].append(time - born)
-        return {region: sorted(delays) for region, delays in found.items()}
+                by_region[self.regions[node]].append(time - born)
+        return {region: sorted(delays) for region, delays in by_region.items()}
 
     def finalisations(self) -> Iterator[tuple[int, int, BlockRecord]]:
         """Yield (time, node, block) for each block that becomes final at a node, also through a descendant."""
-        reached = [0] * self.nodes
-        for time, node, place in self.finals:
-            lowest, reached[node] = reached[node], max(reached[node], self.blocks[place].height)
-            while place > 0 and self.blocks[place].height > lowest:
-                yield time, node, self.blocks[place]
-                place = self.blocks[place].parent
+        heights = [0] * self.nodes
+        for time, node, index in self.finals:
+            previous, heights[node] = heights[node], max(heights[node], self.blocks[index].height)
+            while index > 0 and self.blocks[index].height > previous:
+                yield time, node, self.blocks[index]
+                index = self.blocks[index].parent
 
     def times_to_finality(self) -> list[int]:
         """Return the waits of `measures.finalities` that have ended."""
@@ -267,29 +276,29 @@ class RunRecord:
 
         Without head changes in the record (engine fidelity), a node's head is the highest block that it has had.
         """
-        marks = [self.end * i // max(1, points) for i in range(points + 1)]
+        sample_times = [self.end * i // max(1, points) for i in range(points + 1)]
         if not self.heads:
-            return [(mark, *self._heights_at(mark), 0) for mark in marks]
+            return [(sample_time, *self._heights_at(sample_time), 0) for sample_time in sample_times]
         head, final, curve = [0] * self.nodes, 0, []
         heads, finals = iter([*self.heads, None]), iter([*self.finals, None])
         change, finality = next(heads), next(finals)
-        for mark in marks:
-            while change is not None and change.time <= mark:
+        for sample_time in sample_times:
+            while change is not None and change.time <= sample_time:
                 head[change.node] = self.blocks[change.block].height
                 change = next(heads)
-            while finality is not None and finality.time <= mark:
+            while finality is not None and finality.time <= sample_time:
                 final = max(final, self.blocks[finality.block].height if self.honest[finality.node] else 0)
                 finality = next(finals)
-            ours = [height for node, height in enumerate(head) if self.honest[node]] or [0]
-            curve.append((mark, min(ours), max(ours), final))
+            honest_heads = [height for node, height in enumerate(head) if self.honest[node]] or [0]
+            curve.append((sample_time, min(honest_heads), max(honest_heads), final))
         return curve
 
-    def _heights_at(self, mark: int) -> tuple[int, int]:
+    def _heights_at(self, sample_time: int) -> tuple[int, int]:
         tops = [0] * self.nodes
         for block, times in zip(self.blocks, self.reached, strict=True):
-            if block.born <= mark:
+            if block.born <= sample_time:
                 for node, time in enumerate(times):
-                    if time <= mark and time != NEVER and block.height > tops[node]:
+                    if time <= sample_time and time != NEVER and block.height > tops[node]:
                         tops[node] = block.height
         return min(tops, default=0), max(tops, default=0)
 
@@ -307,9 +316,9 @@ class Recorder:
     ) -> None:
         """Start recording. `miners` has the beneficiary of each node's blocks."""
         self._warm_up = warm_up
-        # Messages and bytes sent: in all, before each time at which a measurement may begin or end, and at the last
-        # progress.
+        # Running totals of (messages, bytes) sent: now, and when an honest node last adopted or finalised a block.
         self._sent = self._sent_at_progress = (0, 0)
+        # The same totals just before each time at which a measurement may begin or end.
         self._sent_before: dict[int, tuple[int, int]] = {}
         # When each proposal was first sent, by the digest that its author signed.
         self._proposed: dict[bytes, int] = {}
@@ -317,9 +326,12 @@ class Recorder:
         self._world = world
         self._view_of = view_of
         self._miners = {miner: node for node, miner in enumerate(miners)}
-        self._places: dict[bytes, int] = {}
+        # By block hash: the index in `record.blocks` and in `_headers`.
+        self._indexes: dict[bytes, int] = {}
         self._headers: list[Header] = []
-        self._heard: dict[bytes, tuple[int, Header]] = {}
+        # By block hash: when a message first carried the block, and its header.
+        self._first_sent: dict[bytes, tuple[int, Header]] = {}
+        # Kinds of frames that carry no block, and need not be decoded again.
         self._blockless: set[str] = set()
         self._committees = CommitteeRecorder(declaration_of(record.protocol), [host.node_id for host in world.hosts])
         genesis = self._any_view().genesis
@@ -335,14 +347,14 @@ class Recorder:
             self._sent_at_progress = self._sent
         if isinstance(notice, NewHead) and notice.added:
             for header in notice.added:
-                place = self._place(header, now)
-                row = self.record.reached[place]
+                index = self._index_of(header, now)
+                row = self.record.reached[index]
                 if row[host.index] == NEVER:
                     row[host.index] = now
-            self.record.heads.append(HeadChange(now, host.index, place, len(notice.removed)))
+            self.record.heads.append(HeadChange(now, host.index, index, len(notice.removed)))
         elif isinstance(notice, NewFinal):
-            place = self._place(notice.header, now)
-            self.record.finals.append(Finality(now, host.index, place))
+            index = self._index_of(notice.header, now)
+            self.record.finals.append(Finality(now, host.index, index))
             if host.honest and self._committees.wants(notice.header):
                 self._committees.read(self._view_of(host))
 
@@ -351,15 +363,15 @@ class Recorder:
         record, world = self.record, self._world
         record.end = world.kernel.now
         record.orders = list(orders)
-        places = {raw: place for place, raw in enumerate(raws)}
-        self._sweep()
-        for place, header in enumerate(self._headers):
+        order_of = {raw: index for index, raw in enumerate(raws)}
+        self._add_unadopted()
+        for index, header in enumerate(self._headers):
             block = self._block(header.hash)
             if block is not None:
-                record.blocks[place].bytes = len(header.encoded) + len(block.encoded_body)
-                record.blocks[place].transactions = len(block.transactions)
-                record.blocks[place].orders = [places[raw] for raw in block.transactions if raw in places]
-        self._mark_winners()
+                record.blocks[index].bytes = len(header.encoded) + len(block.encoded_body)
+                record.blocks[index].transactions = len(block.transactions)
+                record.blocks[index].orders = [order_of[raw] for raw in block.transactions if raw in order_of]
+        self._mark_canonical_and_final()
         record.terms = self._terms()
         for host in world.hosts:
             if host.honest and host.alive:
@@ -367,7 +379,7 @@ class Recorder:
         record.holders, record.days = self._committees.holders, list(self._committees.days.values())
         if record.nodes > 1 and not any(record.hash_power):  # a miner adopts its block at the moment it finds it
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
-                entry.timed = header.hash in self._heard or header.mix_hash in self._proposed
+                entry.timed = header.hash in self._first_sent or header.mix_hash in self._proposed
         record.down = [host.index for host in world.hosts if not host.alive]
         record.warm_up = self._warm_up.end(record)
         before = self._sent_before.get(record.warm_up, self._sent)
@@ -377,54 +389,56 @@ class Recorder:
         return record
 
     def _terms(self) -> list[TermPeriod]:
-        record, terms, found = self.record, latest_terms(self._world), []
+        record, terms, periods = self.record, latest_terms(self._world), []
         nodes = {host.node_id: host.index for host in self._world.hosts}
-        finals = [(time, record.blocks[place].height) for time, node, place in record.finals if record.honest[node]]
+        finals = [(time, record.blocks[index].height) for time, node, index in record.finals if record.honest[node]]
         for term in terms.all if terms is not None and terms.borders else ():
             above, committee = term.base.number, term.committee
             start = next((time for time, height in finals if height >= above), record.end) if term.number else 0
             validators = [nodes[node_id] for node_id in committee.ids]
-            found.append(TermPeriod(start, above, validators, list(committee.weights), committee.quorum))
-        return found
+            periods.append(TermPeriod(start, above, validators, list(committee.weights), committee.quorum))
+        return periods
 
-    def _mark_winners(self) -> None:
+    def _mark_canonical_and_final(self) -> None:
+        """Mark the branch of the lowest running honest head as canonical, and what honest nodes finalised as final."""
         blocks = self.record.blocks
         heads = [self._view_of(host).head for host in self._world.hosts if host.honest and host.alive]
         lowest = min(heads, key=lambda header: header.number, default=self._headers[0])
-        cursor = self._places.get(lowest.hash, 0)
+        cursor = self._indexes.get(lowest.hash, 0)
         while cursor != UNKNOWN:
             blocks[cursor].canonical = True
             cursor = blocks[cursor].parent
         blocks[0].final = True
-        for _, node, place in self.record.finals:
-            while self.record.honest[node] and not blocks[place].final:
-                blocks[place].final = True
-                place = blocks[place].parent
+        for _, node, index in self.record.finals:
+            while self.record.honest[node] and not blocks[index].final:
+                blocks[index].final = True
+                index = blocks[index].parent
 
-    def _place(self, header: Header, born: int) -> int:
+    def _index_of(self, header: Header, born: int) -> int:
         """Return a block's number, adding it after its unknown ancestors if needed."""
-        found = self._places.get(header.hash)
-        if found is not None:
-            return found
+        index = self._indexes.get(header.hash)
+        if index is not None:
+            return index
         missing = [header]
-        while missing[-1].parent_hash not in self._places:
+        while missing[-1].parent_hash not in self._indexes:
             parent = self._header(missing[-1].parent_hash)
             if parent is None:
                 break
             missing.append(parent)
         for each in reversed(missing):
             self._add(each, born)
-        return self._places[header.hash]
+        return self._indexes[header.hash]
 
     def _add(self, header: Header, adopted: int) -> None:
-        born, _ = self._heard.get(header.hash, (self._proposed.get(header.mix_hash, adopted), header))
+        """Append a block. It is born when it or its proposal was first sent (see `_hear`), or else at `adopted`."""
+        born, _ = self._first_sent.get(header.hash, (self._proposed.get(header.mix_hash, adopted), header))
         self._sent_before.setdefault(born, self._sent)
-        self._places[header.hash] = len(self._headers)
+        self._indexes[header.hash] = len(self._headers)
         self._headers.append(header)
         self.record.blocks.append(
             BlockRecord(
                 hash="0x" + header.hash.hex(),
-                parent=self._places.get(header.parent_hash, UNKNOWN),
+                parent=self._indexes.get(header.parent_hash, UNKNOWN),
                 height=header.number,
                 miner=self._miners.get(header.beneficiary, UNKNOWN),
                 born=born,
@@ -435,36 +449,36 @@ class Recorder:
         )
         self.record.reached.append([NEVER] * self.record.nodes)
 
-    def _sweep(self) -> None:
-        """Add blocks that were sent or stored but never adopted; those without a parent are DAG vertices."""
-        found = {
+    def _add_unadopted(self) -> None:
+        """Add blocks that were sent or stored but never adopted. Skip DAG vertices, which are sent without a parent."""
+        unadopted = {
             block_hash: header
-            for block_hash, (_, header) in self._heard.items()
-            if block_hash not in self._places and header.parent_hash != ZERO_HASH
+            for block_hash, (_, header) in self._first_sent.items()
+            if block_hash not in self._indexes and header.parent_hash != ZERO_HASH
         }
         for host in self._world.hosts:
             if host.honest:
                 for block_hash, raw in host.store.scan(Table.HEADERS):
-                    if block_hash not in self._places and block_hash not in found:
-                        found[block_hash] = Header.decode(raw)
-        for header in sorted(found.values(), key=lambda each: (each.number, each.hash)):
-            self._place(header, max(0, header.timestamp * SECOND - self._world.epoch))
+                    if block_hash not in self._indexes and block_hash not in unadopted:
+                        unadopted[block_hash] = Header.decode(raw)
+        for header in sorted(unadopted.values(), key=lambda each: (each.number, each.hash)):
+            self._index_of(header, max(0, header.timestamp * SECOND - self._world.epoch))
 
     def _any_view(self) -> NodeView:
         return self._view_of(next(host for host in self._world.hosts if host.honest))
 
     def _header(self, block_hash: bytes) -> Header | None:
         for host in self._world.hosts:
-            found = self._view_of(host).header(block_hash) if host.honest else None
-            if found is not None:
-                return found
+            header = self._view_of(host).header(block_hash) if host.honest else None
+            if header is not None:
+                return header
         return None
 
     def _block(self, block_hash: bytes) -> Block | None:
         for host in self._world.hosts:
-            found = self._view_of(host).block(block_hash) if host.honest else None
-            if found is not None:
-                return found
+            block = self._view_of(host).block(block_hash) if host.honest else None
+            if block is not None:
+                return block
         return None
 
     def _on_sent(self, frame: Frame) -> None:
@@ -476,9 +490,9 @@ class Recorder:
         counts[sender] += 1
         size = len(payload) + FRAME_OVERHEAD_BYTES
         record.sent_bytes[kind][sender] += size
-        for border in (self._warm_up.time, record.rates_until):
-            if self._world.kernel.now >= border:
-                self._sent_before.setdefault(border, self._sent)
+        for window_edge in (self._warm_up.time, record.rates_until):
+            if self._world.kernel.now >= window_edge:
+                self._sent_before.setdefault(window_edge, self._sent)
         if kind not in self._blockless:
             self._hear(frame)
         self._sent = self._sent[0] + 1, self._sent[1] + size
@@ -487,19 +501,19 @@ class Recorder:
         """Note when a block was proposed: with the first message that carries it.
 
         Where each node derives blocks from a graph of proposals, no message carries them. Such a block names the
-        proposal that it follows from: its `mix_hash` is the digest of that message's first claim.
+        proposal that it follows from: its `mix_hash` is the digest under that message's first signature (claim).
         """
         opened = self._world.open_frame(self._world.hosts[frame.sender].node, frame.payload)
         if isinstance(opened, PeerFault):
             return
         message = opened.content.message if isinstance(opened.content, ConsensusMessage) else None
         if message is not None and is_closed(message):
-            return  # the sender has passed a border since
+            return  # the sender has begun a new term, and cannot decode its own message any more
         if message is None or not carries_block(message):
             self._blockless.add(frame.kind)
         else:
             now = self._world.kernel.now
-            self._heard.setdefault(message.header.hash, (now, message.header))
+            self._first_sent.setdefault(message.header.hash, (now, message.header))
             self._sent_before.setdefault(now, self._sent)
             for claim in message.claims()[:1]:
                 self._proposed.setdefault(claim.digest, now)

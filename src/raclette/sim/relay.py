@@ -3,6 +3,11 @@
 A `RelayKernel` carries blocks (see `block_relay`). This module turns deliveries into events, and effects into timers,
 searches and announcements. At one instant deliveries come first, then timers, then finished searches. The run's digest
 combines a hash of (time, code) of what fired with that of the wires.
+
+An *engine* is the consensus state machine, here without a node around it, and a *light chain* stores only headers. The
+*wires* are the `RelayKernel`. A *search* is a miner's attempt to *seal* (find a nonce for) its *candidate* block; its
+duration is drawn. A block's *slot* is its number in order of creation. An event's *code* packs its kind and node, and
+breaks ties. Times are virtual ns; engines see them plus `epoch`.
 """
 
 import gc
@@ -84,7 +89,7 @@ class Spread:
 
 
 class Relayed(ABC):
-    """Base class of worlds with relayed blocks.
+    """Base class of the drivers of mining engines: `Relay`, and the memoising `fast.shared.SharedRelay`.
 
     `events` counts wire events, timers and searches; `happened` the events at engines; `calls` the engine calls made.
     """
@@ -163,11 +168,11 @@ class Relayed(ABC):
         candidate = self._candidates[node]
         if candidate is None:
             raise Misuse(f"node {node} found a nonce without a running search")
-        found = self._seal.seal(candidate)
+        sealed = self._seal.seal(candidate)
         self.sealed_at.append(time)
         self.miners.append(node)
         engine = self._engines[node]
-        return found, self.register.add(Block(engine.completed(found) if isinstance(engine, RuleEngine) else found))
+        return sealed, self.register.add(Block(engine.completed(sealed) if isinstance(engine, RuleEngine) else sealed))
 
 
 class Relay(Relayed):
@@ -184,26 +189,27 @@ class Relay(Relayed):
         epoch: int,
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
-        self._wanted = 0
-        self._last = 0
+        self._blocks_wanted = 0
+        self._last_block_event = 0
         self._next_draw = draws.next
         self._timers = Timers(wires.nodes)
         self._searches = Searches(wires.nodes)
         self._trace = Trace()
-        # What fired since the wires last moved, and until when nothing is delivered to the node at hand.
-        self._notes: list[tuple[int, int]] = []
-        self._undisturbed = 0
+        # (time, code) of the timers and searches that fired in the current batch of deliveries.
+        self._unhashed: list[tuple[int, int]] = []
+        # The node that is handling a delivery gets no other before this time; 0 if that is not known.
+        self._undisturbed_until = 0
 
     def run(self, blocks: int) -> None:
-        self._wanted = blocks
+        self._blocks_wanted = blocks
         with no_collection():
             for node in range(len(self._engines)):
-                self._tell(node, Started(self._epoch))
+                self._handle(node, Started(self._epoch))
             while (due := self._next_due()) <= self._end() and (due < NEVER or self.wires.pending):
                 limit, deliveries = self.wires.run(due)
                 self._deliver(list(deliveries), limit)
                 self._fire_before(min(limit, self._end() + 1))
-                self._keep_notes()
+                self._hash_fired()
             self.wires.finish()
 
     def fired(self) -> str:
@@ -217,24 +223,24 @@ class Relay(Relayed):
 
     def _end(self) -> int:
         """Return the end of the run, which does not depend on how far ahead the wires are."""
-        if len(self.sealed_at) <= self._wanted:
+        if len(self.sealed_at) <= self._blocks_wanted:
             return NEVER
         if not self.wires.incomplete:
-            return self._last + LOOKAHEAD_MAX_NS
+            return self._last_block_event + LOOKAHEAD_MAX_NS
         return NEVER if self.wires.pending else self.wires.now + LOOKAHEAD_MAX_NS
 
     def _deliver(self, deliveries: Sequence[tuple[int, int, int, int]], limit: int) -> None:
         """Deliver all blocks due before `limit`, each after the timers and searches that precede it."""
         ids, blocks, epoch = self._ids, self.register.blocks, self._epoch
         timers, searches = self._timers, self._searches
-        is_single = len({node for _, node, _, _ in deliveries}) == len(deliveries)
+        is_one_per_node = len({node for _, node, _, _ in deliveries}) == len(deliveries)
         for time, node, peer, slot in deliveries:
             if timers.first[0] < time or searches.first[0] < time:
                 self._fire_before(time)
-            self.now = self._last = time
-            self._undisturbed = limit if is_single else 0
-            self._tell(node, BlockReceived(epoch + time, ids[peer], blocks[slot], b""))
-            self._undisturbed = 0
+            self.now = self._last_block_event = time
+            self._undisturbed_until = limit if is_one_per_node else 0
+            self._handle(node, BlockReceived(epoch + time, ids[peer], blocks[slot], b""))
+            self._undisturbed_until = 0
 
     def _fire_before(self, limit: int) -> None:
         """Run the timers and searches that end before `limit`, in order."""
@@ -253,31 +259,36 @@ class Relay(Relayed):
             name = timers.pop()
             if name:
                 self.now = time
-                self._note(time, code)
-                self._tell(code >> NODE_BITS & NODE_MASK, TimerFired(self._epoch + time, name))
+                self._record_fired(time, code)
+                self._handle(code >> NODE_BITS & NODE_MASK, TimerFired(self._epoch + time, name))
 
-    def _note(self, time: int, code: int) -> None:
+    def _record_fired(self, time: int, code: int) -> None:
         self._fired += 1
-        self._notes.append((time, code))
+        self._unhashed.append((time, code))
 
-    def _keep_notes(self) -> None:
+    def _hash_fired(self) -> None:
         """Hash the noted events in order; no earlier one can occur any more."""
-        self._notes.sort()
-        for time, code in self._notes:
+        self._unhashed.sort()
+        for time, code in self._unhashed:
             self._trace.add(time, code)
-        self._notes.clear()
+        self._unhashed.clear()
 
     # Engines
 
-    def _tell(self, node: int, event: Event) -> None:
+    def _handle(self, node: int, event: Event) -> None:
         """Pass an event to an engine and carry out its effects."""
-        soon: SetTimer | None = None
+        # A timer that is certain to be this node's next event bypasses the queue, and fires after the other effects.
+        imminent: SetTimer | None = None
         self.calls += 1
         for effect in self._engines[node].handle(event):
             if isinstance(effect, SetTimer):
                 due = self.now + effect.delay
-                if due < self._undisturbed and self._is_next(due) and (soon is None or soon.name == effect.name):
-                    soon = effect
+                if (
+                    due < self._undisturbed_until
+                    and self._is_next(due)
+                    and (imminent is None or imminent.name == effect.name)
+                ):
+                    imminent = effect
                 else:
                     self._timers.set(due, node, effect.name, effect.delay)
             elif isinstance(effect, Adopt):
@@ -287,16 +298,16 @@ class Relay(Relayed):
                 self._searches.stop(node)
             elif isinstance(effect, CancelTimer):
                 self._timers.cancel(node, effect.name)
-                if soon is not None and soon.name == effect.name:
-                    soon = None
+                if imminent is not None and imminent.name == effect.name:
+                    imminent = None
             elif isinstance(effect, Seal):
                 self._search(node, effect)
             elif isinstance(effect, Publish):
                 self._publish(node, effect)
             else:
                 refuse(effect)
-        if soon is not None:
-            self._fire_now(node, soon)
+        if imminent is not None:
+            self._fire_now(node, imminent)
 
     def _is_next(self, due: int) -> bool:
         """Return whether a timer at `due` is the node's next event; if so, firing it early affects no other node."""
@@ -306,8 +317,8 @@ class Relay(Relayed):
         timers = self._timers
         timers.cancel(node, timer.name)
         self.now += timer.delay
-        self._note(self.now, timers.code(node, timer.name))
-        self._tell(node, TimerFired(self._epoch + self.now, timer.name))
+        self._record_fired(self.now, timers.code(node, timer.name))
+        self._handle(node, TimerFired(self._epoch + self.now, timer.name))
 
     def _search(self, node: int, effect: Seal) -> None:
         """Draw when the search ends: exponential, as long as 2**256 / target hashes take."""
@@ -318,15 +329,15 @@ class Relay(Relayed):
 
     def _end_search(self, time: int, code: int) -> None:
         node = code >> NODE_BITS & NODE_MASK
-        self.now = self._last = time
-        self._note(time, code)
+        self.now = self._last_block_event = time
+        self._record_fired(time, code)
         self._searches.stop(node)
-        found, slot = self._make_block(time, node)
+        sealed, slot = self._make_block(time, node)
         if slot != self.wires.add(time, node):
             raise Misuse("the block registry and the relay kernel number blocks differently")
-        if len(self.sealed_at) > self._wanted:
+        if len(self.sealed_at) > self._blocks_wanted:
             self._searches.close()
-        self._tell(node, Sealed(self._epoch + time, found))
+        self._handle(node, Sealed(self._epoch + time, sealed))
 
     def _publish(self, node: int, effect: Publish) -> None:
         message = effect.message

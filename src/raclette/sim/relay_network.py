@@ -2,6 +2,11 @@
 
 `block_relay.ReferenceRelay` and the compiled `fast.relay.FastRelay` both run on a `RelayNetwork` and agree on every
 event.
+
+They are the *kernels*, or *wires*, that carry blocks between thousands of simulated miners, and `RelayKernel` is their
+interface. A `RelayNetwork` is also called the *wiring*. A *place* is a region, and a block's *slot* is its number in
+order of creation. The *look-ahead* is how far a kernel may run ahead of the miners: at most the shortest latency.
+SimBlock is the simulator of Aoki et al. (2019). Times are virtual ns.
 """
 
 from collections.abc import Iterable, Sequence
@@ -19,9 +24,12 @@ SLOT_SHIFT = 2 * NODE_BITS
 KIND_SHIFT = 60
 NODE_MASK = (1 << NODE_BITS) - 1
 SLOT_MASK = (1 << (KIND_SHIFT - SLOT_SHIFT)) - 1
+# Kinds of events: an announcement, a request or a block arrives; a block is checked; a retry is due; a cut link
+# returns; a block reaches the receiving port.
 INV, GETDATA, BLOCK, READY, RETRY, LINK, PORT = 1, 2, 3, 4, 5, 6, 7
 RELAYS = ("announced", "pushed")
-# State of a block at a node. KEPT is its own block, not announced yet.
+# State of a block at a node. RECEIVED is not checked yet, HELD is checked and announced, and KEPT is the node's own
+# block before it is announced.
 UNKNOWN, REQUESTED, RECEIVED, HELD, KEPT = 0, 1, 2, 3, 4
 
 NEVER = 1 << 62
@@ -38,10 +46,13 @@ LOOKAHEAD_MAX_NS = SECOND
 LATE_SHIFT = 64 - 26
 # Above this share of lost messages nothing would ever arrive.
 LOSS_PPM_MAX = 900_000
+# The increment of the generator splitmix64.
 GOLDEN = 0x9E3779B97F4A7C15
+# The seed's random streams for a message's delay, and for whether it is lost or duplicated.
 STREAM_DELAY, STREAM_FATE = 5, 7
-# Plus a node's number: how long its searches take.
+# Node n draws its mining times from the stream with this number plus n.
 STREAM_SEAL = 1 << 33
+# Salts that derive two more draws from that for loss: whether a message is duplicated, and how late the copy is.
 SALT_DUPLICATE, SALT_LATE = 0xD6E8FEB86659FD93, 0xA0761D6478BD642F
 
 
@@ -136,8 +147,8 @@ class RelayNetwork:
         if self.is_pushed and self.stop_and_wait:
             raise ConfigError("network.relay: 'pushed' with stop_and_wait; accepted with stop_and_wait is 'announced'")
         if (self.upload or self.download) and not len(self.upload) == len(self.download) == len(self.transmit):
-            said = f"{len(self.upload)} and {len(self.download)} entries"
-            raise ConfigError(f"network.upload, download: {said}; accepted are {len(self.transmit)} each, or none")
+            sizes = f"{len(self.upload)} and {len(self.download)} entries"
+            raise ConfigError(f"network.upload, download: {sizes}; accepted are {len(self.transmit)} each, or none")
         if self.lookahead < 1:
             raise ConfigError("network.latency: a message takes at least one nanosecond")
         if self.retry < 1 or self.processing < 0:
@@ -242,11 +253,11 @@ class Batch(NamedTuple):
 
 
 class RelayKernel(Protocol):
-    """The wires at work.
+    """Event loop that relays blocks over a `RelayNetwork`.
 
-    `now` is the time of the last event, `events` the logical ones: every announcement, and of all others those that
-    had an effect. `skipped` announcements were counted and not queued, `lost` messages sent and not received.
-    `incomplete` is the number of blocks that some node lacks.
+    `now` is the time of the last event. `events` counts every announcement, and all other events that had an effect.
+    `skipped` counts the announcements that were redundant and so not queued, and `lost` the messages that were sent and
+    not received. `incomplete` is the number of blocks that some node lacks.
     """
 
     name: str
@@ -272,7 +283,7 @@ class RelayKernel(Protocol):
         """Add an unannounced block at `node`; return its slot (1, 2, ...)."""
 
     def announce(self, time: int, slot: int, node: int) -> None:
-        """Announce a block to the node's neighbours, not before the last `limit` minus the look-ahead."""
+        """Announce a block to the node's neighbours. `time` must be at least the last `Batch.limit` - `lookahead`."""
 
     def run(self, due: int) -> Batch:
         """Run all events that are certain if nothing is announced before `due` (see `block_relay`)."""

@@ -1,4 +1,10 @@
-"""Audit of a chain: executes its blocks again from genesis with only the ledger, and compares the results."""
+"""Audit of a chain: executes its blocks again from genesis with only the ledger, and compares the results.
+
+The simulator's checkers use it as a reference that is independent of a node's stored state. The *ledger* is the
+application that executes transactions. Three properties are checked: blocks execute and give the head's state root
+("validity"), no transaction is included twice ("exactly-once"), and only rewards change the total of money ("supply").
+NAK-n are rules of spec/nakamoto.md.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
@@ -39,17 +45,21 @@ class Replayer:
         self._ledger = ledger
         self._reward = reward
         self._decode = decode
-        self._entries = ledger.genesis(genesis.alloc)
-        self._supply = ledger.supply(self._entries.items())
+        self._genesis_entries = ledger.genesis(genesis.alloc)
+        # The total of money at genesis.
+        self._supply = ledger.supply(self._genesis_entries.items())
         self._states: dict[bytes, DictState] = {}
 
     def check(self, view: NodeView, head: Header, submitted: Callable[[bytes], bool]) -> None:
-        """Execute everything up to `head`. Raises ReplayFailed that says what is wrong at which height."""
-        state = DictState(self._entries)
-        counted: set[bytes] = set()
+        """Execute everything up to `head`. Raises ReplayFailed that says what is wrong at which height.
+
+        `submitted(raw)` must return whether a client sent the transaction with these bytes.
+        """
+        state = DictState(self._genesis_entries)
+        included: set[bytes] = set()
         rewards = 0
         for header in self._path(view, head):
-            rewards += self._execute(view, header, state, counted, submitted)
+            rewards += self._execute(view, header, state, included, submitted)
         if root_of_state(state.entries) != head.state_root:
             raise ReplayFailed("validity", f"height {head.number}: the state root is not that of the state")
         supply = self._ledger.supply(state.entries.items())
@@ -58,7 +68,7 @@ class Replayer:
             raise ReplayFailed("supply", f"height {head.number}: supply is off by {surplus} units")
 
     def members(self, view: NodeView, height: int) -> tuple[Member, ...]:
-        """Return the members and their stakes after the view's block at `height`. Raises ReplayFailed."""
+        """Return the registered validators and their stakes after the view's block at `height`. Raises ReplayFailed."""
         head = view.canonical(height)
         if head is None:
             raise ReplayFailed("validity", f"height {height}: no such block")
@@ -68,13 +78,14 @@ class Replayer:
     def state(self, view: NodeView, head: Header) -> DictState:
         """Return the state after a block; callers must not change it. Raises ReplayFailed."""
         if head.hash not in self._states:
-            state, counted = DictState(self._entries), set[bytes]()
+            state, included = DictState(self._genesis_entries), set[bytes]()
             for header in self._path(view, head):
-                self._execute(view, header, state, counted, lambda raw: True)
+                self._execute(view, header, state, included, lambda raw: True)
             self._states[head.hash] = state
         return self._states[head.hash]
 
     def _path(self, view: NodeView, head: Header) -> Iterable[Header]:
+        """Return the headers from block 1 to `head`."""
         path = []
         header: Header | None = head
         while header is not None and header.number:
@@ -85,17 +96,18 @@ class Replayer:
         return reversed(path)
 
     def _execute(
-        self, view: NodeView, header: Header, state: DictState, counted: set[bytes], submitted: Callable[[bytes], bool]
+        self, view: NodeView, header: Header, state: DictState, included: set[bytes], submitted: Callable[[bytes], bool]
     ) -> int:
+        """Apply a block to `state`, add its transactions to `included`, and return the sum of its rewards."""
         block = view.block(header.hash)
         if block is None:
             raise ReplayFailed("validity", f"height {header.number}: the body is missing")
         for raw in block.transactions:
-            if raw in counted:
+            if raw in included:
                 raise ReplayFailed("exactly-once", f"height {header.number}: a transaction is included twice")
             if not submitted(raw):
                 raise ReplayFailed("validity", f"height {header.number}: a transaction that no client sent")
-            counted.add(raw)
+            included.add(raw)
         reward = self._reward(header)
         context = BlockContext(
             number=header.number,
@@ -123,6 +135,7 @@ def scheduled_reward(fields: Mapping[str, Any], parameters: Mapping[str, Any], n
 
 
 def _hash_before(view: NodeView, header: Header, number: int) -> bytes:
+    """Return the hash of the ancestor of `header` at height `number`; zeros if it is missing."""
     cursor: Header | None = header
     while cursor is not None and cursor.number > number:
         cursor = view.header(cursor.parent_hash)

@@ -1,7 +1,13 @@
 """Resets on the timeline of a run, in the steps of `raclette validators reset` (TERM-41).
 
-Operators stop all nodes, make the reset on the one whose last final block is highest, and start the nodes with its
-file. They wait until a node that survives has every block that an honest node has adopted: a lower reset is unsafe.
+A *reset* is the operators' replacement of the validators without a vote, after a quorum was lost. It begins a new
+*term*, the period of one validator set. Its file holds a `Border`: the old term's last header, and the new term's
+`record`, with the *seats* (voting weights). The *plan* lists the terms that the simulation's config asks for, and a
+*place* is an index into it. TERM-n are rules of spec/terms.md.
+
+The simulated operators stop all nodes, make the reset on the one whose last final block is highest, and start the nodes
+with its file. They wait until a surviving node has every block that an honest node has adopted, since a reset at a
+lower block is unsafe.
 """
 
 from collections.abc import Iterator, Sequence
@@ -22,7 +28,7 @@ from raclette.sim.world import World
 
 # Interval at which operators look for a node on which a due reset can be made.
 RETRY_NS = 250 * MILLISECOND
-# Longest wait of a reset for the next block.
+# Longest time that a reset with `at_block` waits for the next block.
 BLOCK_WAIT_NS = SECOND
 
 
@@ -44,10 +50,11 @@ class Resets:
         self.plan = plan
         self.made: list[MadeReset] = []
         self.mistakes: list[tuple[int, str]] = []
+        # The indexes of the resets in `plan`.
         self._places = [place for place, term in enumerate(plan) if term.change.reset]
         # By node: how many of the resets it has as files.
-        self._files: dict[int, int] = {}
-        self._highest = 0
+        self._file_counts: dict[int, int] = {}
+        self._top_height = 0
 
     def start(self, world: World) -> None:
         """Schedule the first reset."""
@@ -57,9 +64,9 @@ class Resets:
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Record the highest block that an honest node has adopted, and make a reset that has waited for it."""
-        if isinstance(notice, NewHead) and host.honest and notice.added and notice.added[-1].number > self._highest:
-            self._highest = notice.added[-1].number
-            if (wanted := self._next()) and wanted.at_block and wanted.at <= world.kernel.now:
+        if isinstance(notice, NewHead) and host.honest and notice.added and notice.added[-1].number > self._top_height:
+            self._top_height = notice.added[-1].number
+            if (change := self._next()) and change.at_block and change.at <= world.kernel.now:
                 world.plan(world.kernel.now + 1, Kind.FAULT, 0, 0, self._make, (world, len(self.made)))
 
     def place_of(self, number: int) -> int:
@@ -75,19 +82,19 @@ class Resets:
 
     def files(self, index: int) -> list[Border]:
         """Return the resets in a node's data folder, oldest first."""
-        return [made.border for made in self.made[: self._files.get(index, 0)]]
+        return [made.border for made in self.made[: self._file_counts.get(index, 0)]]
 
     def follow(self, index: int, node: Node) -> None:
-        """Give a node that has not started its resets, as a real process does; then some that it must refuse."""
+        """Apply a node's reset files before it starts, as a real process does; then test that it refuses wrong ones."""
         files = self.files(index)
         for reset in files:
             if not node.config.byzantine and _is_forgotten(node, reset):
                 self.mistakes.append((index, f"a restart does not restore term {reset.record.number} of its reset"))
             if (refusal := _refusal(node, reset)) and not node.config.byzantine:
                 self.mistakes.append((index, f"the reset to term {reset.record.number} is refused: {refusal}"))
-        for what, wrong in _wrong_resets(node) if files and not node.config.byzantine else ():
-            if not _refusal(node, wrong):
-                self.mistakes.append((index, f"a reset {what} is accepted"))
+        for flaw, invalid in _wrong_resets(node) if files and not node.config.byzantine else ():
+            if not _refusal(node, invalid):
+                self.mistakes.append((index, f"a reset {flaw} is accepted"))
                 return
 
     def _next(self) -> ValidatorChange | None:
@@ -95,51 +102,54 @@ class Resets:
         return self.plan[self._places[len(self.made)]].change if len(self.made) < len(self._places) else None
 
     def _schedule(self, world: World, delay: int = 1) -> None:
-        if wanted := self._next():
-            due = wanted.at + (BLOCK_WAIT_NS if wanted.at_block else 0)
+        if change := self._next():
+            due = change.at + (BLOCK_WAIT_NS if change.at_block else 0)
             world.plan(max(due, world.kernel.now + delay), Kind.FAULT, 0, 0, self._make, (world, len(self.made)))
 
-    def _make(self, world_and_turn: tuple[World, int]) -> None:
-        world, turn = world_and_turn
-        if turn < len(self.made):
+    def _make(self, world_and_number: tuple[World, int]) -> None:
+        """Make the run's reset with this number (from 0), unless it is made; retry later if no node is ready."""
+        world, number = world_and_number
+        if number < len(self.made):
             return
-        place = self._places[turn]
-        wanted = self.plan[place]
-        border = self._draft(world, wanted, self.plan[place - 1].change.rules)
+        place = self._places[number]
+        planned = self.plan[place]
+        border = self._draft(world, planned, self.plan[place - 1].change.rules)
         if border is None:
             self._schedule(world, RETRY_NS)
             return
         self.made.append(MadeReset(place, border))
-        world.note(min(wanted.seats), "reset", {"term": border.record.number, "height": border.header.number})
-        for node in wanted.change.lost:
+        world.note(min(planned.seats), "reset", {"term": border.record.number, "height": border.header.number})
+        for node in planned.change.lost:
             world.crash(node, "clean")
-        for node, delay in wanted.change.late:
+        for node, delay in planned.change.late:
             world.plan(world.kernel.now + delay, Kind.FAULT, node, 0, self._deliver, (world, node))
-        prompt = set(range(len(world.hosts))) - dict(wanted.change.late).keys()
-        self._files.update(dict.fromkeys(prompt, len(self.made)))
+        on_time = set(range(len(world.hosts))) - dict(planned.change.late).keys()
+        self._file_counts.update(dict.fromkeys(on_time, len(self.made)))
         _restart(world, world.hosts)
         self._schedule(world)
 
-    def _draft(self, world: World, wanted: PlannedTerm, rules: int) -> Border | None:
+    def _draft(self, world: World, planned: PlannedTerm, rules: int) -> Border | None:
         """Return the reset; None unless a surviving node runs, has the highest block, and has followed all resets.
 
-        After a change of `rules`, that node must be in a term with these rules.
+        `rules` is the version of the consensus rules that the previous change asked for, or 0. The node's term must
+        have reached that version.
         """
         nodes = [(host, host.node) for host in world.hosts if host.honest and isinstance(host.node, Node)]
-        highest = max(self._highest, *(node.chain.head.number for _, node in nodes))
+        highest = max(self._top_height, *(node.chain.head.number for _, node in nodes))
         for host, node in nodes:
             terms, final = node.view.terms(), node.chain.finalized
-            survives = host.alive and host.index not in wanted.change.lost
+            survives = host.alive and host.index not in planned.change.lost
             if terms is None or terms.current.record.rules < rules:
                 continue
             if survives and final.number == highest and not self.has_ended(terms.current.number):
-                seats = {world.hosts[index].node_id: weight for index, weight in wanted.seats.items()}
+                seats = {world.hosts[index].node_id: weight for index, weight in planned.seats.items()}
                 return terms.current.reset_at(final, seats)
         return None
 
     def _deliver(self, world_and_node: tuple[World, int]) -> None:
+        """Give a late node the files of all resets so far, and restart it."""
         world, node = world_and_node
-        self._files[node] = len(self.made)
+        self._file_counts[node] = len(self.made)
         _restart(world, [world.hosts[node]])
 
 
@@ -161,7 +171,7 @@ def _is_forgotten(node: Node, reset: Border) -> bool:
 
 
 def _refusal(node: Node, reset: Border) -> str:
-    """Order the reset; return why the node refuses it, or an empty string."""
+    """Apply the reset; return why the node refuses it, or an empty string."""
     try:
         node.reset_validators(0, reset)
     except Refused as refused:
@@ -173,11 +183,11 @@ def _wrong_resets(node: Node) -> Iterator[tuple[str, Border]]:
     """Yield resets that this node must refuse, each with what is wrong with it."""
     terms, final = node.view.terms(), node.chain.finalized
     assert terms is not None
-    right = terms.current.reset_at(final, terms.current.record.seats)
+    valid = terms.current.reset_at(final, terms.current.record.seats)
     if (parent := node.chain.header(final.parent_hash)) is not None:
-        yield "below the last final block", right._replace(header=parent)
-    yield "at a rival of the last final block", right._replace(header=replace(final, timestamp=final.timestamp + 1))
-    yield "with a certificate", right._replace(certificate=b"\x01")
-    yield "of another chain", right._replace(record=replace(right.record, previous=ZERO_HASH))
-    yield "with an unknown parameter", right._replace(record=replace(right.record, settings=b'{"unknown":1}'))
+        yield "below the last final block", valid._replace(header=parent)
+    yield "at a rival of the last final block", valid._replace(header=replace(final, timestamp=final.timestamp + 1))
+    yield "with a certificate", valid._replace(certificate=b"\x01")
+    yield "of another chain", valid._replace(record=replace(valid.record, previous=ZERO_HASH))
+    yield "with an unknown parameter", valid._replace(record=replace(valid.record, settings=b'{"unknown":1}'))
     yield "to the current term", Border(replace(final, number=final.number + 1), terms.current.record)

@@ -1,4 +1,10 @@
-"""Revenue of attackers in a proof-of-work run: blocks, stale blocks, reorganisations and double spends."""
+"""Revenue of attackers in a proof-of-work run: blocks, stale blocks, reorganisations and double spends.
+
+The result is the field `attack` of the simulator's report. Byzantine nodes with the same behaviour (`LiarSpec`) form a
+*group* and share one state, which may hold their mining `Pool`; the honest nodes are one more group. For each group,
+`found` counts its mined blocks, `main` those on the main chain, and `stale` the rest. `revenue` is its fraction of the
+main chain's blocks, or of the rewards if the protocol has a *mining rule* (a variant of Bitcoin's rules).
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -20,7 +26,7 @@ from raclette.sim.liars.contract import LiarSpec
 from raclette.sim.liars.pooled import POOL
 from raclette.sim.world import World
 
-# Rounding of shares in reports.
+# Decimal digits of the fractions in reports.
 DIGITS = 6
 
 
@@ -30,7 +36,7 @@ def beneficiary_of(node_id: bytes) -> bytes:
 
 
 class Revenue:
-    """An observer: what honest nodes adopted and what they had to give up again.
+    """Observer of the blocks that honest nodes adopt and revert. `subject` gives the run's config and nodes' chains.
 
     A block is counted once any honest node has adopted it; a pool's hidden blocks are known to the pool, so its `found`
     counts those too.
@@ -39,49 +45,50 @@ class Revenue:
     def __init__(self, subject: Subject, shared_states: Mapping[LiarSpec, Mapping[str, Any]]) -> None:
         self._subject = subject
         self._shared_states = shared_states
+        # By hash: every header that an honest node has adopted.
         self._seen: dict[bytes, Header] = {}
-        self._depths: Counter[int] = Counter()
+        self._reorgs_by_depth: Counter[int] = Counter()
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Remember what is adopted, and how deep reorganisations go."""
         if isinstance(notice, NewHead) and host.honest:
             self._seen.update((header.hash, header) for header in notice.added)
             if notice.removed:
-                self._depths[len(notice.removed)] += 1
+                self._reorgs_by_depth[len(notice.removed)] += 1
 
     def report(self, world: World) -> dict[str, Any]:
         """Return nodes, hash share, block counts and share of the rewards for each pool and for the honest nodes."""
-        line = branch(world, self._subject)
-        main = {header.hash for header in line}
+        chain = branch(world, self._subject)
+        main = {header.hash for header in chain}
         groups: dict[str, Any] = {}
-        rewards = self._rewards(world, line)
-        for spec, members in self._groups(world).items():
-            groups[spec] = self._group(world, members, line, main)
+        rewards = self._rewards(world, chain)
+        for name, members in self._groups(world).items():
+            groups[name] = self._group(world, members, chain, main)
             if rewards is not None:
                 earned = sum(rewards.get(beneficiary_of(host.node_id), 0) for host in members)
-                groups[spec]["revenue"] = round(float(earned / (sum(rewards.values()) or 1)), DIGITS)
-        for lie, shared in self._shared_states.items():
+                groups[name]["revenue"] = round(float(earned / (sum(rewards.values()) or 1)), DIGITS)
+        for spec, shared in self._shared_states.items():
             pool = shared.get(POOL)
             if isinstance(pool, Pool):
-                groups[str(lie)] |= _of_pool(pool, groups[str(lie)]["main"])
+                groups[str(spec)] |= _of_pool(pool, groups[str(spec)]["main"])
         return {
-            "height": len(line),
+            "height": len(chain),
             "stale": sum(group["stale"] for group in groups.values()),
-            "reorganisations": {str(depth): self._depths[depth] for depth in sorted(self._depths)},
+            "reorganisations": {str(depth): self._reorgs_by_depth[depth] for depth in sorted(self._reorgs_by_depth)},
             "groups": groups,
         }
 
-    def _rewards(self, world: World, line: list[Header]) -> dict[bytes, Number] | None:
+    def _rewards(self, world: World, chain: list[Header]) -> dict[bytes, Number] | None:
         """Return the block rewards that the main chain pays to each account; None without a mining rule."""
         genesis = self._subject.genesis
         rule = find_protocol(genesis.protocol).mining_rule(genesis.protocol_parameters)
         if rule is None:
             return None
         views = (self._subject.view_of(host) for host in world.hosts if host.honest and host.alive)
-        view = next((view for view in views if line and view.head.hash == line[0].hash), None)
+        view = next((view for view in views if chain and view.head.hash == chain[0].hash), None)
         rewards: dict[bytes, Number] = {}
-        for header in line:
-            assert view is not None  # the line is its branch
+        for header in chain:
+            assert view is not None  # `chain` is the branch of one of these nodes, newest block first
             for account, amount in shares(rule, header, view.header):
                 rewards[account] = rewards.get(account, 0) + amount
         return rewards
@@ -93,9 +100,11 @@ class Revenue:
             groups.setdefault("honest" if spec is None else str(spec), []).append(host)
         return groups
 
-    def _group(self, world: World, members: list[Host], line: list[Header], main: set[bytes]) -> dict[str, Any]:
+    def _group(self, world: World, members: list[Host], chain: list[Header], main: set[bytes]) -> dict[str, Any]:
+        """Return one group's figures. `chain` is the main chain, and `main` the set of its hashes."""
+        # A header names its miner by a tag, the first bytes of the node's id.
         tags = {host.node_id[:TAG_BYTES] for host in members}
-        won = sum(1 for header in line if miner_tag(header) in tags)
+        won = sum(1 for header in chain if miner_tag(header) in tags)
         stale = sum(1 for header in self._seen.values() if miner_tag(header) in tags and header.hash not in main)
         power = sum(host.hash_power for host in world.hosts)
         share = float(sum(host.hash_power for host in members) / power) if power else 0.0
@@ -105,13 +114,13 @@ class Revenue:
             "found": won + stale,
             "main": won,
             "stale": stale,
-            "revenue": round(won / max(1, len(line)), DIGITS),
+            "revenue": round(won / max(1, len(chain)), DIGITS),
         }
 
 
 def _of_pool(pool: Pool, main: int) -> dict[str, Any]:
     """Return the counts that include withheld blocks."""
-    known: dict[str, Any] = {"found": pool.found, "stale": pool.found - main}
+    counts: dict[str, Any] = {"found": pool.found, "stale": pool.found - main}
     if isinstance(pool.strategy, PrivateChain):
-        known |= pool.strategy.counts()
-    return known
+        counts |= pool.strategy.counts()
+    return counts

@@ -1,4 +1,10 @@
-"""A second certified history, made with the keys of the validators of genesis, and the peer that serves it."""
+"""A second certified history, made with the keys of the validators of genesis, and the peer that serves it.
+
+This is a long-range attack: validators sign another past, whose certificates are valid. `checkers/trust.py` stages it
+against a node whose operator has named a *trusted block*. Before such a node imports anything, it asks a peer for the
+*proof of the past*: the headers that link its own last final block to the trusted one (`node/trusted_block.py`). A
+*liar* is a Byzantine node, and a *frame* is an encoded message.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -23,6 +29,7 @@ from raclette.store.memory import MemoryStore
 # How a liar answers a request for the proof of the past: not at all, with the true headers, with false ones, or with
 # false ones below the trusted header.
 Answer: TypeAlias = Literal["none", "true", "false", "spliced"]
+# Virtual time between two polls of `make_history`, and after which it gives up.
 _SLICE_NS, _MAKING_NS_MAX = 100 * MILLISECOND, 10 * SECOND
 
 
@@ -36,7 +43,10 @@ class History(NamedTuple):
 def make_history(
     follower: NodeConfig, signers: Sequence[Signer], transactions: Sequence[Transaction], verifier: Verifier, epoch: int
 ) -> History:
-    """Let `signers` make a block 1 with these transactions at the time `epoch` (ns), as the `follower` sees it."""
+    """Run a separate simulation in which `signers` finalise a block 1, after these transactions were submitted.
+
+    Clocks start at `epoch` (ns since 1970). The result is the history of node 0, which has the config `follower`.
+    """
     configs = [follower, *(replace(follower, signer=signer, active=True) for signer in signers)]
     setup = WorldSetup(full_mesh(len(configs)), epoch=epoch)
     world = World(setup, lambda index, store: Node(configs[index], store), verifier)
@@ -48,6 +58,7 @@ def make_history(
         return (frame,)
 
     world.tamper = overhear
+    # Let the links come up.
     world.run_until(2 * _SLICE_NS)
     for transaction in transactions:
         world.submit(1, transaction)
@@ -57,25 +68,30 @@ def make_history(
 
 
 class SecondHistory(Liar):
-    """Peer that claims more than the `true` headers, from block 0 to the trusted one, but serves `node`'s blocks."""
+    """Byzantine peer that advertises a height above the trusted block, but serves the second history.
+
+    `node` holds that history. `true` has the real chain's headers from block 0 to the trusted block.
+    """
 
     def __init__(self, node: Node, frames: Sequence[Frame], true: Sequence[Header], answers: list[Answer]) -> None:
-        """Give the `answers` in turn, and the last one from then on."""
+        """Answer successive requests for the proof as `answers` says; the last entry repeats."""
         super().__init__(node)
         self._node, self._frames, self._true, self._answers = node, frames, true, answers
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         """Answer for the proof of the past, and repeat the history's frames to a new peer."""
         if isinstance(event, Delivered):
-            ask = event.parcel.content
-            if isinstance(ask, GetHeaders) and ask.request >= FIRST_REQUEST:
-                return self._prove(event.peer, ask)
+            query = event.parcel.content
+            # Request ids from `FIRST_REQUEST` on are those of the proof.
+            if isinstance(query, GetHeaders) and query.request >= FIRST_REQUEST:
+                return self._prove(event.peer, query)
         effects = super().handle(event)
         if isinstance(event, Connected):
             effects += tuple(Transmit((event.peer,), Lane(one.lane), one.payload, one.kind) for one in self._frames)
         return effects
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        """Rewrite the node's outgoing status messages to claim twice the length of the true chain."""
         height = 2 * len(self._true)
         status = wire.encode_status(wire.Status(self._node.chain.head.hash, height, height, height))
         return tuple(
@@ -83,14 +99,16 @@ class SecondHistory(Liar):
             for effect in effects
         )
 
-    def _prove(self, peer: bytes, ask: GetHeaders) -> tuple[HostEffect, ...]:
+    def _prove(self, peer: bytes, query: GetHeaders) -> tuple[HostEffect, ...]:
         answer = self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
-        start = next((header.number for header in self._true if header.hash in ask.locator), None)
+        start = next((header.number for header in self._true if header.hash in query.locator), None)
         if answer == "none" or start is None:
             return ()
         headers = list(self._true[start:])
-        for place in range(1, len(headers) - (answer == "spliced")) if answer != "true" else ():
-            made_up = replace(headers[place], parent_hash=headers[place - 1].hash, timestamp=0)
-            headers[place] = self._node.chain.canonical(made_up.number) or made_up
-        proof = Headers(ask.request, tuple((header, b"") for header in headers[1:][: ask.count]))
+        # Replace the headers after the common one with those of the second history, or invented ones beyond its end.
+        # "spliced" keeps the last header, which is the trusted one.
+        for index in range(1, len(headers) - (answer == "spliced")) if answer != "true" else ():
+            made_up = replace(headers[index], parent_hash=headers[index - 1].hash, timestamp=0)
+            headers[index] = self._node.chain.canonical(made_up.number) or made_up
+        proof = Headers(query.request, tuple((header, b"") for header in headers[1:][: query.count]))
         return (Transmit((peer,), Lane.BLOCKS, wire.encode_headers(proof), "headers"),)

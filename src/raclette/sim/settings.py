@@ -1,4 +1,4 @@
-"""Departures of simulated nodes from the settings of a deployed node."""
+"""Overrides of simulated nodes' `NodeConfig` (`SimConfig.settings`); all else is as in a deployed node."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, fields, is_dataclass, replace
@@ -10,7 +10,8 @@ from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import Nanoseconds
 
 ALL_NODES = -1
-# Fields that are no settings: the run gives the first two, the third has no effect, and `history` overrides the last.
+# Fields that cannot be overridden: the simulator sets `genesis` and `byzantine`, `lean_gossip` has no effect, and the
+# field `history` supersedes `history_depth`.
 _NO_SETTINGS = ("genesis", "byzantine", "lean_gossip", "history_depth")
 # Settings with which a chain cannot work at 0.
 _POSITIVE = ("limits.flush_blocks", "limits.built_max")
@@ -32,7 +33,7 @@ class Setting:
 
 
 def setting_names(holder: Any = NodeConfig, types: tuple[object, ...] = (int, bool, Nanoseconds)) -> list[str]:
-    """Return the names that a `Setting` may have, of the fields with these types."""
+    """Return the dotted paths of the fields with these `types` in the dataclass `holder` and those nested in it."""
     names = []
     for field in fields(holder):
         if field.name in _NO_SETTINGS:
@@ -46,13 +47,13 @@ def setting_names(holder: Any = NodeConfig, types: tuple[object, ...] = (int, bo
 
 def check_settings(settings: Iterable[Setting], nodes: int) -> None:
     """Raise ConfigError for an unknown name or node, or a value that is too low."""
-    for place, setting in enumerate(settings):
+    for index, setting in enumerate(settings):
         if setting.name not in (names := setting_names()):
-            raise ConfigError(f"settings[{place}].name: {setting.name!r}; {accepted_are(setting.name, names)}")
+            raise ConfigError(f"settings[{index}].name: {setting.name!r}; {accepted_are(setting.name, names)}")
         if not ALL_NODES <= setting.node < nodes:
-            raise ConfigError(f"settings[{place}].node: {setting.node}; accepted are 0 to {nodes - 1}")
+            raise ConfigError(f"settings[{index}].node: {setting.node}; accepted are 0 to {nodes - 1}")
         if setting.value < (lowest := 1 if setting.name in _POSITIVE else 0):
-            raise ConfigError(f"settings[{place}].value: {setting.value}; accepted are {lowest} and more")
+            raise ConfigError(f"settings[{index}].value: {setting.value}; accepted are {lowest} and more")
 
 
 def with_settings(config: NodeConfig, settings: Iterable[Setting], node: int) -> NodeConfig:
@@ -63,7 +64,8 @@ def with_settings(config: NodeConfig, settings: Iterable[Setting], node: int) ->
     return config
 
 
-def _replaced(holder: Any, path: str, value: int) -> Any:
+def _replaced(config: Any, path: str, value: int) -> Any:
+    """Return a copy of a dataclass with the field at the dotted `path` set to `value`, cast to the field's type."""
     name, _, rest = path.partition(".")
-    present = getattr(holder, name)
-    return replace(holder, **{name: _replaced(present, rest, value) if rest else type(present)(value)})
+    current = getattr(config, name)
+    return replace(config, **{name: _replaced(current, rest, value) if rest else type(current)(value)})

@@ -1,4 +1,9 @@
-"""Base classes for chain views without accounts or state."""
+"""Base classes for chain views without accounts or state.
+
+A consensus engine reads its chain through `engine.contract.ChainView`, which documents these methods. Large simulations
+run engines without a ledger, on *light* chains such as `light.LightChain`. These classes give such chains the empty
+answers. An engine that needs state must run in a whole node (*full fidelity*).
+"""
 
 from collections.abc import Callable, Container
 
@@ -9,7 +14,7 @@ from raclette.primitives.errors import Misuse
 
 
 class NoAccounts:
-    """Common part of every light `engine.contract.ChainView`: no members and no senders."""
+    """The queries of `ChainView` about accounts: no validator has stake, and no account has transactions."""
 
     __slots__ = ()
 
@@ -32,7 +37,7 @@ class Stateless(NoAccounts):
     __slots__ = ()
 
     head: Header
-    # Looks up a stored header by hash.
+    # The subclass provides `head`, and this lookup of a stored header by hash.
     header: Callable[[bytes], Header | None]
 
     def canonical(self, number: int) -> Header | None:

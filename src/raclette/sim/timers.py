@@ -1,7 +1,11 @@
-"""Queues of timers and nonce searches at engine fidelity.
+"""Queues of timers and nonce searches for `relay.py`, which simulates thousands of mining engines.
 
 A postponed timer keeps its old queue entry until that is due. Of thousands of searches, which all restart with every
 block, only the shortest few are kept in order.
+
+A *search* is a miner's work on one block; the time at which it succeeds is drawn when it starts. Queue entries are
+(virtual time in ns, code). The *code* (`relay_network.pack`) breaks ties: it packs the kind of event, the number of the
+timer's name (in the field "slot") and the node.
 """
 
 from array import array
@@ -10,11 +14,11 @@ from heapq import heappop, heappush, nsmallest
 from raclette.primitives.units import SECOND
 from raclette.sim.relay_network import NEVER, NODE_BITS, NODE_MASK, SLOT_MASK, SLOT_SHIFT, pack
 
-# Kinds of engine events beside those of the wires: at one instant timers come first.
+# Kinds of events in a code. At one instant, timers come before successful searches (SEAL).
 TIMER, SEAL = 4, 5
 # Timers further away than this wait in a heap of their own, mostly to be replaced before their time.
 FAR_NS = SECOND
-# Only the next few searches are kept in order; they are selected again among this many, stopped ones included.
+# The heap of searches is rebuilt from the `SHORTLIST` earliest when it is empty or exceeds `SHORTLIST_MAX` entries.
 SHORTLIST, SHORTLIST_MAX = 64, 1_024
 NOTHING = (NEVER, 0)
 
@@ -27,6 +31,7 @@ class Timers:
     def __init__(self, nodes: int) -> None:
         self.first = NOTHING
         self._nodes = nodes
+        # Timer names are numbered. `_names` and `_codes` (without a node) are indexed by that number.
         self._numbers: dict[str, int] = {}
         self._names: list[str] = []
         self._codes: list[int] = []
@@ -40,7 +45,7 @@ class Timers:
         """Set or move the timer to `time`, which is `delay` ns from now."""
         number = self._numbers.get(name)
         if number is None:
-            number = self._name(name)
+            number = self._register(name)
         self._due[number][node] = time
         queued = self._queued[number]
         if not queued[node] or time < queued[node]:
@@ -53,15 +58,15 @@ class Timers:
     def cancel(self, node: int, name: str) -> None:
         """Cancel the timer. Timers are numbered in the order in which they are first set or cancelled."""
         number = self._numbers.get(name)
-        self._due[self._name(name) if number is None else number][node] = 0
+        self._due[self._register(name) if number is None else number][node] = 0
 
     def code(self, node: int, name: str) -> int:
         """Return the code that orders the timer among those with the same time."""
         number = self._numbers.get(name)
-        return self._codes[self._name(name) if number is None else number] | node << NODE_BITS
+        return self._codes[self._register(name) if number is None else number] | node << NODE_BITS
 
     def pop(self) -> str:
-        """Remove `first`; the timer's name if it is due now, an empty string if not."""
+        """Remove `first`. Return the timer's name if it fires, or "" if it was cancelled or moved."""
         near, far = self._near, self._far
         time, code = heappop(near if near and near[0] is self.first else far)
         number, node = code >> SLOT_SHIFT & SLOT_MASK, code >> NODE_BITS & NODE_MASK
@@ -73,7 +78,7 @@ class Timers:
             if due == time:
                 self._due[number][node] = 0
                 name = self._names[number]
-            elif due:
+            elif due:  # postponed: queue it for its new time
                 queued[node] = due
                 heappush(far, (due, code))
         if not near:
@@ -84,7 +89,8 @@ class Timers:
             self.first = far[0]
         return name
 
-    def _name(self, name: str) -> int:
+    def _register(self, name: str) -> int:
+        """Allocate the tables of a new timer name, and return its number."""
         self._names.append(name)
         self._codes.append(pack(TIMER, len(self._codes), 0, 0))
         self._due.append(array("q", [0]) * self._nodes)
@@ -111,37 +117,37 @@ class Searches:
         if end < self._bound:
             heappush(self._soonest, (end, pack(SEAL, 0, node, 0)))
             if len(self._soonest) > SHORTLIST_MAX:
-                self._shorten()
-            self._choose()
+                self._rebuild_shortlist()
+            self._update_first()
         elif self._is_first(node):
-            self._choose()
+            self._update_first()
 
     def stop(self, node: int) -> None:
         """Stop the search of `node`."""
         self._ends[node] = NEVER
         if self._is_first(node):
-            self._choose()
+            self._update_first()
 
     def close(self) -> None:
         """Stop all searches, including future ones."""
         self._closed = True
-        self._choose()
+        self._update_first()
 
     def _is_first(self, node: int) -> bool:
         return self.first[1] >> NODE_BITS & NODE_MASK == node
 
-    def _choose(self) -> None:
-        """Select the searches that end next."""
+    def _update_first(self) -> None:
+        """Discard stopped and restarted searches from the top of the heap, and set `first`."""
         ends, soonest = self._ends, self._soonest
         while soonest and ends[soonest[0][1] >> NODE_BITS & NODE_MASK] != soonest[0][0]:
             heappop(soonest)
         if not soonest and self._bound < NEVER:
-            self._shorten()
+            self._rebuild_shortlist()
         self.first = NOTHING if self._closed or not soonest else soonest[0]
 
-    def _shorten(self) -> None:
+    def _rebuild_shortlist(self) -> None:
         """Keep only the next few. Searches are memoryless, so later ones keep the list at about this length."""
         last = nsmallest(SHORTLIST, self._ends)[-1]
         self._bound = min(last + 1, NEVER)
-        found = ((end, pack(SEAL, 0, node, 0)) for node, end in enumerate(self._ends) if end <= last and end < NEVER)
-        self._soonest[:] = sorted(found)
+        entries = ((end, pack(SEAL, 0, node, 0)) for node, end in enumerate(self._ends) if end <= last and end < NEVER)
+        self._soonest[:] = sorted(entries)

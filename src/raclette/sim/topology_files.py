@@ -1,4 +1,8 @@
-"""Reader for topology files: JSON, TOML, edge lists, tables, GraphML and GML."""
+"""Reader for topology files: JSON, TOML, edge lists, tables, GraphML and GML.
+
+A topology file lists the links between simulated nodes; `topology.from_file` makes a graph of them. Every parser here
+returns a `Reading`: the links, their line numbers, and notes for the user on what was ignored.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -21,6 +25,7 @@ _ENDS = (("source", "target"), ("from", "to"), ("node1", "node2"), ("a", "b"), (
 _COMMENT = re.compile(r"^[ \t]*(?:%|//)", re.MULTILINE)
 # networkx writes a link's attributes at the end of its line.
 _ATTRIBUTES = re.compile(r"\{(.*)\}[ \t]*$", re.MULTILINE)
+# In GML, `_GML_PART` matches `node [...]` or `edge [...]` with one level of nesting, and `_GML_KEY` a key within it.
 _GML_KEY = re.compile(r'(\w+)\s+(?:"[^"]*"|\[[^\]]*\]|\S+)')
 _ONLY_LINKS = "a topology gives only the links; latency and bandwidth are set in the scenario's [network]"
 _GML = re.compile(r"^\s*graph\s*\[", re.MULTILINE)
@@ -105,14 +110,15 @@ def _unread(attributes: Iterable[str]) -> list[str]:
     return [f"attributes not read: {listing(names)}", _ONLY_LINKS] if names else []
 
 
-def _links(found: Sequence[tuple[int, int, int]], notes: Sequence[str]) -> Reading[Link]:
-    """Collect (line, end, end) entries; a link has no direction."""
-    links = ((line, (min(a, b), max(a, b))) for line, a, b in found)
+def _links(rows: Sequence[tuple[int, int, int]], notes: Sequence[str]) -> Reading[Link]:
+    """Return the distinct undirected links of (line number, node, node) rows. Line 0 stands for an unknown line."""
+    links = ((line, (min(a, b), max(a, b))) for line, a, b in rows)
     entries = ((line, link, link) for line, link in links)
     return collect("link", entries, lambda: notes, lambda link: f"{link[0]}-{link[1]}")
 
 
 def _from_lines(text: str) -> Reading[Link]:
+    """Read an edge list or a table with one link per line and an optional header."""
     attributes = [name for inner in _ATTRIBUTES.findall(text) for name in re.findall(r"(\w+)['\"]?\s*:", inner)]
     table = parse_table(
         _ATTRIBUTES.sub("", _COMMENT.sub("# ", text)),
@@ -121,11 +127,12 @@ def _from_lines(text: str) -> Reading[Link]:
     )
     if not table.rows:
         raise TextError("has names, but no links" if table.header else f"is empty; {ACCEPTED}")
-    found = list(_rows_as_links(table))
-    return _links(found, [*table.remarks(), *[_ONLY_LINKS] * (table.width > 2), *_unread(attributes)])
+    rows = list(_rows_as_links(table))
+    return _links(rows, [*table.remarks(), *[_ONLY_LINKS] * (table.width > 2), *_unread(attributes)])
 
 
 def _rows_as_links(table: Table) -> Iterator[tuple[int, int, int]]:
+    """Yield (line number, node, node) for each row."""
     ends = _names_of_ends(table.names)
     if table.header and ends is None:
         raise table.error(f"{quoted(table.header.cells[0])} is not a node number; {ACCEPTED}")

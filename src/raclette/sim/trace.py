@@ -1,6 +1,11 @@
 """The trace of a run: one JSON object per event, for other programs (`raclette docs traces`).
 
-Tracing schedules no event and bypasses the gates and their caches, so the run and its digest stay the same.
+`Tracer` follows a simulation of whole nodes as it runs. For simulations of miners alone, `trace_record` derives the
+trace afterwards. Tracing schedules no event, and decodes *frames* (encoded messages) without the nodes' verification
+and caches, so the run and its digest stay the same.
+
+A *view* is one leader's period, and a *term* (in the protocol `hybrid`, a *day*) that of one validator set. *Liars* are
+Byzantine nodes. *Fidelity* names how much of a node is simulated.
 """
 
 import json
@@ -53,6 +58,8 @@ class Line(NamedTuple):
     height: int | None = None
     block: str | None = None
     term: int | None = None
+    # For messages: `direction` is "send", "receive" or "lost", `peer` the other end of the link, `role` "proposal" or
+    # "vote", and `author` the node that created the message.
     direction: str | None = None
     peer: int | None = None
     role: str | None = None
@@ -86,14 +93,15 @@ class Tracer:
         self._world, self._write = world, write
         self._nodes = {host.node_id: host.index for host in world.hosts}
         self._headers: OrderedDict[bytes, Header] = OrderedDict()
-        self._read: OrderedDict[bytes, dict[str, Any]] = OrderedDict()
+        self._fields_by_payload: OrderedDict[bytes, dict[str, Any]] = OrderedDict()
+        # By node: the height up to which final blocks have been traced.
         self._final = [0] * config.nodes
-        self._views: list[Line] = []
-        marks = [(fault.at, "fault-start", fault) for fault in config.faults]
-        marks += [(fault.at + fault.lasting, "fault-end", fault) for fault in config.faults if fault.lasting]
-        marks.sort(key=lambda mark: mark[0])
-        self._faults = deque(Line(time, None, kind, detail=fault_to_json(fault)) for time, kind, fault in marks)
-        # The event log and the recorder may hold these hooks already.
+        self._pending_views: list[Line] = []
+        edges = [(fault.at, "fault-start", fault) for fault in config.faults]
+        edges += [(fault.at + fault.lasting, "fault-end", fault) for fault in config.faults if fault.lasting]
+        edges.sort(key=lambda edge: edge[0])
+        self._faults = deque(Line(time, None, kind, detail=fault_to_json(fault)) for time, kind, fault in edges)
+        # The event log and the recorder may hold these hooks already, so keep theirs and call them too.
         self._watcher, world.watcher = world.watcher, self
         self._on_sent, world.network.on_sent = world.network.on_sent, self._sent
         self._on_lost, world.network.on_lost = world.network.on_lost, self._lost
@@ -104,7 +112,7 @@ class Tracer:
 
     def flush(self) -> None:
         """Write the pending changes of view, and the faults that are due. Call it once more after the run."""
-        views, self._views = self._views, []
+        views, self._pending_views = self._pending_views, []
         due = []
         while self._faults and self._faults[0].time <= self._world.kernel.now:
             due.append(self._faults.popleft())
@@ -112,13 +120,14 @@ class Tracer:
             self._write(line)
 
     def _emit(self, node: int, kind: str, **fields: Any) -> None:
-        if self._views or self._faults:
+        if self._pending_views or self._faults:
             self.flush()
         self._write(Line(self._world.kernel.now, node, kind, **fields))
 
     # Nodes
 
     def _boot(self, world: World, host: Host) -> None:
+        """Wrap the consensus engines of a starting node, to notice each change of view or term."""
         if not isinstance(host.node, Node):
             return
         self._final[host.index] = host.node.view.finalized.number
@@ -131,8 +140,8 @@ class Tracer:
                 view, term = status.get("view", status.get("round")), status.get("day", bare.number)
                 if isinstance(view, int) and (view, term) != last:
                     last = view, term
-                    # Written later: the node would take an error of the file for one of the engine.
-                    self._views.append(Line(world.kernel.now, host.index, "view", view=view, term=term))
+                    # `flush` writes it later: here the node would mistake a write error for a failure of its engine.
+                    self._pending_views.append(Line(world.kernel.now, host.index, "view", view=view, term=term))
                 return effects
 
             bare.wrap(around)
@@ -148,6 +157,7 @@ class Tracer:
                 for header in added:
                     self._block(host.index, "head", header)
             case NewFinal(header=header):
+                # Finality covers the ancestors too, so trace every block above the node's previous final height.
                 branch = [header]
                 while branch[-1].number > self._final[host.index] + 1 and (up := self._header(branch[-1].parent_hash)):
                     branch.append(up)
@@ -197,12 +207,12 @@ class Tracer:
         self._message(frame, "lost", why=why)
 
     def _message(self, frame: Frame, direction: str, **more: str) -> None:
-        fields = self._read.get(frame.payload)
+        fields = self._fields_by_payload.get(frame.payload)
         if fields is None:
             fields = {}
             if (message := self._decode(frame)) is not None:
                 fields = self._describe(message)
-                _remember(self._read, frame.payload, fields)
+                _remember(self._fields_by_payload, frame.payload, fields)
         node, peer = (frame.receiver, frame.sender) if direction == "receive" else (frame.sender, frame.receiver)
         detail = {"sent": frame.sent, "bytes": len(frame.payload), **more}
         self._emit(node, frame.kind, direction=direction, peer=peer, detail=detail, **fields)
@@ -228,6 +238,7 @@ class Tracer:
         return None
 
     def _describe(self, message: Message) -> dict[str, Any]:
+        """Return the fields of a `Line` that a consensus message determines."""
         inner, term = unwrapped(message)
         view, height, block = place_of(inner)
         role = "proposal" if proposes(inner) else "vote" if block and counts_as_vote(inner) else None
@@ -247,40 +258,41 @@ class Tracer:
 
 
 def trace_record(record: RunRecord) -> Iterator[Line]:
-    """Yield the trace of miners without whole nodes, except its last line. The record must be `by_node`."""
+    """Yield the trace of miners without whole nodes, except its last line. `record.by_node` must be True."""
     blocks = record.blocks
     liars = sorted(map(int, record.liars))
     yield first_line(record.protocol, record.nodes, record.seed, record.fidelity, liars, blocks[0].hash)
 
-    def line(time: int, node: int, kind: str, place: int) -> Line:
-        block = blocks[place]
+    def line(time: int, node: int, kind: str, index: int) -> Line:
+        block = blocks[index]
         return Line(time, node, kind, None, block.height, block.hash, detail={"parent": blocks[block.parent].hash})
 
     def heads() -> Iterator[Line]:
+        # By node and height: the block of its current branch, as an index into `blocks`.
         branches = [[0] for _ in range(record.nodes)]
-        for time, node, place, _ in record.heads:
+        for time, node, index, _ in record.heads:
             branch, added = branches[node], []
-            while (height := blocks[place].height) >= len(branch) or branch[height] != place:
-                added.append(place)
-                place = blocks[place].parent
+            while (height := blocks[index].height) >= len(branch) or branch[height] != index:
+                added.append(index)
+                index = blocks[index].parent
             while len(branch) > height + 1:
                 yield line(time, node, "revert", branch.pop())
-            for place in reversed(added):
-                branch.append(place)
-                yield line(time, node, "head", place)
+            for index in reversed(added):
+                branch.append(index)
+                yield line(time, node, "head", index)
 
-    def arrivals(place: int) -> Iterator[Line]:
-        for time, node in sorted((time, node) for node, time in enumerate(record.reached[place])):
-            if time != NEVER and node != blocks[place].miner:
-                yield line(time, node, "arrived", place)
+    def arrivals(index: int) -> Iterator[Line]:
+        for time, node in sorted((time, node) for node, time in enumerate(record.reached[index])):
+            if time != NEVER and node != blocks[index].miner:
+                yield line(time, node, "arrived", index)
 
-    places = range(1, len(blocks))
-    found = (line(blocks[place].born, blocks[place].miner, "found", place) for place in places)
-    others = [heads()] if record.heads else map(arrivals, places)
+    indexes = range(1, len(blocks))
+    mined = (line(blocks[index].born, blocks[index].miner, "found", index) for index in indexes)
+    others = [heads()] if record.heads else map(arrivals, indexes)
     faults = [Line(start, None, "fault-start", detail={"kind": what}) for start, _, what, _ in record.faults]
     faults += [Line(end, None, "fault-end", detail={"kind": what}) for _, end, what, _ in record.faults if end != NEVER]
     due = sorted((fault for fault in faults if fault.time <= record.end), key=lambda each: each.time)
-    yield from merge(due, found, *others, key=lambda each: each.time)
+    yield from merge(due, mined, *others, key=lambda each: each.time)
 
 
 def _sole_signer(message: Message, role: str | None) -> bytes:

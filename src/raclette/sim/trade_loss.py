@@ -1,4 +1,7 @@
-"""Traders' loss from reordering, measured by repeating the executed trades on genesis in order of submission."""
+"""Traders' loss from reordering, measured by repeating the executed trades on genesis in order of submission.
+
+This quantifies front-running in a simulation whose clients swap tokens at an exchange contract on the EVM.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -13,19 +16,26 @@ from raclette.node.view import NodeView
 
 
 def measure_trades(genesis: Genesis, view: NodeView, sent: Sequence[Transaction]) -> dict[str, Any]:
-    """Return `trades` and `slippage_percent` of the proceeds without reordering; empty without trades."""
+    """Return the number of `trades` and their `slippage_percent`; an empty result without trades.
+
+    `sent` has the clients' transactions in order of submission, and `view` is an honest node's chain. Slippage is how
+    much less the traders received on that chain than in the replay, as a percentage of the latter.
+    """
     ledger = Evm(genesis.chain_id, base_fee=genesis.base_fee, parameters=genesis.ledger_parameters)
+    # The replay runs in a dummy block 1 on the genesis state.
     machine = ledger.machine(BlockContext(1, 0, bytes(20), 0, GAS_LIMIT_MAX), DictState(ledger.genesis(genesis.alloc)))
+    # The traders' proceeds: `fair` in the replay, `real` on the chain.
     trades = fair = real = 0
     for transaction in sent:
-        found = view.locate(transaction.hash)
-        receipts = view.receipts(found.header.hash) if found is not None else None
-        if found is None or receipts is None or not receipts[found.index].succeeded:
+        location = view.locate(transaction.hash)
+        receipts = view.receipts(location.header.hash) if location is not None else None
+        if location is None or receipts is None or not receipts[location.index].succeeded:
             continue
-        # Replay without nonces: failed transactions are left out, which would leave gaps.
+        # `free` skips the nonce check: failed transactions are left out, which leaves gaps in the nonces.
         result = machine.transact(transaction.prepared._replace(free=True))
         if swap_asked(transaction.detail) is not None and isinstance(result, Result) and result.succeeded:
             trades += 1
+            # `swap_in` is the amount that the trader received.
             fair += swap_in(result.logs)
-            real += swap_in(receipts[found.index].logs)
+            real += swap_in(receipts[location.index].logs)
     return {"trades": trades, "slippage_percent": (fair - real) * 1_000_000 // fair / 10_000} if fair else {}

@@ -1,4 +1,13 @@
-"""What hosts and operators do to the databases of nodes: the address index, `raclette join`, and trusted blocks."""
+"""Simulated maintenance of nodes' databases, which in a deployment the host process or its operator does.
+
+- Nodes that prune old blocks keep their index of transactions by address up to date.
+- A fault `Join` imitates `raclette join`. The node may get a *snapshot* (a recent state with its proof), and a *trusted
+  block* (a hash from its operator, which its chain must contain).
+- With `SimConfig.rejoins`, a node gets a snapshot when all nodes ahead of it have pruned the next block that it needs.
+
+A *term* is the period of one validator set. A *reset* is the operators' replacement of that set without a vote; it is
+stored as a `Border`, the record of a change of term.
+"""
 
 import io
 from collections import Counter
@@ -34,7 +43,7 @@ RESCUE_NS = SECOND
 
 
 class Installed(NamedTuple):
-    """The numbers of a snapshot's last block, first whole block and first header; zeros for no snapshot."""
+    """The heights of a snapshot's last block, first whole block and first header; zeros for no snapshot."""
 
     top: int = 0
     first: int = 0
@@ -42,7 +51,7 @@ class Installed(NamedTuple):
 
     @classmethod
     def of(cls, snapshot: Snapshot) -> "Installed":
-        """Return the numbers of a verified snapshot."""
+        """Return the heights of a verified snapshot."""
         return cls(snapshot.headers[0].number, snapshot.blocks[-1][0].number, snapshot.headers[-1].number)
 
 
@@ -65,7 +74,10 @@ def stored_resets(store: Reader) -> list[Border]:
 
 
 class Upkeep:
-    """The hosts and operators of the honest nodes. `trusted` and `installed` are by node; `counts` counts events."""
+    """Maintenance of a run's honest nodes.
+
+    `trusted` has each node's trusted block and `installed` its snapshot, by node number. `counts` tallies the actions.
+    """
 
     def __init__(self, config: SimConfig) -> None:
         self._config = config
@@ -87,7 +99,7 @@ class Upkeep:
             self.installed.pop(host.index, None)
 
     def look(self, world: World) -> None:
-        """Let the nodes that prune index their new blocks, and with `rejoins` help those that no peer can serve."""
+        """Update the indexes and rescue stranded nodes. The simulation calls this after each slice of virtual time."""
         now = world.kernel.now
         for host, node in running_nodes(world):
             head = host.crashes, node.chain.head.hash
@@ -103,10 +115,11 @@ class Upkeep:
     def _sources(self, world: World, host: Host) -> list[Node]:
         """Return the other nodes that an operator can rely on, the one with most final blocks first."""
         core = self._config.core
-        found = [node for peer, node in running_nodes(world) if peer is not host and (not core or peer.index in core)]
-        return sorted(found, key=lambda node: -node.chain.finalized.number)
+        nodes = [node for peer, node in running_nodes(world) if peer is not host and (not core or peer.index in core)]
+        return sorted(nodes, key=lambda node: -node.chain.finalized.number)
 
     def _join(self, world: World, join: Join) -> None:
+        """Give a stopped node the trusted block and the snapshot that `join` asks for."""
         host = world.hosts[join.node]
         sources = self._sources(world, host)
         if not sources or not host.honest or not isinstance(host.node, Node):
@@ -114,28 +127,33 @@ class Upkeep:
         source = sources[0]
         if join.trust:
             source.store.sync()  # a node that trusts a block needs a peer that has it
+            # With a snapshot, trust the block after which the current term began, unless that is genesis.
             base = cast(Terms, source.view.terms()).current.base
-            is_tied = join.snapshot and base.number
-            self.trusted[host.index] = TrustedBlock(base.number, base.hash) if is_tied else last_certified(source)
+            use_base = join.snapshot and base.number
+            self.trusted[host.index] = TrustedBlock(base.number, base.hash) if use_base else last_certified(source)
             self.counts["trusted-blocks"] += 1
-        if join.snapshot and (found := self._fetch(world, host, host.node, source, self.trusted.get(host.index))):
-            self._install(world, host, *found)
+        if join.snapshot and (fetched := self._fetch(world, host, host.node, source, self.trusted.get(host.index))):
+            self._install(world, host, *fetched)
 
     def _rescue(self, world: World, host: Host, node: Node) -> None:
+        """Restart the node from a snapshot if the oldest block (`chain.first`) of all nodes ahead is too new for it."""
         final = node.chain.finalized.number
         ahead = [source for source in self._sources(world, host) if source.chain.finalized.number > final]
         is_stranded = ahead and all(source.chain.first > final + 1 for source in ahead)
-        if is_stranded and (found := self._fetch(world, host, node, ahead[0], None)):
+        if is_stranded and (fetched := self._fetch(world, host, node, ahead[0], None)):
             self.counts["too-far-behind"] += 1
             self.trusted.pop(host.index, None)
             world.crash(host.index, "clean")
-            self._install(world, host, *found)
+            self._install(world, host, *fetched)
             world.restart(host.index)
 
     def _fetch(
         self, world: World, host: Host, node: Node, source: Node, trusted: TrustedBlock | None
     ) -> tuple[Snapshot, Known] | None:
-        """Return the source's verified snapshot, unless it has none or the node refuses it or has no room."""
+        """Return the source's verified snapshot, and the receiver's knowledge against which it was verified.
+
+        Returns None if the source has no snapshot, the receiving `node` refuses it, or its disk is full.
+        """
         config, file = node.config, io.BytesIO()
         resets = {*stored_resets(host.store), *stored_resets(source.store)}
         genesis = Block(node.chain.genesis)
@@ -143,8 +161,8 @@ class Upkeep:
             # A power cut may have taken even block 0.
             begin(Archive(host.store), genesis, config.first_state, node.chain.chain_id)
             known = read_known(host.store, config.genesis, genesis, resets, trusted)
-            moment = Moment(source.chain, source.store, cast(Terms, source.view.terms()))
-            write_rows(file, moment.manifest, moment.rows())
+            export = Moment(source.chain, source.store, cast(Terms, source.view.terms()))
+            write_rows(file, export.manifest, export.rows())
             file.seek(0)
             reader = RowReader(file, "snapshot", KIND)
             snapshot = verify_snapshot(reader, known, SNAPSHOT_BYTES_MAX, world.verifier, config.limits.retention)

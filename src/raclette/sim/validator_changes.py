@@ -1,4 +1,13 @@
-"""Validator changes on the timeline of a run: the terms that they ask for, and the operators that approve them."""
+"""Validator changes on the timeline of a run: the terms that they ask for, and the operators that approve them.
+
+A *term* is the period of one validator set, and its *record* lists the validators, their *seats* (voting weights), the
+parameters and the version of the consensus *rules*. Operators sign *approvals* of the next record. With enough of them,
+the chain ends the term with a block called the *border*. A *reset* replaces the validators without approvals. See
+spec/terms.md.
+
+`plan_terms` turns a simulation's `ValidatorChange`s into the *plan*, the list of expected terms, and `Operators`
+carries it out.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -23,7 +32,7 @@ if TYPE_CHECKING:
 
 # Interval at which operators check whether their node lacks their approval.
 APPROVE_NS = 200 * MILLISECOND
-# A change to an idle interval of at most this is complete with the first idle block.
+# If the last change sets `idle_interval_ms` to at most this, the run also waits for an idle (empty) block.
 AWAITED_IDLE_MS = 1_000
 
 
@@ -117,8 +126,8 @@ def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorCha
         raise ConfigError("changes: the validators of genesis are not nodes of this run; accepted is their number")
     plan = [PlannedTerm({ids.index(node_id): weight for node_id, weight in first.record.seats.items()})]
     term = first
-    for place, change in enumerate(changes):
-        path = f"changes[{place}]"
+    for index, change in enumerate(changes):
+        path = f"changes[{index}]"
         if change.at < plan[-1].change.at:
             raise ConfigError(f"{path}.at: lies before the change above; accepted are changes in the order of time")
         change.check_reset(len(ids), path)
@@ -136,7 +145,7 @@ def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorCha
 
 
 def terms_at(host: Host) -> Terms | None:
-    """Return the terms of an honest whole node; None for a liar, or if the protocol has none."""
+    """Return the terms of an honest whole node; None for a Byzantine node, or if the protocol has none."""
     return host.node.view.terms() if host.honest and isinstance(host.node, Node) else None
 
 
@@ -148,8 +157,9 @@ def latest_terms(world: World) -> Terms | None:
 class Operators:
     """The operators of the honest validators. Each submits its approval to its own node, again if that has lost it.
 
-    Byzantine validators never approve. Newcomers approve by themselves. An approval that a wrong clock has dated ahead
-    is repeated only once `is_paid()`, since no payment may depend on that.
+    Byzantine validators never approve, and joining validators' nodes approve automatically. An approval that a wrong
+    clock has dated in the future is replaced only once `is_paid()` says that all clients' transactions are executed:
+    they must get through without that repair.
     """
 
     def __init__(
@@ -163,7 +173,7 @@ class Operators:
         self._is_paid = is_paid
         self._world, self._plan, self._signers, self._resets = world, plan, signers, resets
         self._ids = [signer.public_key for signer in signers]
-        # By a term and its place in the plan, the record that follows it: making one builds an engine.
+        # Cache of the next record, by (term, its index in the plan). Making a record builds an engine, which is slow.
         self._records: dict[tuple[Term, int], TermRecord] = {}
         # The nodes that are lost, or have been validators and are none in the last term.
         self.removed = {
@@ -171,35 +181,37 @@ class Operators:
         }
         resets.start(world)
         if len(plan) > 1:
-            world.plan(plan[1].change.at, Kind.FAULT, 0, 0, self._look, None)
+            world.plan(plan[1].change.at, Kind.FAULT, 0, 0, self._poll, None)
 
-    def _look(self, _: None) -> None:
+    def _poll(self, _: None) -> None:
+        """Submit each due approval that a validator's node lacks, and poll again while any may be needed."""
         world, now = self._world, self._world.kernel.now
         known = [(host, terms.current) for host in world.hosts if host.alive and (terms := terms_at(host))]
-        pending = [(host, term, wanted) for host, term in known if (wanted := self._next(term))]
-        for host, term, wanted in pending:
-            if wanted.change.reset or self._resets.has_ended(term.number):
+        pending = [(host, term, planned) for host, term in known if (planned := self._next(term))]
+        for host, term, planned in pending:
+            if planned.change.reset or self._resets.has_ended(term.number):
                 continue
-            if wanted.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
-                record = self._record_after(term, wanted)
+            if planned.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
+                record = self._record_after(term, planned)
                 held = [each.approvals for each in host.node.view.proposals() if each.record == record]
+                # Nothing is lacking if the node holds its own approval, or enough of the others' (no shortfall).
                 is_held = any(host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held)
                 dates = [one.issued for each in held for one in each.signed if one.signer == host.node_id]
                 if not is_held or (max(dates, default=0) > host.now // SECOND + DRIFT_S and self._is_paid()):
                     host.request(self._approval(host, host.node, term, record))
         if pending or not all(host.alive for host in world.hosts):
             due = [term.change.at for term in self._plan if term.change.at > now]
-            world.plan(min([now + APPROVE_NS, *due]), Kind.FAULT, 0, 0, self._look, None)
+            world.plan(min([now + APPROVE_NS, *due]), Kind.FAULT, 0, 0, self._poll, None)
 
     def _next(self, term: Term) -> PlannedTerm | None:
         """Return the planned term that follows this one; None after the last."""
-        place = self._resets.place_of(term.number) + 1
-        return self._plan[place] if place < len(self._plan) else None
+        index = self._resets.place_of(term.number) + 1
+        return self._plan[index] if index < len(self._plan) else None
 
-    def _record_after(self, term: Term, wanted: PlannedTerm) -> TermRecord:
+    def _record_after(self, term: Term, planned: PlannedTerm) -> TermRecord:
         key = term, self._resets.place_of(term.number)
         if key not in self._records:
-            self._records[key] = wanted.record_after(term, self._ids)
+            self._records[key] = planned.record_after(term, self._ids)
         return self._records[key]
 
     def _approval(
@@ -212,10 +224,10 @@ class Operators:
             approvals = approve(record, signer, host.now // SECOND)
             effects = node.submit_approvals(now, approvals, self._world.verifier)
             self._world.note(host.index, "approve", {"term": record.number})
-            for what, wrong in wrong_approvals(term, record, signer, self._signers, host.now // SECOND):
+            for flaw, invalid in wrong_approvals(term, record, signer, self._signers, host.now // SECOND):
                 with suppress(Refused):
-                    effects += node.submit_approvals(now, wrong, self._world.verifier)
-                    self._resets.mistakes.append((host.index, f"an approval {what} is accepted"))
+                    effects += node.submit_approvals(now, invalid, self._world.verifier)
+                    self._resets.mistakes.append((host.index, f"an approval {flaw} is accepted"))
             return effects
 
         return submit
@@ -224,10 +236,10 @@ class Operators:
         """Describe the first change that is not complete at one of these honest nodes; empty if all are."""
         for host in hosts if len(self._plan) > 1 else ():
             terms = terms_at(host)
-            if terms is not None and (wanted := self._next(terms.current)) and isinstance(host.node, Node):
-                if wanted.change.may_wait:
+            if terms is not None and (planned := self._next(terms.current)) and isinstance(host.node, Node):
+                if planned.change.may_wait:
                     continue
-                if wanted.change.reset or self._resets.has_ended(terms.current.number):
+                if planned.change.reset or self._resets.has_ended(terms.current.number):
                     return f"no reset has ended term {terms.current.number} at node {host.index}"
                 lacking = [each.shortfall or "its border is not final" for each in host.node.view.proposals()]
                 why = lacking[0] if lacking else "the node holds no approval"
@@ -239,7 +251,7 @@ class Operators:
         return ""
 
     def _lacks_idle_block(self, host: Host) -> bool:
-        """Return whether the last change asks for frequent idle blocks, and the node's last final block is none."""
+        """Return whether the last change asks for frequent idle blocks, but the node's last final block is not idle."""
         interval = self._plan[-1].change.parameters.get("idle_interval_ms", 0)
         if not 0 < interval <= AWAITED_IDLE_MS or not isinstance(host.node, Node):
             return False

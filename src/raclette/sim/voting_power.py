@@ -1,4 +1,9 @@
-"""Each node's voting power at the genesis of a simulated run: its stake, hash power or seats."""
+"""Each node's voting power at the genesis of a simulated run: its stake, hash power or seats.
+
+*Seats* are the voting weights of a listed validator set. A protocol that `seals` uses proof of work. One that `enrolls`
+weighs votes by stake, and node i's stake is the balance of account i in genesis. The last `config.observers` nodes do
+not vote.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -15,7 +20,10 @@ from raclette.sim.config import SimConfig, make_alloc, make_signers, protocol_pa
 
 @dataclass(frozen=True)
 class VotingPower:
-    """Relative `amounts` by node. `unit` completes "a third of the ..."; "weight" is not proportional to stake."""
+    """Relative `amounts` by node number, and the name of their `unit` for reports.
+
+    The unit is "weight" where a protocol derives its own voting weights, which are not proportional to stake.
+    """
 
     unit: Literal["stake", "weight", "hash power", "seats"] = "seats"
     amounts: tuple[int, ...] = ()
@@ -41,9 +49,9 @@ def voting_power(config: SimConfig) -> VotingPower:
             for node_id, (account, entry) in zip(ids[:voters], make_alloc(config).items(), strict=False)
         ]
         weights = protocol.declared.vote_weights(parameters, members)
-        held = weights or {member.node_id: member.stake for member in members}
-        common = gcd(*held.values()) or 1
-        return VotingPower("weight" if weights else "stake", tuple(held.get(node_id, 0) // common for node_id in ids))
+        power = weights or {member.node_id: member.stake for member in members}
+        divisor = gcd(*power.values()) or 1
+        return VotingPower("weight" if weights else "stake", tuple(power.get(node_id, 0) // divisor for node_id in ids))
 
     if "validators" not in parameters:
         return VotingPower("seats", equal)

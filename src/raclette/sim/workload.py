@@ -1,4 +1,10 @@
-"""Simulated clients that submit transactions on a schedule and retry."""
+"""Simulated clients that submit transactions on a schedule and retry.
+
+An *order* is one transaction of the workload with its progress. Orders go to the nodes in turn, and to the next node if
+they are not executed after `Workload.patience` ns. *Hasty* clients (`Workload.hasty`) stress the mempool: they send
+bursts in reverse order, retry a refused transaction as soon as a node has a new block, and rely on a node that has
+accepted one. `raw` is a transaction's signed bytes.
+"""
 
 from collections.abc import Sequence
 
@@ -13,12 +19,12 @@ from raclette.sim.host import Host
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
-# Hasty clients send so many at a time, this long one after the other.
+# Transactions in a burst of hasty clients, and the time between two of them.
 AT_ONCE, APART_NS = 4, MILLISECOND
 
 
 class _Order:
-    """One transaction on its way."""
+    """A transaction, the last `node` that it was sent to, and its times in virtual ns; -1 means none yet."""
 
     __slots__ = ("accepted", "attempts", "crashes", "executed_at", "node", "submitted_at", "transaction")
 
@@ -46,23 +52,24 @@ class Clients:
         self._by_raw = {order.transaction.raw: order for order in self._orders}
         # The virtual time from which no transaction is sent a second time; None: never.
         self.stop_at: int | None = None
-        # Numbers of hasty clients' orders that no node has accepted yet.
+        # Ordered set of the numbers of hasty clients' orders that no node has accepted yet.
         self._refused: dict[int, None] = {}
         world.observers.append(self)
         world.on_boot.append(self._booted)
         times = workload.times(world.seed)[: len(self._orders)]
-        for number, time in enumerate(_at_once(times) if workload.hasty else times):
+        for number, time in enumerate(_in_bursts(times) if workload.hasty else times):
             world.plan(time, Kind.CLIENT, number % len(world.hosts), number, self._submit, number)
 
     def _submit(self, number: int) -> None:
+        """Send order `number` and schedule its retry, unless it needs no further attempt."""
         order = self._orders[number]
         if order.executed_at >= 0 or self._is_promised(order):
             return
-        self._ask((number, self._choose(number + order.attempts)))
-        again = self._world.kernel.now + self._workload.patience
-        self._world.plan(again, Kind.CLIENT, order.node, number, self._submit, number)
+        self._send((number, self._running_node(number + order.attempts)))
+        retry_at = self._world.kernel.now + self._workload.patience
+        self._world.plan(retry_at, Kind.CLIENT, order.node, number, self._submit, number)
 
-    def _ask(self, number_and_node: tuple[int, int]) -> None:
+    def _send(self, number_and_node: tuple[int, int]) -> None:
         number, node = number_and_node
         order, world = self._orders[number], self._world
         if order.attempts and self.stop_at is not None and world.kernel.now >= self.stop_at:
@@ -76,13 +83,13 @@ class Clients:
         if self._workload.hasty and not order.accepted:
             self._refused[number] = None
 
-    def _ask_first(self, host: Host) -> None:
-        """Resubmit refused orders to the first node with a new head."""
+    def _resend_refused(self, host: Host) -> None:
+        """Resubmit the refused orders to `host`, the first node with a new head since they were refused."""
         refused, self._refused = self._refused, {}
         for number in refused:
             if self._orders[number].executed_at < 0 and not self._orders[number].accepted:
                 self._world.plan(
-                    self._world.kernel.now, Kind.CLIENT, host.index, number, self._ask, (number, host.index)
+                    self._world.kernel.now, Kind.CLIENT, host.index, number, self._send, (number, host.index)
                 )
 
     def _is_promised(self, order: _Order) -> bool:
@@ -92,11 +99,11 @@ class Clients:
         host = self._world.hosts[order.node]
         return host.honest and host.crashes == order.crashes
 
-    def _choose(self, first: int) -> int:
-        """Return the next running node, or the first if none runs."""
+    def _running_node(self, first: int) -> int:
+        """Return the first running node from number `first` on, cyclically; that node itself if none runs."""
         hosts = self._world.hosts
-        turns = [(first + step) % len(hosts) for step in range(len(hosts))]
-        return next((turn for turn in turns if hosts[turn].alive), turns[0])
+        indexes = [(first + step) % len(hosts) for step in range(len(hosts))]
+        return next((index for index in indexes if hosts[index].alive), indexes[0])
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Record accepted and executed orders."""
@@ -110,17 +117,17 @@ class Clients:
         view = self._archive.view_of(host)
         for header in notice.added:
             if header.gas_used and (block := view.block(header.hash)) is not None:
-                self._record(block)
+                self._mark_executed(block)
         if self._refused:
-            self._ask_first(host)
+            self._resend_refused(host)
 
     def _booted(self, world: World, host: Host) -> None:
         """Read a restarted node's chain: a crash can lose the notice of a block that the database has kept."""
         if host.honest and host.crashes and isinstance(host.node, Node) and self.waiting:
             for block in self._archive.branch(self._archive.view_of(host).head):
-                self._record(block)
+                self._mark_executed(block)
 
-    def _record(self, block: Block) -> None:
+    def _mark_executed(self, block: Block) -> None:
         for raw in block.transactions:
             order = self._by_raw.get(raw)
             if order is not None and order.executed_at < 0:
@@ -136,12 +143,12 @@ class Clients:
 
     @property
     def executed(self) -> int:
-        """Orders that some honest node has executed."""
+        """The number of orders that some honest node has executed."""
         return len(self._orders) - self.waiting
 
     @property
     def waiting(self) -> int:
-        """Orders that no honest node has executed."""
+        """The number of orders that no honest node has executed."""
         return sum(1 for order in self._orders if order.executed_at < 0)
 
     @property
@@ -164,6 +171,6 @@ class Clients:
         return [(order.submitted_at, order.executed_at) for order in self._orders]
 
 
-def _at_once(times: Sequence[int]) -> list[int]:
+def _in_bursts(times: Sequence[int]) -> list[int]:
     """Group the times into bursts, each in reverse order."""
     return [times[n - n % AT_ONCE] + (AT_ONCE - 1 - n % AT_ONCE) * APART_NS for n in range(len(times))]

@@ -1,7 +1,12 @@
 """The simulated world: hosts, their network and virtual time.
 
-A factory supplies the nodes, which may be anything that implements `node.host`. Gates are pure, so each frame is opened
-once for all receivers in one term; an inner engine's message is opened again until a receiver can decode it.
+`simulate.py` builds a `World`, and faults act on it through its methods. A factory supplies the nodes, which may be
+anything that implements `node.host`. Each runs on a `Host`, which simulates its machine. Times are virtual ns.
+
+A *frame* is an encoded message. The receiver's *gate* decodes and verifies (*opens*) it into a `Parcel`. Gates are
+pure, so the result is cached for all receivers in one *term*, the period of one validator set. A *closed* message is
+for a consensus engine that the receiver does not run, and is not cached. A *notice* is a node's report to its host,
+such as of a new head. *Ideal* signatures and seals are cheap stand-ins for real signatures and proofs of work.
 """
 
 from collections import defaultdict
@@ -46,7 +51,7 @@ CONNECT_NS = 100 * MILLISECOND
 DETECT_NS = 3 * SECOND
 # A dropped peer may come back after this even when it was not banned.
 REDIAL_NS = SECOND
-# Frames whose opened form is remembered; more than are ever in flight at once in the worlds we run in full.
+# Size of the cache of opened frames; more than are in flight at once in runs of whole nodes.
 OPENED_MAX = 8_192
 _STREAM_CRASH = 3
 
@@ -92,11 +97,12 @@ class WorldSetup:
     cpu_per_event: int = 0
     slowness: Sequence[int] = ()
     hash_power: Sequence[Rate] = ()
+    # By node: how far its clock is ahead, in ns.
     skew: Sequence[int] = ()
 
 
 class World:
-    """`kernel` holds time, `network` the wires, `hosts` the nodes in order."""
+    """A simulated network of nodes: the event queue `kernel`, the `network`, and the `hosts` by node number."""
 
     def __init__(self, setup: WorldSetup, factory: NodeFactory, verifier: Verifier | None = None) -> None:
         """Create nodes with `factory(index, store)`, also on restart. `verifier` defaults to ideal signatures."""
@@ -123,8 +129,9 @@ class World:
         self.subject: Frame | Header | None = None
         self.hosts: list[Host] = []
         self._factory = factory
-        # By the receiver's term, which decides what a gate can read.
+        # The gates' results by the receiver's term, which decides what a gate can decode, and then by payload.
         self._opened: defaultdict[int, dict[bytes, Parcel | PeerFault]] = defaultdict(dict)
+        # By (lower node, higher node): the time before which they cannot reconnect.
         self._bans: dict[tuple[int, int], int] = {}
         self._count = 0
         for index in range(len(setup.graph)):
@@ -155,7 +162,10 @@ class World:
     def plan(
         self, time: int, kind: Kind, node: int, content: int, action: Callable[[Any], None], argument: Any
     ) -> None:
-        """Schedule `action(argument)` as an event of the world."""
+        """Schedule `action(argument)` as an event of the world.
+
+        `kind` and `node` order the events of one instant. `content` (64 bits) represents the event in the run's digest.
+        """
         self._count += 1
         self.kernel.schedule(time, place(kind, node), self._count, content, action, argument)
 
@@ -168,9 +178,9 @@ class World:
     def _start(self, index: int) -> None:
         for hook in self.on_boot:
             hook(self, self.hosts[index])
-        self._tell(index, (NodeStarted, ()))
+        self._send_event(index, (NodeStarted, ()))
 
-    def _tell(self, index: int, queued: QueuedEvent) -> None:
+    def _send_event(self, index: int, queued: QueuedEvent) -> None:
         host = self.hosts[index]
         if host.alive:
             host.happen(queued)
@@ -212,22 +222,22 @@ class World:
         """Open `payload` at the node's gate; cache the result if it is the same for all receivers."""
         gate = node.gate
         if getattr(gate, "ceiling", None) is not None:
-            return self._open(node, payload)  # a node that is far behind skips what others need
-        opened = self._opened[getattr(gate, "term", 0)]
-        found = opened.get(payload)
-        if found is None:
-            found = self._open(node, payload)
+            return self._open(node, payload)  # a node that is far behind skips messages that others need
+        cache = self._opened[getattr(gate, "term", 0)]
+        result = cache.get(payload)
+        if result is None:
+            result = self._open(node, payload)
             if (
-                isinstance(found, Parcel)
-                and isinstance(found.content, ConsensusMessage)
-                and is_closed(found.content.message)
+                isinstance(result, Parcel)
+                and isinstance(result.content, ConsensusMessage)
+                and is_closed(result.content.message)
             ):
-                return found  # whether it can be read depends on the reader: the next one may run that engine
-            if len(opened) >= OPENED_MAX:
-                for old in list(opened)[: OPENED_MAX // 2]:
-                    del opened[old]
-            opened[payload] = found
-        return found
+                return result  # whether it can be read depends on the reader: the next one may run that engine
+            if len(cache) >= OPENED_MAX:
+                for old in list(cache)[: OPENED_MAX // 2]:
+                    del cache[old]
+            cache[payload] = result
+        return result
 
     def _open(self, node: HostedNode, payload: bytes) -> Parcel | PeerFault:
         try:
@@ -252,8 +262,8 @@ class World:
             return
         network.raise_link(a, b)
         self.note(a, "link-up", {"peer": b})
-        self._tell(a, (Connected, (self.hosts[b].node_id,)))
-        self._tell(b, (Connected, (self.hosts[a].node_id,)))
+        self._send_event(a, (Connected, (self.hosts[b].node_id,)))
+        self._send_event(b, (Connected, (self.hosts[a].node_id,)))
 
     def disconnect(self, pair: tuple[int, int]) -> None:
         """Break the link; both ends notice."""
@@ -261,8 +271,8 @@ class World:
         if self.network.is_up(a, b):
             self.network.cut_link(a, b)
             self.note(a, "link-down", {"peer": b})
-            self._tell(a, (Disconnected, (self.hosts[b].node_id,)))
-            self._tell(b, (Disconnected, (self.hosts[a].node_id,)))
+            self._send_event(a, (Disconnected, (self.hosts[b].node_id,)))
+            self._send_event(b, (Disconnected, (self.hosts[a].node_id,)))
 
     def drop(self, host: Host, effect: Drop) -> None:
         """Carry out a node's `Drop`: cut the link and keep it down for the length of the ban."""
@@ -287,9 +297,9 @@ class World:
         """Block each (sender, receiver) direction; the link is cut after `DETECT_NS`."""
         for a, b in pairs:
             self.network.block(a, b)
-            self.plan(self.kernel.now + DETECT_NS, Kind.LINK, a, b, self._detect, (a, b))
+            self.plan(self.kernel.now + DETECT_NS, Kind.LINK, a, b, self._cut_if_blocked, (a, b))
 
-    def _detect(self, pair: tuple[int, int]) -> None:
+    def _cut_if_blocked(self, pair: tuple[int, int]) -> None:
         if self.network.is_blocked(*pair):
             self.disconnect(pair)
 
@@ -300,7 +310,7 @@ class World:
             if b in self.setup.graph[a]:
                 self._plan_connect(self.kernel.now + CONNECT_NS, min(a, b), max(a, b))
 
-    # Standstills
+    # Standstills: a process is frozen, and keeps its memory
 
     def stand_still(self, index: int, lasting: int, *, suspended: bool, cut: bool) -> None:
         """Stop a process for `lasting` ns (see `Host.stand_still`); with `cut` its peers disconnect."""
@@ -310,9 +320,9 @@ class World:
         self.note(index, "pause", {"suspended": suspended})
         host.stand_still(self.kernel.now + lasting, suspended=suspended)
         if cut:
-            self.plan(self.kernel.now + DETECT_NS, Kind.LINK, index, 0, self._give_up, index)
+            self.plan(self.kernel.now + DETECT_NS, Kind.LINK, index, 0, self._cut_if_stopped, index)
 
-    def _give_up(self, index: int) -> None:
+    def _cut_if_stopped(self, index: int) -> None:
         """Cut all links of a node that is still stopped."""
         if self.hosts[index].still_until > self.kernel.now:
             for peer in range(len(self.hosts)):
@@ -345,15 +355,15 @@ class World:
         else:
             raise Misuse(f"crash mode {mode!r} is unknown; accepted are clean, lose, tear")
         self.note(index, "crash", {"mode": mode, "unsynced": unsynced})
-        self._bury(host, survivor)
+        self._end_process(host, survivor)
 
     def fail(self, host: Host, reason: str) -> None:
         """Stop a node after a failed write, keeping earlier writes. It restarts when the disk has room."""
         self.note(host.index, "failed", {"reason": reason})
-        self._bury(host, host.store.crash(host.store.unsynced))
+        self._end_process(host, host.store.crash(host.store.unsynced))
         host.failed = True
 
-    def _bury(self, host: Host, survivor: MemoryStore) -> None:
+    def _end_process(self, host: Host, survivor: MemoryStore) -> None:
         """End the process, keep `survivor` as its disk, and disconnect its neighbours."""
         host.die()
         survivor.full = host.disk_full > 0
@@ -362,7 +372,7 @@ class World:
         for peer in range(len(self.hosts)):
             if self.network.is_up(host.index, peer):
                 self.network.cut_link(host.index, peer)
-                self._tell(peer, (Disconnected, (host.node_id,)))
+                self._send_event(peer, (Disconnected, (host.node_id,)))
 
     def restart(self, index: int, *, wipe: bool = False) -> None:
         """Restart a crashed node, with `wipe` on an empty disk, unless another fault keeps it down."""

@@ -1,7 +1,12 @@
-"""Access to the engine of a whole simulated node, in the form that a protocol's invariants expect.
+"""Access to the consensus engine inside a simulated node, for invariants and tracing.
 
-They are written for the hunt's replicas, which are engines without a node. `NodeReplica` and `NodeWorld` have the
-attributes of the hunt's `Replica` and `EngineWorld` that they read. Each term is a world of its own.
+A *term* is the period of one validator set, and its last block is the *border*. If a protocol has terms, the node runs
+an *outer* `TermsEngine`, which creates the protocol's own (*bare*) engine anew for each term. After term 0, it puts
+that engine's messages into *envelopes* with the term's label.
+
+A protocol's invariants are written for `sim/harness`, which runs engines without nodes. `NodeReplica` and `NodeWorld`
+imitate the attributes of its `Replica` and `EngineWorld` that invariants read, with one world for each term. A *liar*
+is a Byzantine node.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -54,12 +59,12 @@ class BareEngine(NamedTuple):
         return None if self.term.number or isinstance(message, _OF_OUTER_ENGINE) else message
 
     def enveloped(self, message: Message) -> Message:
-        """Invert `opened`."""
+        """Return this engine's message as the node sends it; the inverse of `opened`."""
         return message if self.term is None else envelop(self.term, message)
 
 
 def bare_engine(node: Node) -> BareEngine | None:
-    """Return the engine that runs in the node; None if the node has stopped at unknown rules."""
+    """Return the engine that runs in the node; None if it has stopped at a term whose rules it does not know."""
     outer = node.engine
     if not isinstance(outer, TermsEngine):
         return BareEngine(outer, node.chain, None)
@@ -86,6 +91,7 @@ def follow_engines(node: Node, begin: Callable[[BareEngine], None]) -> None:
     def attach() -> None:
         announce()
         if isinstance(node.engine, TermsEngine):
+            # `_make` creates each term's engine. Call `announce` after it, and keep its result.
             make = outer._make
             outer._make = lambda records: (make(records), announce())[0]  # type: ignore[func-returns-value]
 
@@ -105,7 +111,11 @@ def genesis_of(genesis: Genesis, term: Term | None) -> Genesis:
 
 
 class NodeWorld:
-    """The chain of a run. `ids` are those of the validators in their order, `liars` the places of liars in it."""
+    """The participants of one term, as invariants see them.
+
+    `ids` has the validators' ids in order. `numbers` maps each node's id to its replica number, and `liars` has such
+    numbers. `running` is keyed by the node's index in the simulation, which may differ.
+    """
 
     def __init__(self, genesis: Genesis, nodes: Sequence[bytes], liars: Iterable[int], signatures: object) -> None:
         """Take the ids of all `nodes` and the indices of the `liars` among them. Raises ConfigError."""
@@ -130,7 +140,10 @@ class NodeWorld:
 
 
 class NodeReplica:
-    """One engine of a node, from its start to the next crash or border. `boots` counts its starts."""
+    """One engine of a node, from its start to the next crash or border.
+
+    `place` is the node's index in the simulation, `number` its replica number, and `boots` its starts in this term.
+    """
 
     def __init__(self, world: NodeWorld, index: int, node_id: bytes, bare: BareEngine) -> None:
         before = world.running.get(index)
