@@ -16,6 +16,8 @@ from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
 from raclette.node.consensus.block_reassembly import GOSSIP_GRACE
+from raclette.node.sync import SyncLimits
+from raclette.node.sync_handler import STATUS_INTERVAL
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.harness.adapter import find_adapter
@@ -85,7 +87,18 @@ def wait_bound(schedule: HealthySchedule, episode: Episode, payments: Collection
         blocks += (len(payments) - 1) // episode.senders  # change can be spent only in a later block
     bits = 8 * sum(payment.size for payment in payments) * (schedule.places - 1)
     transfer = bits * SECOND // (min(site.mbit_per_s for site in schedule.sites) * 10**6)
-    return blocks * (HOPS_PER_BLOCK * hop + PACE_PER_BLOCK) + TRANSFER_FACTOR * transfer
+    status = STRETCH * STATUS_INTERVAL if _may_overrun(payments, hop) else 0
+    return blocks * (HOPS_PER_BLOCK * hop + PACE_PER_BLOCK) + TRANSFER_FACTOR * transfer + status
+
+
+def _may_overrun(payments: Collection[Payment], hop: int) -> bool:
+    """Return whether more blocks came within the two round trips of a fetch than a node fetches from one peer.
+
+    A distant node then stops following block by block, and catches up from the status that follows a new head.
+    """
+    block_times = sorted({min(payment.confirmed_at.values()) for payment in payments if payment.confirmed_at})
+    later_times = block_times[SyncLimits().fetches_per_peer :]
+    return any(later - time < 4 * hop for time, later in zip(block_times, later_times, strict=False))
 
 
 def _waits(clients: Clients, nodes: int, now: int, *, is_mined: bool) -> Iterator[tuple[int, int, str]]:
