@@ -28,6 +28,22 @@ CONSTANT, QUANTILES, ASKED = 0, 1, 2
 DELAY_WANTED, CALENDAR_FULL = 0, 1
 # Columns of `LinkArrays.ports`.
 UPLOAD, DOWNLOAD, EDGES = 0, 1, 2
+# Columns of `LinkArrays.state`: the next frame's number, the last in-order arrival, the bits per second, and how long
+# the link has occupied the receiving port without a pause.
+NEXT_NUMBER, LAST_ARRIVAL, RATE, BURST = range(4)
+# Indices of `LinkArrays.figures`: the delay law, its constant part, its jitter, whether the first quantile (the tail)
+# is computed exactly, the longest extra delay of a reordered or duplicated frame, the shift from a draw to its
+# quantile, and how long a link keeps one draw of its delay (0: for one frame).
+LAW, BASE_DELAY, JITTER, HAS_TAIL, LATE_LIMIT, QUANTILE_SHIFT, DELAY_PERIOD = range(7)
+# Columns of `LinkArrays.noise`, in the order of `fault_plan.LinkNoise`. `LinkArrays.spans` has the first two.
+BEGIN, END, LOSS_PPM, DUPLICATE_PPM, REORDER_PPM = range(5)
+# Columns of `LinkArrays.down`.
+DOWN_NODE, DOWN_BEGIN, DOWN_END = range(3)
+# Rows of `LinkArrays.fates`, in the order of `links.Fate`.
+FATE_ARRIVAL, FATE_DUPLICATE, FATE_NUMBER = range(3)
+# Columns of `Book.limits` and `Book.again`.
+USELESS_FROM, SPENT_FROM = range(2)
+AGAIN_NODE, AGAIN_TIME, AGAIN_NUMBER, AGAIN_OVERTAKEN = range(4)
 _PHASE_SHIFT = U64(PHASE_SHIFT)
 _MASK63 = np.int64((1 << 63) - 1)
 _LOST, _SHUT, _DOWN = -1, -2, -3
@@ -41,14 +57,14 @@ def _chance(key: Number, counter: Number, ppm: Number) -> bool:
 def _noise_at(noise: Words, time: Number) -> Number:
     """Return the row of `noise` that applies at `time`, or -1."""
     for place in range(len(noise) - 1, -1, -1):
-        if noise[place, 0] <= time < noise[place, 1]:
+        if noise[place, BEGIN] <= time < noise[place, END]:
             return place
     return -1
 
 
 def _is_shut(spans: Words, pairs: Words, sender: Number, receiver: Number, finish: Number, arrival: Number) -> bool:
     for place in range(len(spans)):
-        begin, end = spans[place, 0], spans[place, 1]
+        begin, end = spans[place, BEGIN], spans[place, END]
         if (begin <= finish < end or begin <= arrival < end) and pairs[place, sender, receiver]:
             return True
     return False
@@ -57,14 +73,14 @@ def _is_shut(spans: Words, pairs: Words, sender: Number, receiver: Number, finis
 def _is_down(down: Words, node: Number, time: Number) -> bool:
     found = False
     for place in range(len(down)):
-        found |= down[place, 0] == node and down[place, 1] <= time < down[place, 2]
+        found |= down[place, DOWN_NODE] == node and down[place, DOWN_BEGIN] <= time < down[place, DOWN_END]
     return found
 
 
 def _crashes(down: Words, node: Number, after: Number, until: Number) -> bool:
     found = False
     for place in range(len(down)):
-        found |= down[place, 0] == node and after < down[place, 1] <= until
+        found |= down[place, DOWN_NODE] == node and after < down[place, DOWN_BEGIN] <= until
     return found
 
 
@@ -72,7 +88,7 @@ def _summary(fates: Words, count: Number) -> tuple[Number, Number, Number, Numbe
     """Return (arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates)."""
     arriving, lost, shut, down, latest, seconds = 0, 0, 0, 0, 0, 0
     for place in range(count):
-        arrival, second = fates[0, place], fates[1, place]
+        arrival, second = fates[FATE_ARRIVAL, place], fates[FATE_DUPLICATE, place]
         arriving += arrival > 0
         lost += arrival == _LOST
         shut += arrival == _SHUT
@@ -152,11 +168,11 @@ def _make_room(w: LinkArrays, node: Number, now: Number) -> bool:
 def _in_turn(w: LinkArrays, link: Number, begin: Number, receiving: Number) -> Number:
     """Do what `links.LinkModel._in_turn` does."""
     burst = 0
-    if begin <= w.state[link, 1]:
-        begin, burst = w.state[link, 1], w.state[link, 3]
+    if begin <= w.state[link, LAST_ARRIVAL]:
+        begin, burst = w.state[link, LAST_ARRIVAL], w.state[link, BURST]
         if burst >= BURST_NS:
             begin, burst = begin + (burst >> PAUSE_SHIFT), 0
-    w.state[link, 3] = burst + receiving
+    w.state[link, BURST] = burst + receiving
     return begin
 
 
@@ -174,7 +190,7 @@ def _interruption(
 ) -> Number:
     """Do what `links.LinkModel._interruption` does."""
     for place in range(len(w.spans)):
-        if due < w.spans[place, 0] <= arrival and w.pairs[place, sender, receiver]:
+        if due < w.spans[place, BEGIN] <= arrival and w.pairs[place, sender, receiver]:
             return _SHUT
     if _crashes(w.down, sender, now, arrival - flight) or _crashes(w.down, receiver, due, arrival):
         return _DOWN
@@ -184,9 +200,9 @@ def _interruption(
 @compiled
 def delay_draw(w: LinkArrays, link: Number, start: Number) -> Number:
     """Return the draw behind the delay of the link's next frame, whose first bit leaves at `start`."""
-    number = w.state[link, 0]
-    if w.figures[6]:
-        number = (start + np.int64(w.keys[link] >> _PHASE_SHIFT)) // w.figures[6]
+    number = w.state[link, NEXT_NUMBER]
+    if w.figures[DELAY_PERIOD]:
+        number = (start + np.int64(w.keys[link] >> _PHASE_SHIFT)) // w.figures[DELAY_PERIOD]
     return draw(w.keys[link], U64(8 * number + 1))
 
 
@@ -205,21 +221,21 @@ def _fate(
     On an idle path it arrives at `due`, `flight` ns after the end of its transfer.
     """
     link = sender * len(w.free) + receiver
-    number = w.state[link, 0]
+    number = w.state[link, NEXT_NUMBER]
     base = 8 * number + 1
-    w.state[link, 0] = number + 1
+    w.state[link, NEXT_NUMBER] = number + 1
     noisy = _noise_at(w.noise, finish)
-    if noisy >= 0 and _chance(w.keys[link], base + 1, w.noise[noisy, 2]):
+    if noisy >= 0 and _chance(w.keys[link], base + 1, w.noise[noisy, LOSS_PPM]):
         return _LOST, 0
-    is_late = noisy >= 0 and bool(_chance(w.keys[link], base + 2, w.noise[noisy, 4]))
+    is_late = noisy >= 0 and bool(_chance(w.keys[link], base + 2, w.noise[noisy, REORDER_PPM]))
     if is_late:
-        late = product3(draw(w.keys[link], U64(base + 3)), w.figures[4], 1, 64)
+        late = product3(draw(w.keys[link], U64(base + 3)), w.figures[LATE_LIMIT], 1, 64)
         due, flight = due + late, flight + late
     arrival = due
     if receiving:
         why = _obstacle(w, now, sender, receiver, finish, due)
         if not why:
-            earliest = due if is_late else max(due, w.state[link, 1] + receiving)
+            earliest = due if is_late else max(due, w.state[link, LAST_ARRIVAL] + receiving)
             why = _interruption(w, now, sender, receiver, flight, due, earliest)
         if why:
             return why, 0
@@ -228,17 +244,17 @@ def _fate(
             begin = _in_turn(w, link, begin, receiving)
         arrival = _book(w, receiver, begin, receiving)
     if not is_late:
-        arrival = max(arrival, w.state[link, 1] + 1)
-        w.state[link, 1] = arrival
+        arrival = max(arrival, w.state[link, LAST_ARRIVAL] + 1)
+        w.state[link, LAST_ARRIVAL] = arrival
     why = _interruption(w, now, sender, receiver, flight, due, arrival) if receiving else 0
     if not why:
         why = _obstacle(w, now, sender, receiver, finish, arrival)
     if why:
         return why, 0
     second = 0
-    if noisy >= 0 and _chance(w.keys[link], base + 4, w.noise[noisy, 3]):
-        w.state[link, 0] = number + 2
-        second = arrival + 1 + product3(draw(w.keys[link], U64(base + 5)), w.figures[4], 1, 64)
+    if noisy >= 0 and _chance(w.keys[link], base + 4, w.noise[noisy, DUPLICATE_PPM]):
+        w.state[link, NEXT_NUMBER] = number + 2
+        second = arrival + 1 + product3(draw(w.keys[link], U64(base + 5)), w.figures[LATE_LIMIT], 1, 64)
         if receiving:
             second = _book(w, receiver, max(arrival, second - receiving), receiving)
         if _is_down(w.down, receiver, second):
@@ -256,7 +272,7 @@ def launch(
     DELAY_WANTED (compute the next receiver's delay and pass it as `asked`; 0: none).
     """
     nodes = len(w.free)
-    law, constant, jitter = w.figures[0], w.figures[1], w.figures[2]
+    law, constant, jitter = w.figures[LAW], w.figures[BASE_DELAY], w.figures[JITTER]
     clock = max(now, w.free[sender])
     upload = w.ports[sender, UPLOAD]
     at_upload = bits // upload if upload else 0
@@ -274,14 +290,14 @@ def launch(
         elif asked:
             delay, asked = asked, 0
         elif law == QUANTILES:
-            part = np.int64(delay_draw(w, link, clock) >> U64(w.figures[5]))
-            if part == 0 and w.figures[3]:
+            part = np.int64(delay_draw(w, link, clock) >> U64(w.figures[QUANTILE_SHIFT]))
+            if part == 0 and w.figures[HAS_TAIL]:
                 return place, DELAY_WANTED, 0, 0, 0, 0, 0
             delay = constant + w.quantiles[w.places[sender], w.places[receiver], part]
         else:
             return place, DELAY_WANTED, 0, 0, 0, 0, 0
         # `models.transfer_times`, without a division where rates are equal.
-        rate, download = w.state[link, 2], w.ports[receiver, DOWNLOAD]
+        rate, download = w.state[link, RATE], w.ports[receiver, DOWNLOAD]
         path, receiving = at_upload, 0
         if rate != upload:
             path = bits // rate if rate else 0
@@ -290,9 +306,9 @@ def launch(
         sending = at_upload if upload else path
         due = clock + max(path, max(sending, receiving)) + max(1, delay)
         clock += sending
-        w.fates[2, place] = w.state[link, 0]
+        w.fates[FATE_NUMBER, place] = w.state[link, NEXT_NUMBER]
         arrival, second = _fate(w, now, sender, receiver, clock, due, max(1, delay), receiving)
-        w.fates[0, place], w.fates[1, place] = arrival, second
+        w.fates[FATE_ARRIVAL, place], w.fates[FATE_DUPLICATE, place] = arrival, second
     w.free[sender] = clock
     arriving, lost, shut, down, latest, seconds = _summary(w.fates, len(receivers))
     return len(receivers), arriving, lost, shut, down, latest, seconds
@@ -363,7 +379,9 @@ def find(b: Book, row: Number, node: Number, author: Number) -> Number:
 @compiled
 def is_closed(b: Book, row: Number, node: Number, final: Number, thresholds: Words) -> Number:
     """Return whether the row's votes can no longer affect `node`, whose last final block is `final`."""
-    return b.limits[row, 0] <= final or (b.limits[row, 1] <= final and b.stage[row, node] == len(thresholds))
+    return b.limits[row, USELESS_FROM] <= final or (
+        b.limits[row, SPENT_FROM] <= final and b.stage[row, node] == len(thresholds)
+    )
 
 
 @compiled
@@ -409,7 +427,7 @@ def file_votes(
         reached = insert_own(b, row, sender, now, own, sender | OWN, thresholds)
     repeats = 0
     for place in range(len(receivers)):
-        arrival, second, number = fates[0, place], fates[1, place], fates[2, place]
+        arrival, second, number = fates[FATE_ARRIVAL, place], fates[FATE_DUPLICATE, place], fates[FATE_NUMBER, place]
         node = receivers[place]
         b.listeners[node] = 1
         if arrival < 0:
@@ -432,7 +450,12 @@ def file_votes(
 
 def _repeat(b: Book, repeats: Number, node: Number, time: Number, number: Number, overtaken: Number) -> Number:
     again = b.again
-    again[repeats, 0], again[repeats, 1], again[repeats, 2], again[repeats, 3] = node, time, number, overtaken
+    (
+        again[repeats, AGAIN_NODE],
+        again[repeats, AGAIN_TIME],
+        again[repeats, AGAIN_NUMBER],
+        again[repeats, AGAIN_OVERTAKEN],
+    ) = node, time, number, overtaken
     return repeats + 1
 
 

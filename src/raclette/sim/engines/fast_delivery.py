@@ -17,7 +17,17 @@ import numpy.typing as npt
 from raclette.engine.events import Gathered
 from raclette.engine.vote_counting import VoteInfo
 from raclette.sim.engines import trace
-from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, WHEN, WHO, file_votes, wake_up
+from raclette.sim.engines.compiled import (
+    ALONE,
+    FATE_ARRIVAL,
+    FATE_DUPLICATE,
+    KEY,
+    KEY_SHIFT,
+    WHEN,
+    WHO,
+    file_votes,
+    wake_up,
+)
 from raclette.sim.engines.delivery import Delivery, Told
 from raclette.sim.engines.fast_links import FastLinkModel
 from raclette.sim.engines.fault_plan import NEVER
@@ -56,7 +66,7 @@ class FastDelivery(Delivery):
     ) -> None:
         super().__init__(world, wires, policies, default, neighbours)
         self._fast = wires
-        self._arrivals, self._seconds = wires.fates[0].data, wires.fates[1].data
+        self._arrivals, self._seconds = wires.fates[FATE_ARRIVAL].data, wires.fates[FATE_DUPLICATE].data
         # Receivers as arrays, by the identity of the tuple (which is kept, so that it stays the only one).
         self._packed: dict[int, tuple[tuple[int, ...], Words]] = {}
         self._singles = np.arange(len(world.nodes), dtype=np.int64)

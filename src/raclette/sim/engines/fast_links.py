@@ -14,6 +14,8 @@ Words = npt.NDArray[Any]
 
 # Edges that each receiving port's calendar holds at first; it doubles when it is full.
 EDGES_AT_FIRST = 32
+# Indices of the result of `compiled.launch`: the position reached among the receivers, and why it stopped early.
+_POSITION, _STOP_REASON = range(2)
 
 
 class FastLinkModel:
@@ -24,7 +26,7 @@ class FastLinkModel:
         self.nodes = nodes
         self.fates = np.zeros((3, nodes), dtype=np.int64)
         state = np.zeros((nodes * nodes, 4), dtype=np.int64)
-        state[:, 2] = _rates(model, nodes)
+        state[:, compiled.RATE] = _rates(model, nodes)
         keys = np.zeros(nodes * nodes, dtype=np.uint64)
         compiled.link_keys(np.uint64(wires_key(seed)), nodes, keys)
         figures, quantiles, places = _law_of(model, nodes)
@@ -56,10 +58,10 @@ class FastLinkModel:
         place = asked = 0
         while True:
             summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
-            place = summary[0]
+            place = summary[_POSITION]
             if place == len(receivers):
                 return summary
-            if summary[1] == compiled.CALENDAR_FULL:
+            if summary[_STOP_REASON] == compiled.CALENDAR_FULL:
                 edges = self._links.edges
                 self._links = self._links._replace(edges=np.concatenate((edges, np.zeros_like(edges)), axis=1))
                 asked = 0

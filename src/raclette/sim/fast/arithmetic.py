@@ -36,6 +36,9 @@ _STEP_BITS = FRACTION - _TABLE_BITS
 _STEP_MASK = (1 << _STEP_BITS) - 1
 # A delay law in a row of numbers: scale (ns), then numerator and denominator of the shape (0: constant).
 LAW = 3
+LAW_SCALE, LAW_NUMERATOR, LAW_DENOMINATOR = range(LAW)
+# Rows of `tables()`.
+LOGARITHMS, POWERS = range(2)
 
 
 def tables() -> Words:
@@ -110,15 +113,15 @@ def surprisal(u: Number, table: Words) -> Number:
     r = _over(mantissa - base, base)
     r2 = product3(r, r, 1, FRACTION)
     ln = r - (r2 >> 1) + (r2 * r >> FRACTION) // 3
-    return (64 << FRACTION) - ((whole << FRACTION) + table[0, index] + _over(ln, _LN2))
+    return (64 << FRACTION) - ((whole << FRACTION) + table[LOGARITHMS, index] + _over(ln, _LN2))
 
 
 @compiled
 def exact_delay(law: Words, u: Number, table: Words) -> Number:
     """Compute `relay_network.Delay.exact`; `law` is (scale, numerator, denominator)."""
-    if law[1] == 0:
-        return law[0]
-    exponent = surprisal(u, table) * law[2] // law[1]
+    if law[LAW_NUMERATOR] == 0:
+        return law[LAW_SCALE]
+    exponent = surprisal(u, table) * law[LAW_DENOMINATOR] // law[LAW_NUMERATOR]
     whole = exponent >> FRACTION
     if whole >= 27:  # at least 1 ms times 2**27: longer than a day
         return DELAY_MAX_NS
@@ -126,7 +129,7 @@ def exact_delay(law: Words, u: Number, table: Words) -> Number:
     rest = product3(part & _STEP_MASK, _LN2, 1, FRACTION)
     square = product3(rest, rest, 1, FRACTION)
     series = _ONE + rest + (square >> 1) + (square * rest >> FRACTION) // 6
-    return min(product3(law[0], table[1, part >> _STEP_BITS], series, 2 * FRACTION - whole), DELAY_MAX_NS)
+    return min(product3(law[LAW_SCALE], table[POWERS, part >> _STEP_BITS], series, 2 * FRACTION - whole), DELAY_MAX_NS)
 
 
 def search_uniform(seed: Number, node: Number, number: Number) -> Number:

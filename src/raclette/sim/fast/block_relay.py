@@ -61,6 +61,12 @@ DELAY_KEY, FATE_KEY, LOSS, DUPLICATE = range(4)
 # Columns of `RelayArrays.slots`: the row of a block in flight (NO_ROW: all nodes have it), and how many have it.
 ROW, HELD_BY = 0, 1
 NO_ROW = -1
+# Second index of `RelayArrays.who`: the peer that a node asked for the block, and another that announced it.
+ASKED_PEER, OTHER_PEER = range(2)
+# Columns of `RelayArrays.cuts`, `RelayArrays.out` and `RelayArrays.trace`.
+CUT_LINK, CUT_START, CUT_END = range(3)
+OUT_TIME, OUT_NODE, OUT_PEER, OUT_SLOT = range(4)
+TRACE_TIME, TRACE_CODE = range(2)
 
 _GOLDEN, _SALT_DUPLICATE, _SALT_LATE = U64(GOLDEN), U64(SALT_DUPLICATE), U64(SALT_LATE)
 _LATE_SHIFT = U64(LATE_SHIFT)
@@ -192,12 +198,12 @@ def _is_cut(w: RelayArrays, a: Number, b: Number, start: Number, end: Number) ->
     low, high = 0, len(w.cuts)
     while low < high:
         middle = (low + high) >> 1
-        if w.cuts[middle, 0] < link:
+        if w.cuts[middle, CUT_LINK] < link:
             low = middle + 1
         else:
             high = middle
-    while low < len(w.cuts) and w.cuts[low, 0] == link:
-        if w.cuts[low, 1] <= end and start < w.cuts[low, 2]:
+    while low < len(w.cuts) and w.cuts[low, CUT_LINK] == link:
+        if w.cuts[low, CUT_START] <= end and start < w.cuts[low, CUT_END]:
             return True
         low += 1
     return False
@@ -209,8 +215,8 @@ def _is_cut(w: RelayArrays, a: Number, b: Number, start: Number, end: Number) ->
 def note(w: RelayArrays, time: Number, code: Number) -> None:
     """Add an event to the trace."""
     place = w.meta[TRACED]
-    w.trace[place, 0] = time
-    w.trace[place, 1] = code
+    w.trace[place, TRACE_TIME] = time
+    w.trace[place, TRACE_CODE] = code
     w.meta[TRACED] = place + 1
 
 
@@ -299,7 +305,7 @@ def _ask(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number, 
     code = GETDATA << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
     _send(w, time, time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer]), code, 0)
     if w.const[IMPAIRED]:
-        w.who[row, 0, node] = peer
+        w.who[row, ASKED_PEER, node] = peer
         retry = RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer
         _queue(w, time + w.const[RETRY_AFTER], retry)
 
@@ -317,8 +323,8 @@ def _on_inv(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Numb
         return True
     if not w.const[IMPAIRED] or w.state[row, node] != REQUESTED:
         return False
-    if w.who[row, 1, node] < 0 and w.who[row, 0, node] != peer:
-        w.who[row, 1, node] = peer
+    if w.who[row, OTHER_PEER, node] < 0 and w.who[row, ASKED_PEER, node] != peer:
+        w.who[row, OTHER_PEER, node] = peer
         return True
     return False
 
@@ -433,10 +439,10 @@ def _on_ready(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Nu
     hold(w, time, slot, row, node, HELD)
     announce(w, time, slot, node)
     place = w.meta[OUT]
-    w.out[place, 0] = time
-    w.out[place, 1] = node
-    w.out[place, 2] = peer
-    w.out[place, 3] = slot
+    w.out[place, OUT_TIME] = time
+    w.out[place, OUT_NODE] = node
+    w.out[place, OUT_PEER] = peer
+    w.out[place, OUT_SLOT] = slot
     w.meta[OUT] = place + 1
     w.meta[LIMIT] = min(w.meta[LIMIT], time + w.const[LOOKAHEAD])
     return True
@@ -459,13 +465,13 @@ def _on_retry(w: RelayArrays, time: Number, slot: Number, node: Number) -> Numbe
     row = w.slots[slot, ROW]
     if row == NO_ROW or w.state[row, node] != REQUESTED:
         return False
-    peer = w.who[row, 0, node]
+    peer = w.who[row, ASKED_PEER, node]
     if time < w.times[row, node] < NEVER:
         _queue(w, w.times[row, node], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
         return False
-    if w.who[row, 1, node] >= 0:
-        peer = w.who[row, 1, node]
-        w.who[row, 1, node] = w.who[row, 0, node]
+    if w.who[row, OTHER_PEER, node] >= 0:
+        peer = w.who[row, OTHER_PEER, node]
+        w.who[row, OTHER_PEER, node] = w.who[row, ASKED_PEER, node]
     _ask(w, time, slot, row, node, peer)
     return True
 

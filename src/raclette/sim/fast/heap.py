@@ -18,6 +18,8 @@ import numpy.typing as npt
 from raclette.compiler.arrays.compiled import Number, compiled
 
 Rows = npt.NDArray[Any]
+# Columns of a heap.
+WHEN, PAYLOAD = range(2)
 
 
 def make_heap(capacity: int) -> Rows:
@@ -38,14 +40,14 @@ def push(heap: Rows, size: Number, time: Number, payload: Number) -> Number:
     place = size
     while place > 0:
         above = (place - 1) >> 2
-        t = heap[above, 0]
-        if t < time or (t == time and heap[above, 1] <= payload):
+        t = heap[above, WHEN]
+        if t < time or (t == time and heap[above, PAYLOAD] <= payload):
             break
-        heap[place, 0] = t
-        heap[place, 1] = heap[above, 1]
+        heap[place, WHEN] = t
+        heap[place, PAYLOAD] = heap[above, PAYLOAD]
         place = above
-    heap[place, 0] = time
-    heap[place, 1] = payload
+    heap[place, WHEN] = time
+    heap[place, PAYLOAD] = payload
     return size + 1
 
 
@@ -58,16 +60,16 @@ def _before(time: Number, payload: Number, other: Number, its_payload: Number) -
 def drop_first(heap: Rows, size: Number) -> Number:
     """Remove the first of `size` > 0 rows; the new size."""
     size -= 1
-    time = heap[size, 0]
-    payload = heap[size, 1]
+    time = heap[size, WHEN]
+    payload = heap[size, PAYLOAD]
     place = 0
     while 4 * place + 4 < size:
         # Of four children the first: one of two pairs each, and then of those.
         child = 4 * place + 1
-        t, p = heap[child, 0], heap[child, 1]
-        u, q = heap[child + 1, 0], heap[child + 1, 1]
-        v, r = heap[child + 2, 0], heap[child + 2, 1]
-        w, s = heap[child + 3, 0], heap[child + 3, 1]
+        t, p = heap[child, WHEN], heap[child, PAYLOAD]
+        u, q = heap[child + 1, WHEN], heap[child + 1, PAYLOAD]
+        v, r = heap[child + 2, WHEN], heap[child + 2, PAYLOAD]
+        w, s = heap[child + 3, WHEN], heap[child + 3, PAYLOAD]
         second, fourth = _before(u, q, t, p), _before(w, s, v, r)
         t, p = u if second else t, q if second else p
         v, r = w if fourth else v, s if fourth else r
@@ -75,16 +77,16 @@ def drop_first(heap: Rows, size: Number) -> Number:
         t, p = v if behind else t, r if behind else p
         if not _before(t, p, time, payload):
             break
-        heap[place, 0] = t
-        heap[place, 1] = p
+        heap[place, WHEN] = t
+        heap[place, PAYLOAD] = p
         place = child + 2 + fourth if behind else child + second
     # The last children may be fewer than four, and have none themselves.
     last, t, p = place, time, payload
     for child in range(4 * place + 1, min(4 * place + 5, size)):
-        if _before(heap[child, 0], heap[child, 1], t, p):
-            last, t, p = child, heap[child, 0], heap[child, 1]
-    heap[place, 0] = t
-    heap[place, 1] = p
-    heap[last, 0] = time
-    heap[last, 1] = payload
+        if _before(heap[child, WHEN], heap[child, PAYLOAD], t, p):
+            last, t, p = child, heap[child, WHEN], heap[child, PAYLOAD]
+    heap[place, WHEN] = t
+    heap[place, PAYLOAD] = p
+    heap[last, WHEN] = time
+    heap[last, PAYLOAD] = payload
     return size

@@ -17,9 +17,23 @@ import numpy.typing as npt
 from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.nakamoto.engine import SETTLE_NS
-from raclette.sim.fast.block_relay import EVENTS, HELD_BY, LOST, ROW, SKIPPED, SLOTS, RelayArrays, announce, hold
+from raclette.sim.fast.block_relay import (
+    EVENTS,
+    HELD_BY,
+    LOST,
+    OUT_NODE,
+    OUT_SLOT,
+    OUT_TIME,
+    ROW,
+    SKIPPED,
+    SLOTS,
+    RelayArrays,
+    announce,
+    hold,
+)
 from raclette.sim.fast.heap import grown
 from raclette.sim.fast.pending import (
+    DUE_AT,
     FINISHED,
     FIRED,
     FIRST_END,
@@ -59,6 +73,8 @@ SPARE, WAITING, META = range(SHARED, SHARED + 3)
 FIRST_WAIT, LAST_WAIT, NODE_ROWS = range(SHARED_ROWS, SHARED_ROWS + 3)
 # Columns of `Miners.blocks`.
 PARENT, HEIGHT, MINER, TIME = range(4)
+# Columns of `Miners.waiting`.
+ORPHAN, NEXT_ENTRY = range(2)
 # Why `mine` came back, beyond the reasons of `pending`.
 ROW_WANTED, WAITING_FULL = range(SHARED_REASONS, SHARED_REASONS + 2)
 
@@ -124,14 +140,14 @@ def _connect(m: Miners, node: Number, slot: Number) -> Number:
             best = block
         entry, before = m.nodes[FIRST_WAIT, node], 0
         while entry != 0:
-            following = m.waiting[entry, 1]
-            if m.blocks[m.waiting[entry, 0], PARENT] == block:
-                m.branch[count] = m.waiting[entry, 0]
+            following = m.waiting[entry, NEXT_ENTRY]
+            if m.blocks[m.waiting[entry, ORPHAN], PARENT] == block:
+                m.branch[count] = m.waiting[entry, ORPHAN]
                 count += 1
                 if before == 0:
                     m.nodes[FIRST_WAIT, node] = following
                 else:
-                    m.waiting[before, 1] = following
+                    m.waiting[before, NEXT_ENTRY] = following
                 if following == 0:
                     m.nodes[LAST_WAIT, node] = before
             else:
@@ -145,20 +161,20 @@ def _take(w: RelayArrays, m: Miners, time: Number, node: Number, slot: Number) -
     if m.known[m.blocks[slot, PARENT], node] == 0:
         entry = m.meta[WAITING]
         m.meta[WAITING] = entry + 1
-        m.waiting[entry, 0] = slot
-        m.waiting[entry, 1] = 0
+        m.waiting[entry, ORPHAN] = slot
+        m.waiting[entry, NEXT_ENTRY] = 0
         last = m.nodes[LAST_WAIT, node]
         if last == 0:
             m.nodes[FIRST_WAIT, node] = entry
         else:
-            m.waiting[last, 1] = entry
+            m.waiting[last, NEXT_ENTRY] = entry
         m.nodes[LAST_WAIT, node] = entry
         return
     best = _connect(m, node, slot)
     if best != m.nodes[HEAD, node]:
         m.nodes[HEAD, node] = best
         stop_search(w, m, node)
-        m.timers[REFRESH, 0, node] = 0
+        m.timers[REFRESH, DUE_AT, node] = 0
         set_timer(m, MINE, node, time + SETTLE_NS)
 
 
@@ -200,7 +216,7 @@ def mine(w: RelayArrays, m: Miners) -> Number:
         what, timer, due = coming(w, m)
         if what == MESSAGE:
             if deliver(w, m):
-                _take(w, m, w.out[0, 0], w.out[0, 1], w.out[0, 3])
+                _take(w, m, w.out[0, OUT_TIME], w.out[0, OUT_NODE], w.out[0, OUT_SLOT])
         elif what == NOTHING:
             return FINISHED
         elif what == SEARCH_ENDS:

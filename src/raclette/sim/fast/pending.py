@@ -33,12 +33,14 @@ from raclette.sim.fast.block_relay import (
     RESERVE,
     SIZE,
     SLOTS,
+    TRACE_CODE,
     TRACE_ROWS,
+    TRACE_TIME,
     TRACED,
     RelayArrays,
     step,
 )
-from raclette.sim.fast.heap import drop_first, make_heap, push
+from raclette.sim.fast.heap import PAYLOAD, WHEN, drop_first, make_heap, push
 from raclette.sim.fast.relay import Rows
 from raclette.sim.hash_rates import LONG_SEARCH_BITS
 from raclette.sim.relay_network import KIND_SHIFT, LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, SLOT_SHIFT
@@ -56,6 +58,8 @@ WANTED, SEALED, LAST, FIRED, NOTED, FIRST_END, FIRST_NODE, TIMERS, SHARED = rang
 # moment before which it does not end (KNOWN: it is the end itself).
 MEAN, DRAWN, END, HEAD, BEGAN, SHARED_ROWS = range(6)
 KNOWN = -1
+# Second index of `timers`.
+DUE_AT, QUEUED_AT = range(2)
 # Room in a queue of timers for what one event may add.
 QUEUE_RESERVE = 32
 # Why a loop returned to Python: the run is over, or an array needs room.
@@ -83,30 +87,30 @@ def idle(seed: int, nodes: int, rows: int, timers: int, blocks: int, meta: int) 
 
 def set_timer(m: Pending, timer: Number, node: Number, time: Number) -> None:
     """Set a timer; an earlier queue entry stays and is moved when it is due."""
-    m.timers[timer, 0, node] = time
-    queued = m.timers[timer, 1, node]
+    m.timers[timer, DUE_AT, node] = time
+    queued = m.timers[timer, QUEUED_AT, node]
     if queued == 0 or time < queued:
-        m.timers[timer, 1, node] = time
+        m.timers[timer, QUEUED_AT, node] = time
         code = TIMER << KIND_SHIFT | timer << SLOT_SHIFT | node << NODE_BITS
         m.sizes[timer] = push(m.queues[timer], m.sizes[timer], time, code)
 
 
 def take_timer(m: Pending, timer: Number) -> Number:
     """Remove the first entry; the node whose timer is due with it, or -1."""
-    time = m.queues[timer, 0, 0]
-    code = m.queues[timer, 0, 1]
+    time = m.queues[timer, 0, WHEN]
+    code = m.queues[timer, 0, PAYLOAD]
     node = code >> NODE_BITS & NODE_MASK
     m.sizes[timer] = drop_first(m.queues[timer], m.sizes[timer])
-    if m.timers[timer, 1, node] != time:
+    if m.timers[timer, QUEUED_AT, node] != time:
         return -1
-    due = m.timers[timer, 0, node]
-    m.timers[timer, 1, node] = 0
+    due = m.timers[timer, DUE_AT, node]
+    m.timers[timer, QUEUED_AT, node] = 0
     if due == time:
-        m.timers[timer, 0, node] = 0
+        m.timers[timer, DUE_AT, node] = 0
         note_fired(m, time, TIMER << KIND_SHIFT | timer << SLOT_SHIFT | node << NODE_BITS)
         return node
     if due != 0:
-        m.timers[timer, 1, node] = due
+        m.timers[timer, QUEUED_AT, node] = due
         m.sizes[timer] = push(m.queues[timer], m.sizes[timer], due, code)
     return -1
 
@@ -115,8 +119,8 @@ def first_timer(m: Pending) -> Number:
     """Return the timer with the earliest entry; of equals the lower."""
     first, soonest = 0, NEVER
     for timer in range(m.meta[TIMERS]):
-        if m.sizes[timer] > 0 and m.queues[timer, 0, 0] < soonest:
-            first, soonest = timer, m.queues[timer, 0, 0]
+        if m.sizes[timer] > 0 and m.queues[timer, 0, WHEN] < soonest:
+            first, soonest = timer, m.queues[timer, 0, WHEN]
     return first
 
 
@@ -194,8 +198,8 @@ def end_search(w: RelayArrays, m: Pending) -> Number:
 def note_fired(m: Pending, time: Number, code: Number) -> None:
     """Add an event to the trace."""
     place = m.meta[NOTED]
-    m.trace[place, 0] = time
-    m.trace[place, 1] = code
+    m.trace[place, TRACE_TIME] = time
+    m.trace[place, TRACE_CODE] = code
     m.meta[NOTED] = place + 1
     m.meta[FIRED] += 1
 
@@ -219,12 +223,12 @@ def coming(w: RelayArrays, m: Pending) -> tuple[Number, Number, Number]:
     At equal times messages come first, then timers. A message's time is in its queue, not in the result.
     """
     timer = first_timer(m)
-    due = m.queues[timer, 0, 0] if m.sizes[timer] > 0 else NEVER
+    due = m.queues[timer, 0, WHEN] if m.sizes[timer] > 0 else NEVER
     what = TIMER_DUE
     if m.meta[SEALED] < m.meta[WANTED] and m.meta[FIRST_END] < due:
         what, due = SEARCH_ENDS, m.meta[FIRST_END]
     is_over = due > end_of_run(w, m)
-    if w.meta[SIZE] > 0 and (is_over or w.heap[0, 0] <= due):
+    if w.meta[SIZE] > 0 and (is_over or w.heap[0, WHEN] <= due):
         return MESSAGE, timer, due
     if is_over or due == NEVER:
         return NOTHING, timer, due
@@ -233,7 +237,7 @@ def coming(w: RelayArrays, m: Pending) -> tuple[Number, Number, Number]:
 
 def deliver(w: RelayArrays, m: Pending) -> Number:
     """Handle the first message; return True if it delivered a block, which is then in `RelayArrays.out[0]`."""
-    time, code = w.heap[0, 0], w.heap[0, 1]
+    time, code = w.heap[0, WHEN], w.heap[0, PAYLOAD]
     w.meta[SIZE] = drop_first(w.heap, w.meta[SIZE])
     step(w, time, code)
     if w.meta[OUT] == 0:

@@ -17,7 +17,10 @@ from raclette.sim.fixed_point import LN2
 FOUND, SECONDS, NANOSECONDS, TIP, THEIRS, FORK, PUBLIC, ASKED, COUNTS = range(9)
 HEADS = COUNTS + 3
 PLACES = HEADS + 3
+# Offsets from COUNTS, which itself holds the attempts.
+SUCCESSES, FAILURES = 1, 2
 # A move is a row: its kind, the blocks to show beyond the public branch's length, and what it adds to COUNTS.
+MOVE_KIND, MOVE_BEYOND, MOVE_COUNTS = range(3)
 UNKNOWN, ADOPT, WAIT, SHOW_ALL, SHOW = range(5)
 MOVE = 5
 # Cases of a table for each pair of lengths: heard or found, matched or not, paying or not.
@@ -50,7 +53,7 @@ def run(race: Race, key: Number, mean: Number, blocks: Number, most: Number, wid
     """
     at = race.at
     while True:
-        paying = at[COUNTS] > at[COUNTS + 1] + at[COUNTS + 2]
+        paying = at[COUNTS] > at[COUNTS + SUCCESSES] + at[COUNTS + FAILURES]
         if not at[ASKED]:
             if at[FOUND] >= (most if paying else blocks):
                 return -1
@@ -64,10 +67,10 @@ def run(race: Race, key: Number, mean: Number, blocks: Number, most: Number, wid
             row += 1 if race.finders[at[FOUND]] else 0
             row += 2 if 0 < theirs <= at[PUBLIC] - at[FORK] else 0
             row += 4 if paying else 0
-        if race.moves[row, 0] == UNKNOWN:
+        if race.moves[row, MOVE_KIND] == UNKNOWN:
             return row
         _answer(race, race.moves[row])
-        race.moves[0, 0] = UNKNOWN
+        race.moves[0, MOVE_KIND] = UNKNOWN
         at[ASKED] = 0
 
 
@@ -103,9 +106,9 @@ def _answer(race: Race, move: Words) -> None:
     """Play the pool's move; group 1 receives its blocks before an honest one, group 2 after."""
     at = race.at
     for count in range(3):
-        at[COUNTS + count] += move[2 + count]
+        at[COUNTS + count] += move[MOVE_COUNTS + count]
     public = race.heights[at[THEIRS]]
-    if move[0] == ADOPT:
+    if move[MOVE_KIND] == ADOPT:
         block = at[THEIRS]
         while race.heights[block] > at[FORK]:
             race.chain[race.heights[block]] = block
@@ -114,8 +117,8 @@ def _answer(race: Race, move: Words) -> None:
         at[FORK] = public
         at[PUBLIC] = public
     shown = at[PUBLIC]
-    if move[0] >= SHOW_ALL:
-        shown = max(shown, race.heights[at[TIP]] if move[0] == SHOW_ALL else public + move[1])
+    if move[MOVE_KIND] >= SHOW_ALL:
+        shown = max(shown, race.heights[at[TIP]] if move[MOVE_KIND] == SHOW_ALL else public + move[MOVE_BEYOND])
     honest = at[FOUND] if race.finders[at[FOUND]] else 0
     _deliver(race, 2, honest)
     if shown > at[PUBLIC]:

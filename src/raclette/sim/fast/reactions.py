@@ -12,8 +12,9 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.compiler.arrays.compiled import Number, compiled
-from raclette.sim.fast.block_relay import ROW, RelayArrays, announce, hold
+from raclette.sim.fast.block_relay import OUT_NODE, OUT_PEER, OUT_SLOT, OUT_TIME, ROW, RelayArrays, announce, hold
 from raclette.sim.fast.pending import (
+    DUE_AT,
     FINISHED,
     FIRST_END,
     HEAD,
@@ -55,6 +56,9 @@ EVENT_SHIFT = NODE_BITS
 EVENT_BITS = 21
 LIST_SHIFT = EVENT_SHIFT + EVENT_BITS
 LIST_MAX = 1 << 63 - LIST_SHIFT
+# Columns of `Engines.spans` and `Engines.effects`.
+SPAN_BEGIN, SPAN_END = range(2)
+EFFECT_KIND, EFFECT_OPERAND, EFFECT_DELAY = range(3)
 # Effects: kind, and up to two numbers. ADOPT slot; SET timer, delay; CANCEL timer; STOP; SEAL target; PUBLISH slot.
 ADOPT, SET, CANCEL, STOP, SEAL, PUBLISH = range(6)
 START = 0
@@ -104,15 +108,15 @@ def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
 
 
 def _carry_out(w: RelayArrays, m: Engines, time: Number, node: Number, effects: Number) -> None:
-    for place in range(m.spans[effects, 0], m.spans[effects, 1]):
-        kind = m.effects[place, 0]
-        which = m.effects[place, 1]
+    for place in range(m.spans[effects, SPAN_BEGIN], m.spans[effects, SPAN_END]):
+        kind = m.effects[place, EFFECT_KIND]
+        which = m.effects[place, EFFECT_OPERAND]
         if kind == ADOPT:
             m.nodes[HEAD, node] = which
         elif kind == SET:
-            set_timer(m, which, node, min(time + m.effects[place, 2], NEVER))
+            set_timer(m, which, node, min(time + m.effects[place, EFFECT_DELAY], NEVER))
         elif kind == CANCEL:
-            m.timers[which, 0, node] = 0
+            m.timers[which, DUE_AT, node] = 0
         elif kind == STOP:
             stop_search(w, m, node)
         elif kind == SEAL:
@@ -178,7 +182,9 @@ def drive(w: RelayArrays, m: Engines) -> Number:
             continue
         what, timer, due = coming(w, m)
         if what == MESSAGE:
-            if deliver(w, m) and not _react(w, m, w.out[0, 0], w.out[0, 1], w.out[0, 3], w.out[0, 2]):
+            if deliver(w, m) and not _react(
+                w, m, w.out[0, OUT_TIME], w.out[0, OUT_NODE], w.out[0, OUT_SLOT], w.out[0, OUT_PEER]
+            ):
                 return ASK
         elif what == NOTHING:
             return FINISHED

@@ -32,7 +32,7 @@ from raclette.sim.fast.block_relay import (
     make_wires,
     step,
 )
-from raclette.sim.fast.heap import drop_first, grown
+from raclette.sim.fast.heap import PAYLOAD, WHEN, drop_first, grown
 from raclette.sim.relay import Draws
 from raclette.sim.relay_network import (
     HELD,
@@ -55,14 +55,14 @@ LIMIT_REACHED, GROW, TRACE_FULL, BATCH_FULL, ROW_DONE = range(5)
 def advance(w: RelayArrays) -> int:
     """Run up to `meta[LIMIT]`, which deliveries lower; return the reason for stopping."""
     meta = w.meta
-    while meta[SIZE] > 0 and w.heap[0, 0] < meta[LIMIT]:
+    while meta[SIZE] > 0 and w.heap[0, WHEN] < meta[LIMIT]:
         if meta[SIZE] + w.const[RESERVE] + 2 * meta[SLOTS] > len(w.heap):
             return GROW
         if meta[TRACED] == TRACE_ROWS:
             return TRACE_FULL
         if meta[OUT] == BATCH_ROWS:
             return BATCH_FULL
-        time, code = w.heap[0, 0], w.heap[0, 1]
+        time, code = w.heap[0, WHEN], w.heap[0, PAYLOAD]
         meta[SIZE] = drop_first(w.heap, meta[SIZE])
         step(w, time, code)
         if meta[DONE_ROW] != NO_ROW:
@@ -191,7 +191,7 @@ class FastRelay:
         limit = None
         while (why := advance(rows.wires)) != LIMIT_REACHED:
             if why == BATCH_FULL:
-                limit = int(rows.wires.heap[0, 0])
+                limit = int(rows.wires.heap[0, WHEN])
                 break
             self._make_room(why)
         columns = rows.wires.out[: meta[OUT]].T.tolist()
