@@ -1,8 +1,12 @@
-"""The fast kernels: the same semantics as the reference, compiled over flat arrays.
+"""The simulator's fast kernels, and the choice between them and the reference kernels.
 
-Importing this package costs nothing: numpy and LLVM are loaded when a kernel is chosen. Its modules
-are `heap` (an ordered queue), `arithmetic` (the integer functions that draw delays), `relay` (blocks between
-engines), `model` (proof of work without engines) and `race` (a mining attack); `compiler.arrays` translates them.
+A *kernel* is the inner loop of a simulation. The *reference* kernel is plain Python. The *fast* kernel gives the same
+results over flat arrays, in machine code from `compiler.arrays`. Importing this package costs nothing: numpy and LLVM
+are loaded when a kernel is chosen.
+
+`heap` (the event queue), `arithmetic` (random draws) and `pending` (timers and nonce searches) are common parts.
+`block_relay` and `relay` carry blocks between nodes. `shared` and `reactions` memoise calls of consensus engines.
+`model` is proof of work without engines, and `race` a mining attack.
 """
 
 from functools import cache

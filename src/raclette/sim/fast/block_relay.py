@@ -1,7 +1,12 @@
-"""Compiled block relay over flat arrays, equivalent to `sim.block_relay`.
+"""Compiled block relay over flat arrays, equivalent to `sim.block_relay`, which describes the model.
 
-Each block in flight has a row with a state byte and a time per node (the earliest announcement, later the arrival). A
-row is reused when all nodes have its block. Edges are sorted by node and pack the neighbour and its place in 32 bits.
+A node announces a block (INV), and a neighbour requests it (GETDATA). The block reaches the neighbour's receiving port
+(PORT), arrives (BLOCK) and is validated (READY). RETRY is a timeout, and LINK the end of a *cut*, a link's outage. In
+the *pushed* relay, nodes send blocks unasked. A push is carried out one *look-ahead* (the shortest delay) late.
+
+A block's *slot* is its serial number. Until all nodes have the block, it also has a *row* of per-node state, which is
+then reused. An event is (time, code); the *code* packs kind, slot, receiver and sender. A node's *place* is its region.
+Times are in ns, and `w` is the run's `RelayArrays`, also called its *wires*.
 """
 
 from fractions import Fraction
@@ -47,16 +52,25 @@ from raclette.sim.relay_network import (
 
 Ints = npt.NDArray[Any]
 
-# Places in `RelayArrays.meta`: what changes.
+# Indices of `RelayArrays.meta`, the run's variables. META is their number.
+# - SIZE, OUT, TRACED, SLOTS: the entries in use of `heap`, `out`, `trace` and `slots`.
+# - NOW: the time of the last event. LIMIT: the time before which the current batch of events ends.
+# - EVENTS, SKIPPED, LOST, INCOMPLETE: the counters of `relay_network.RelayKernel`.
+# - DONE_SLOT, DONE_ROW: a block that has just reached all nodes, whose row the caller must free.
 SIZE, NOW, EVENTS, SKIPPED, LOST, INCOMPLETE, SLOTS, LIMIT, OUT, TRACED, DONE_SLOT, DONE_ROW, META = range(13)
-# Places in `RelayArrays.const`: what does not.
+# Indices of `RelayArrays.const`, the run's settings, mostly from `RelayNetwork`. CONST is their number.
+# - IMPAIRED: messages can be lost. CLEAN: they are neither lost nor duplicated.
+# - LEAD: the network's look-ahead. LOOKAHEAD: how far a batch may run beyond its first delivery.
+# - RESERVE: the free heap entries to keep for one event.
+# - PATIENT: a node repeats no request while the block is under way.
+# - CHECKING: the validation time that is added to an arrival; 0 if blocks queue for validation instead (SERIAL).
 OVERHEAD, PROCESSING, SERIAL, PRUNE, IMPAIRED, CLEAN, RETRY_AFTER, LOOKAHEAD, RESERVE, STOP_AND_WAIT = range(10)
 PUSHED, LEAD, PATIENT, CHECKING, CONST = range(10, 15)
 # Rows of `RelayArrays.clocks`: when a node's uplink, processor and receiving port are free.
 UPLINK_FREE, CPU_FREE, PORT_FREE = range(3)
-# Places in `RelayArrays.transmit[a, b]`: see `RelayNetwork.transfers`.
+# Indices of `RelayArrays.transmit[a, b]`: a block's time at the sender, at the receiving port, and on an idle path.
 SENDING, RECEIVING, PATH = range(3)
-# Places in `RelayArrays.keys`.
+# Indices of `RelayArrays.keys`: two random keys, and the bounds below which a draw means a loss or a duplicate.
 DELAY_KEY, FATE_KEY, LOSS, DUPLICATE = range(4)
 # Columns of `RelayArrays.slots`: the row of a block in flight (NO_ROW: all nodes have it), and how many have it.
 ROW, HELD_BY = 0, 1
@@ -76,28 +90,29 @@ BATCH_ROWS = 1 << 12
 
 
 class RelayArrays(NamedTuple):
-    """All arrays of a run. `who[row, 0]` is the peer asked, `who[row, 1]` a second announcer."""
+    """All arrays of a run."""
 
     meta: Ints
     const: Ints
     keys: Ints
-    heap: Ints
-    offsets: Ints
-    edges: Ints
-    places: Ints
-    transmit: Ints
-    kinds: Ints
-    laws: Ints
+    heap: Ints  # the queued events
+    offsets: Ints  # by node: where its neighbours begin in `edges`
+    edges: Ints  # the neighbour's place << NODE_BITS | the neighbour
+    places: Ints  # by node
+    transmit: Ints  # by the places of sender and receiver
+    kinds: Ints  # by the places of sender and receiver: the index into `laws` and `quantiles`
+    laws: Ints  # the distinct distributions of delays (`arithmetic.LAW`)
     quantiles: Ints
     tables: Ints
     clocks: Ints
-    state: Ints
+    state: Ints  # by row and node: UNKNOWN < REQUESTED < RECEIVED < HELD < KEPT (mined here, not announced yet)
+    # By row and node: since when it has the block. Before that, when an announcement or the block is due, or NEVER.
     times: Ints
-    who: Ints
+    who: Ints  # by row, role and node: a peer or -1; used only if IMPAIRED
     slots: Ints
     cuts: Ints
-    out: Ints
-    trace: Ints
+    out: Ints  # the deliveries of blocks that the caller has yet to read
+    trace: Ints  # the events that are not yet hashed into the run's digest
 
 
 def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArrays:
@@ -127,7 +142,7 @@ def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArra
         wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed),
         0 if wiring.serial else wiring.processing,
     )
-    made = RelayArrays(
+    arrays = RelayArrays(
         meta=np.zeros(META, dtype=np.int64),
         const=const,
         keys=np.array(
@@ -157,14 +172,15 @@ def make_wires(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArra
         out=np.zeros((BATCH_ROWS, 4), dtype=np.int64),
         trace=np.zeros((TRACE_ROWS, 2), dtype=np.int64),
     )
-    made.meta[SLOTS] = 1
+    arrays.meta[SLOTS] = 1  # slot 0 is genesis
     for cut in wiring.cuts:
         code = pack(LINK, 0, min(cut.a, cut.b), max(cut.a, cut.b))
-        made.meta[SIZE] = push(made.heap, int(made.meta[SIZE]), wiring.link_time(cut), code)
-    return made
+        arrays.meta[SIZE] = push(arrays.heap, int(arrays.meta[SIZE]), wiring.link_time(cut), code)
+    return arrays
 
 
 def _law(delay: Delay) -> tuple[int, int, int]:
+    """Return the scale of a Pareto delay, and its shape, `mean_ms` / 5, as numerator and denominator."""
     shape = Fraction(delay.mean_ms)
     return delay.scale, shape.numerator, 5 * shape.denominator
 
@@ -180,15 +196,16 @@ def _cuts(wiring: RelayNetwork) -> Ints:
 
 def delay_of(w: RelayArrays, code: Number, sender_place: Number, receiver_place: Number) -> Number:
     """Return the delay of the message with this code."""
-    u = draw(w.keys[DELAY_KEY], U64(code))
-    kind = w.kinds[sender_place, receiver_place]
-    part = u >> TAIL_SHIFT
-    if part:
-        return w.quantiles[kind, part]
-    return exact_delay(w.laws[kind], u, w.tables)
+    uniform = draw(w.keys[DELAY_KEY], U64(code))
+    law = w.kinds[sender_place, receiver_place]
+    quantile = uniform >> TAIL_SHIFT
+    if quantile:
+        return w.quantiles[law, quantile]
+    return exact_delay(w.laws[law], uniform, w.tables)  # the tail is not tabulated
 
 
 def _fate(w: RelayArrays, time: Number, code: Number) -> Number:
+    """Return the draw that decides whether a message sent at `time` is lost or duplicated."""
     return mix(draw(w.keys[FATE_KEY], U64(code)) + U64(time) * _GOLDEN)
 
 
@@ -214,10 +231,10 @@ def _is_cut(w: RelayArrays, a: Number, b: Number, start: Number, end: Number) ->
 
 def note(w: RelayArrays, time: Number, code: Number) -> None:
     """Add an event to the trace."""
-    place = w.meta[TRACED]
-    w.trace[place, TRACE_TIME] = time
-    w.trace[place, TRACE_CODE] = code
-    w.meta[TRACED] = place + 1
+    index = w.meta[TRACED]
+    w.trace[index, TRACE_TIME] = time
+    w.trace[index, TRACE_CODE] = code
+    w.meta[TRACED] = index + 1
 
 
 def _queue(w: RelayArrays, time: Number, code: Number) -> None:
@@ -245,7 +262,7 @@ def announce(w: RelayArrays, time: Number, slot: Number, node: Number) -> None:
 
 
 def _announce_pruned(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number) -> None:
-    """Announce a block, skipping redundant announcements."""
+    """Announce a block, except to neighbours that know of it or will get an earlier announcement."""
     base = _INV | slot << SLOT_SHIFT | node
     place = w.places[node]
     state, earliest = w.state[row], w.times[row]
@@ -272,7 +289,7 @@ def _tell(w: RelayArrays, time: Number, slot: Number, peer: Number, node: Number
     arrival = time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer])
     if w.const[IMPAIRED]:
         fate = _fate(w, time, code)
-        while fate < w.keys[LOSS]:
+        while fate < w.keys[LOSS]:  # a lost announcement is repeated until it gets through
             fate = mix(fate + _GOLDEN)
             arrival += w.const[RETRY_AFTER]
             w.meta[LOST] += 1
@@ -287,6 +304,7 @@ def _send(w: RelayArrays, start: Number, arrival: Number, code: Number, early: N
 
     With `early`, the block reaches a receiving port that long before `arrival`.
     """
+    # PORT has all bits of the kind set, so the OR replaces the kind.
     event = code | PORT << KIND_SHIFT if early else code
     if w.const[CLEAN]:
         _queue(w, arrival - early, event)
@@ -302,6 +320,7 @@ def _send(w: RelayArrays, start: Number, arrival: Number, code: Number, early: N
 
 
 def _ask(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number, peer: Number) -> None:
+    """Request the block from `peer`, and schedule a retry if messages can be lost."""
     code = GETDATA << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
     _send(w, time, time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer]), code, 0)
     if w.const[IMPAIRED]:
@@ -310,10 +329,12 @@ def _ask(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number, 
         _queue(w, time + w.const[RETRY_AFTER], retry)
 
 
-# Receiving. Each handler returns whether anything changed.
+# Receiving. `node` is an event's receiver and `peer` its sender. `_on_…` returns, if anything, whether it had an
+# effect.
 
 
 def _on_inv(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
+    """Request an unknown block, or remember a second source for one that is already requested."""
     row = w.slots[slot, ROW]
     if row == NO_ROW:
         return False
@@ -405,18 +426,18 @@ def _push_round(w: RelayArrays, time: Number, slot: Number, node: Number, first:
 def _on_push(w: RelayArrays, time: Number, kind: Number, slot: Number, node: Number, peer: Number) -> None:
     """Carry out an INV, RETRY or LINK event of the pushed relay; `time` is one look-ahead before the event."""
     if kind == INV:
-        _push_round(w, time, slot, peer, node)
+        _push_round(w, time, slot, peer, node)  # the receiver's field holds a position among the sender's neighbours
     elif kind == RETRY:
         _push(w, time, slot, peer, node)
     else:
-        for known in range(1, w.meta[SLOTS]):
-            row = w.slots[known, ROW]
+        for each_slot in range(1, w.meta[SLOTS]):
+            row = w.slots[each_slot, ROW]
             if row == NO_ROW:
                 continue
             if w.state[row, node] == HELD and w.times[row, node] <= time:
-                _push(w, time, known, node, peer)
+                _push(w, time, each_slot, node, peer)
             if w.state[row, peer] == HELD and w.times[row, peer] <= time:
-                _push(w, time, known, peer, node)
+                _push(w, time, each_slot, peer, node)
 
 
 def _on_body(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Number) -> Number:
@@ -438,12 +459,12 @@ def _on_ready(w: RelayArrays, time: Number, slot: Number, node: Number, peer: Nu
         return False
     hold(w, time, slot, row, node, HELD)
     announce(w, time, slot, node)
-    place = w.meta[OUT]
-    w.out[place, OUT_TIME] = time
-    w.out[place, OUT_NODE] = node
-    w.out[place, OUT_PEER] = peer
-    w.out[place, OUT_SLOT] = slot
-    w.meta[OUT] = place + 1
+    index = w.meta[OUT]
+    w.out[index, OUT_TIME] = time
+    w.out[index, OUT_NODE] = node
+    w.out[index, OUT_PEER] = peer
+    w.out[index, OUT_SLOT] = slot
+    w.meta[OUT] = index + 1
     w.meta[LIMIT] = min(w.meta[LIMIT], time + w.const[LOOKAHEAD])
     return True
 
@@ -462,11 +483,12 @@ def hold(w: RelayArrays, time: Number, slot: Number, row: Number, node: Number, 
 
 
 def _on_retry(w: RelayArrays, time: Number, slot: Number, node: Number) -> Number:
+    """Repeat an unanswered request, alternating between two sources if there are two."""
     row = w.slots[slot, ROW]
     if row == NO_ROW or w.state[row, node] != REQUESTED:
         return False
     peer = w.who[row, ASKED_PEER, node]
-    if time < w.times[row, node] < NEVER:
+    if time < w.times[row, node] < NEVER:  # the block is under way, so wait for it
         _queue(w, w.times[row, node], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
         return False
     if w.who[row, OTHER_PEER, node] >= 0:
@@ -477,6 +499,7 @@ def _on_retry(w: RelayArrays, time: Number, slot: Number, node: Number) -> Numbe
 
 
 def _on_link(w: RelayArrays, time: Number, node: Number, peer: Number) -> None:
+    """Let both ends of a restored link announce their blocks to each other."""
     for slot in range(1, w.meta[SLOTS]):
         row = w.slots[slot, ROW]
         if row == NO_ROW:
@@ -496,26 +519,26 @@ def step(w: RelayArrays, time: Number, code: Number) -> None:
     node = code >> NODE_BITS & NODE_MASK
     peer = code & NODE_MASK
     w.meta[NOW] = time
-    happened = True
+    is_traced = True
     if kind == PORT:
         _on_port(w, time, slot, node, peer)
-        happened = False
+        is_traced = False
     elif w.const[PUSHED] and kind != BLOCK and kind != READY:
         _on_push(w, time - w.const[LEAD], kind, slot, node, peer)
-        happened = False
+        is_traced = False
     elif kind == INV:
-        happened = _on_inv(w, time, slot, node, peer)
-        w.meta[EVENTS] -= happened  # an announcement was counted when it was made
+        is_traced = _on_inv(w, time, slot, node, peer)
+        w.meta[EVENTS] -= is_traced  # an announcement was counted when it was made
     elif kind == GETDATA:
         _on_getdata(w, time, slot, node, peer)
     elif kind == BLOCK and w.const[SERIAL]:
-        happened = _on_body(w, time, slot, node, peer)
+        is_traced = _on_body(w, time, slot, node, peer)
     elif kind == RETRY:
-        happened = _on_retry(w, time, slot, node)
+        is_traced = _on_retry(w, time, slot, node)
     elif kind == LINK:
         _on_link(w, time, node, peer)
     else:
-        happened = _on_ready(w, time, slot, node, peer)
-    if happened:
+        is_traced = _on_ready(w, time, slot, node, peer)
+    if is_traced:
         note(w, time, code)
         w.meta[EVENTS] += 1

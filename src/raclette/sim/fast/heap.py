@@ -1,4 +1,4 @@
-"""An ordered queue of (time, payload) in one array: a heap with four children a node.
+"""The event queue of the compiled simulator: a min-heap of (time, payload) rows with four children per node.
 
 The payload is the tie-break: at one time the lower payload comes first. Equal sets of rows therefore leave in the same
 order, in whatever order they came. Four children instead of two make the heap half as deep, and the four lie in one
@@ -36,57 +36,58 @@ def grown(rows: Rows, capacity: int) -> Rows:
 
 @compiled
 def push(heap: Rows, size: Number, time: Number, payload: Number) -> Number:
-    """Insert; the new size. There must be room: size < len(heap)."""
-    place = size
-    while place > 0:
-        above = (place - 1) >> 2
-        t = heap[above, WHEN]
-        if t < time or (t == time and heap[above, PAYLOAD] <= payload):
+    """Insert an event and return the new size. There must be room: size < len(heap)."""
+    hole = size
+    while hole > 0:
+        parent = (hole - 1) >> 2
+        parent_time = heap[parent, WHEN]
+        if parent_time < time or (parent_time == time and heap[parent, PAYLOAD] <= payload):
             break
-        heap[place, WHEN] = t
-        heap[place, PAYLOAD] = heap[above, PAYLOAD]
-        place = above
-    heap[place, WHEN] = time
-    heap[place, PAYLOAD] = payload
+        heap[hole, WHEN] = parent_time
+        heap[hole, PAYLOAD] = heap[parent, PAYLOAD]
+        hole = parent
+    heap[hole, WHEN] = time
+    heap[hole, PAYLOAD] = payload
     return size + 1
 
 
-def _before(time: Number, payload: Number, other: Number, its_payload: Number) -> Number:
-    """Compare two events without a branch, which would be mispredicted half of the time."""
-    return (time < other) | ((time == other) & (payload < its_payload))
+def _before(time: Number, payload: Number, other_time: Number, other_payload: Number) -> Number:
+    """Return whether the first event precedes the other. A branch here would be mispredicted half of the time."""
+    return (time < other_time) | ((time == other_time) & (payload < other_payload))
 
 
 @compiled
 def drop_first(heap: Rows, size: Number) -> Number:
-    """Remove the first of `size` > 0 rows; the new size."""
+    """Remove the earliest of `size` > 0 rows and return the new size. The last row sifts down from the root."""
     size -= 1
     time = heap[size, WHEN]
     payload = heap[size, PAYLOAD]
-    place = 0
-    while 4 * place + 4 < size:
-        # Of four children the first: one of two pairs each, and then of those.
-        child = 4 * place + 1
-        t, p = heap[child, WHEN], heap[child, PAYLOAD]
-        u, q = heap[child + 1, WHEN], heap[child + 1, PAYLOAD]
-        v, r = heap[child + 2, WHEN], heap[child + 2, PAYLOAD]
-        w, s = heap[child + 3, WHEN], heap[child + 3, PAYLOAD]
-        second, fourth = _before(u, q, t, p), _before(w, s, v, r)
-        t, p = u if second else t, q if second else p
-        v, r = w if fourth else v, s if fourth else r
-        behind = _before(v, r, t, p)
-        t, p = v if behind else t, r if behind else p
-        if not _before(t, p, time, payload):
+    hole = 0
+    while 4 * hole + 4 < size:
+        # A tournament of the four children's (time, payload): 1 against 2, 3 against 4, then the left winner against
+        # the right one. The earliest ends up in (t1, p1).
+        child = 4 * hole + 1
+        t1, p1 = heap[child, WHEN], heap[child, PAYLOAD]
+        t2, p2 = heap[child + 1, WHEN], heap[child + 1, PAYLOAD]
+        t3, p3 = heap[child + 2, WHEN], heap[child + 2, PAYLOAD]
+        t4, p4 = heap[child + 3, WHEN], heap[child + 3, PAYLOAD]
+        second_wins, fourth_wins = _before(t2, p2, t1, p1), _before(t4, p4, t3, p3)
+        t1, p1 = t2 if second_wins else t1, p2 if second_wins else p1
+        t3, p3 = t4 if fourth_wins else t3, p4 if fourth_wins else p3
+        right_wins = _before(t3, p3, t1, p1)
+        t1, p1 = t3 if right_wins else t1, p3 if right_wins else p1
+        if not _before(t1, p1, time, payload):
             break
-        heap[place, WHEN] = t
-        heap[place, PAYLOAD] = p
-        place = child + 2 + fourth if behind else child + second
+        heap[hole, WHEN] = t1
+        heap[hole, PAYLOAD] = p1
+        hole = child + 2 + fourth_wins if right_wins else child + second_wins
     # The last children may be fewer than four, and have none themselves.
-    last, t, p = place, time, payload
-    for child in range(4 * place + 1, min(4 * place + 5, size)):
-        if _before(heap[child, WHEN], heap[child, PAYLOAD], t, p):
-            last, t, p = child, heap[child, WHEN], heap[child, PAYLOAD]
-    heap[place, WHEN] = t
-    heap[place, PAYLOAD] = p
-    heap[last, WHEN] = time
-    heap[last, PAYLOAD] = payload
+    destination, t1, p1 = hole, time, payload
+    for child in range(4 * hole + 1, min(4 * hole + 5, size)):
+        if _before(heap[child, WHEN], heap[child, PAYLOAD], t1, p1):
+            destination, t1, p1 = child, heap[child, WHEN], heap[child, PAYLOAD]
+    heap[hole, WHEN] = t1
+    heap[hole, PAYLOAD] = p1
+    heap[destination, WHEN] = time
+    heap[destination, PAYLOAD] = payload
     return size

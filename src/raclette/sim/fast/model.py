@@ -1,11 +1,14 @@
 """Proof of work without engines: mining, fork choice and relay in one compiled loop, for up to a million nodes.
 
-It is the `nakamoto` protocol as far as blocks, links and time go: the branch with more blocks wins, of equals the one
-seen first; a node that moves to a new head begins to search 2 ms later, and anew every hour; searches end after the
-same draws. Run beside the engines with the same seed it gives the same events, and so the same digest.
+It models the blocks, links and timing of the `nakamoto` protocol. The longer branch wins, and in a tie the one seen
+first. A node that moves to a new head begins its *search* for a nonce 2 ms later, and restarts it every hour. With the
+same seed, the model gives the same events and digest as that protocol's state machines (*engines*).
 
-What it leaves out: headers and their timestamps, difficulty rules (every block weighs the same), finality, and the
-bounds on what a node keeps (orphans, window of the tree).
+It leaves out headers and their timestamps, difficulty rules (every block weighs the same), finality, and the bounds on
+what a node keeps (orphans, window of the tree).
+
+A block is identified by its *slot*, a serial number; genesis has 0. An *orphan* waits for its parent. `w` holds the
+network's arrays (`block_relay`) and `m` the miners'. Times are in ns.
 """
 
 from collections.abc import Callable
@@ -64,18 +67,19 @@ from raclette.sim.relay_network import KEPT, RelayNetwork
 Ints = npt.NDArray[Any]
 Heard: TypeAlias = Callable[[int], object]
 
-# Timers by number, in the order in which the engine first sets them.
+# Timers by number, in the order in which the engine first sets them. REFRESH restarts a search; MINE starts one.
 REFRESH, MINE = 0, 1
 REFRESH_NS = TIME_REFRESH_MS * MILLISECOND
-# Places in `Miners.meta` beyond those of `pending`: a row for the next block, and the next entry for one that waits.
+# Indices of `Miners.meta` after those of `pending`: the slot allocated for the next block (0: none), and the first
+# unused entry of `waiting`. META is the array's length.
 SPARE, WAITING, META = range(SHARED, SHARED + 3)
-# Rows of `Miners.nodes` likewise: the first and the last block that waits for its parent.
+# Rows of `Miners.nodes` after those of `pending`: the first and last entry of the node's list of orphans (0: none).
 FIRST_WAIT, LAST_WAIT, NODE_ROWS = range(SHARED_ROWS, SHARED_ROWS + 3)
 # Columns of `Miners.blocks`.
 PARENT, HEIGHT, MINER, TIME = range(4)
 # Columns of `Miners.waiting`.
 ORPHAN, NEXT_ENTRY = range(2)
-# Why `mine` came back, beyond the reasons of `pending`.
+# Why `mine` returned, besides the reasons of `pending`: the next block needs a slot, or `waiting` is full.
 ROW_WANTED, WAITING_FULL = range(SHARED_REASONS, SHARED_REASONS + 2)
 
 
@@ -91,27 +95,27 @@ class Miners(NamedTuple):
     timers: Ints
     queues: Ints
     sizes: Ints
-    blocks: Ints
+    blocks: Ints  # by slot
     known: Ints
     waiting: Ints
-    branch: Ints
+    branch: Ints  # scratch space: the queue of blocks in `_connect`
     trace: Ints
 
 
 def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
     """Allocate nodes with mean search times of `means` ns that are to mine `blocks`."""
     count = len(means)
-    made = Miners(
+    miners = Miners(
         **idle(seed, count, NODE_ROWS, 2, blocks, META),
         blocks=np.zeros((blocks + 1, 4), dtype=np.int64),
         known=np.zeros((blocks + 1, count), dtype=np.uint8),
         waiting=np.zeros((1024, 2), dtype=np.int64),
         branch=np.zeros(blocks + 1, dtype=np.int64),
     )
-    made.nodes[MEAN] = means
-    made.meta[WAITING] = 1  # entry 0 means none
-    made.known[0] = 1
-    return made
+    miners.nodes[MEAN] = means
+    miners.meta[WAITING] = 1  # entry 0 means none
+    miners.known[0] = 1  # every node has genesis
+    return miners
 
 
 # Searches
@@ -131,32 +135,33 @@ def _connect(m: Miners, node: Number, slot: Number) -> Number:
     best = m.nodes[HEAD, node]
     m.branch[0] = slot
     count = 1
-    place = 0
-    while place < count:
-        block = m.branch[place]
-        place += 1
+    position = 0
+    while position < count:
+        block = m.branch[position]
+        position += 1
         m.known[block, node] = 1
         if m.blocks[block, HEIGHT] > m.blocks[best, HEIGHT]:
             best = block
-        entry, before = m.nodes[FIRST_WAIT, node], 0
+        # Move the block's children from the node's list of orphans to the queue.
+        entry, previous = m.nodes[FIRST_WAIT, node], 0
         while entry != 0:
             following = m.waiting[entry, NEXT_ENTRY]
             if m.blocks[m.waiting[entry, ORPHAN], PARENT] == block:
                 m.branch[count] = m.waiting[entry, ORPHAN]
                 count += 1
-                if before == 0:
+                if previous == 0:
                     m.nodes[FIRST_WAIT, node] = following
                 else:
-                    m.waiting[before, NEXT_ENTRY] = following
+                    m.waiting[previous, NEXT_ENTRY] = following
                 if following == 0:
-                    m.nodes[LAST_WAIT, node] = before
+                    m.nodes[LAST_WAIT, node] = previous
             else:
-                before = entry
+                previous = entry
             entry = following
     return best
 
 
-def _take(w: RelayArrays, m: Miners, time: Number, node: Number, slot: Number) -> None:
+def _add_block(w: RelayArrays, m: Miners, time: Number, node: Number, slot: Number) -> None:
     """Add a block to the node's tree or its orphans, and switch to a better head."""
     if m.known[m.blocks[slot, PARENT], node] == 0:
         entry = m.meta[WAITING]
@@ -174,7 +179,7 @@ def _take(w: RelayArrays, m: Miners, time: Number, node: Number, slot: Number) -
     if best != m.nodes[HEAD, node]:
         m.nodes[HEAD, node] = best
         stop_search(w, m, node)
-        m.timers[REFRESH, DUE_AT, node] = 0
+        m.timers[REFRESH, DUE_AT, node] = 0  # cancels the timer
         set_timer(m, MINE, node, time + SETTLE_NS)
 
 
@@ -190,7 +195,7 @@ def _seal(w: RelayArrays, m: Miners) -> None:
     m.blocks[slot, TIME] = time
     m.meta[SPARE] = 0
     hold(w, time, slot, w.slots[slot, ROW], node, KEPT)
-    _take(w, m, time, node, slot)
+    _add_block(w, m, time, node, slot)
     announce(w, time, slot, node)
 
 
@@ -208,18 +213,18 @@ def begin(w: RelayArrays, m: Miners) -> None:
 def mine(w: RelayArrays, m: Miners) -> Number:
     """Run until the end or until Python must grow an array; return the reason."""
     while True:
-        lacks = lacking(w, m)
-        if lacks != FINISHED:
-            return lacks
+        reason = lacking(w, m)
+        if reason != FINISHED:
+            return reason
         if m.meta[WAITING] == len(m.waiting):
             return WAITING_FULL
-        what, timer, due = coming(w, m)
-        if what == MESSAGE:
+        kind, timer, due = coming(w, m)
+        if kind == MESSAGE:
             if deliver(w, m):
-                _take(w, m, w.out[0, OUT_TIME], w.out[0, OUT_NODE], w.out[0, OUT_SLOT])
-        elif what == NOTHING:
+                _add_block(w, m, w.out[0, OUT_TIME], w.out[0, OUT_NODE], w.out[0, OUT_SLOT])
+        elif kind == NOTHING:
             return FINISHED
-        elif what == SEARCH_ENDS:
+        elif kind == SEARCH_ENDS:
             if m.meta[SPARE] == 0:
                 return ROW_WANTED
             _seal(w, m)
@@ -242,14 +247,14 @@ class Model:
         """Run to the end, periodically passing the number of block arrivals so far to `heard`."""
         rows = self.rows
         begin(rows.wires, self._miners)
-        while (why := mine(rows.wires, self._miners)) != FINISHED:
-            if why == ROW_WANTED:
+        while (reason := mine(rows.wires, self._miners)) != FINISHED:
+            if reason == ROW_WANTED:
                 self._miners.meta[SPARE] = rows.open()
-            elif why == WAITING_FULL:
+            elif reason == WAITING_FULL:
                 waiting = self._miners.waiting
                 self._miners = self._miners._replace(waiting=grown(waiting, 2 * len(waiting)))
             else:
-                self._miners = make_room(why, rows, self._miners, self._fired)
+                self._miners = make_room(reason, rows, self._miners, self._fired)
                 if heard is not None:
                     heard(int(rows.wires.slots[1 : rows.wires.meta[SLOTS], HELD_BY].sum()))
         self._fired.fold(self._miners)
@@ -260,27 +265,27 @@ class Model:
 
     def column(self, which: int) -> list[int]:
         """Return PARENT, HEIGHT, MINER or TIME of each block."""
-        found: list[int] = self._miners.blocks[:, which].tolist()
-        return found
+        values: list[int] = self._miners.blocks[:, which].tolist()
+        return values
 
     def heads(self) -> list[int]:
         """Return each node's head."""
-        found: list[int] = self._miners.nodes[HEAD].tolist()
-        return found
+        slots: list[int] = self._miners.nodes[HEAD].tolist()
+        return slots
 
     def arrivals(self, slot: int) -> list[int]:
         """Return when each node had the block."""
-        found: list[int] = self.rows.arrivals(slot).tolist()
-        return found
+        times: list[int] = self.rows.arrivals(slot).tolist()
+        return times
 
     @property
     def events(self) -> int:
-        """Logical events."""
+        """The number of events: all announcements, even skipped ones, and all other events that had an effect."""
         return int(self.rows.wires.meta[EVENTS] + self._miners.meta[FIRED])
 
     @property
     def skipped(self) -> int:
-        """Announcements that were not queued."""
+        """The number of redundant announcements, which were counted but not queued."""
         return int(self.rows.wires.meta[SKIPPED])
 
     @property

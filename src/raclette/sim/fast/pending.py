@@ -1,11 +1,15 @@
-"""Compiled timers and nonce searches, equivalent to `sim.timers`.
+"""Compiled timers and nonce searches, equivalent to `sim.timers`, and the choice of a run's next event.
 
-The functions take any named tuple with these arrays:
+The loops of `model` and `reactions` share this code. A *search* is a node's mining of one block: its duration is drawn,
+and at its end the block is *sealed*. Times are in ns. A queue entry is (time, code), where the *code* packs the event's
+kind, timer and node. Compiled code cannot allocate, so a loop returns to Python for that (`lacking`, `make_room`).
+
+`w` holds the network's arrays (`block_relay`). `m` is any named tuple with these arrays:
 
 - `meta`: the run's scalars, the first `SHARED` of them defined here;
 - `seed`: the seed of the draws;
 - `nodes`: a row per node attribute, the first five of them `MEAN` to `BEGAN`;
-- `timers[t, 0, node]`: when timer t is due, and `timers[t, 1, node]` the time of its queue entry (0: none);
+- `timers[t, DUE_AT, node]`: when timer t is due; `timers[t, QUEUED_AT, node]`: the time of its queue entry (0: none);
 - `queues[t]`, `sizes[t]`: the entries of timer t, and how many;
 - `trace`: fired events that are not hashed yet.
 """
@@ -51,24 +55,27 @@ Ints = npt.NDArray[Any]
 Pending = Any
 Arrays = TypeVar("Arrays", bound=Any)
 
-# Places in `meta`: blocks wanted and sealed, the last time that something was delivered or sealed, how much fired, how
-# much of that is noted, the search that ends first (`FIRST_END`, `FIRST_NODE`), and how many timers are in use.
+# Indices of `meta`. A loop's own indices begin at SHARED.
+# - WANTED, SEALED: the blocks to mine, and those mined. LAST: when a block was last delivered or sealed.
+# - FIRED: the number of fired timers and ended searches. NOTED: the rows in use of `trace`.
+# - FIRST_END, FIRST_NODE: the search that ends first. TIMERS: the number of timers in use.
 WANTED, SEALED, LAST, FIRED, NOTED, FIRST_END, FIRST_NODE, TIMERS, SHARED = range(9)
-# Rows of `nodes`: mean search, searches drawn, end of the search, head, and when the search began if `END` is only a
-# moment before which it does not end (KNOWN: it is the end itself).
+# Rows of `nodes`: the mean search time, the number of searches drawn, the current search's end, the head block, and the
+# search's start. END is only a lower bound until it is computed exactly; BEGAN is then set to KNOWN.
 MEAN, DRAWN, END, HEAD, BEGAN, SHARED_ROWS = range(6)
 KNOWN = -1
 # Second index of `timers`.
 DUE_AT, QUEUED_AT = range(2)
 # Room in a queue of timers for what one event may add.
 QUEUE_RESERVE = 32
-# Why a loop returned to Python: the run is over, or an array needs room.
+# Why a loop returned to Python: the run is over; the message heap or a trace is full; a block has reached all nodes, so
+# its row can be freed; a timer queue is full. A loop's own reasons begin at SHARED_REASONS.
 FINISHED, GROW, TRACE_FULL, ROW_DONE, QUEUE_FULL, SHARED_REASONS = range(6)
 
 
 def idle(seed: int, nodes: int, rows: int, timers: int, blocks: int, meta: int) -> dict[str, Ints]:
     """Allocate the shared arrays for idle `nodes`, with `rows` attributes and `meta` scalars, to mine `blocks`."""
-    made: dict[str, Ints] = {
+    arrays: dict[str, Ints] = {
         "meta": np.zeros(meta, dtype=np.int64),
         "seed": np.array([seed & (1 << 64) - 1], dtype=np.uint64),
         "nodes": np.zeros((rows, nodes), dtype=np.int64),
@@ -77,12 +84,12 @@ def idle(seed: int, nodes: int, rows: int, timers: int, blocks: int, meta: int) 
         "sizes": np.zeros(timers, dtype=np.int64),
         "trace": np.zeros((TRACE_ROWS, 2), dtype=np.int64),
     }
-    made["nodes"][END] = NEVER
-    made["nodes"][BEGAN] = KNOWN
-    made["meta"][WANTED] = blocks
-    made["meta"][FIRST_END] = NEVER
-    made["meta"][TIMERS] = timers
-    return made
+    arrays["nodes"][END] = NEVER
+    arrays["nodes"][BEGAN] = KNOWN
+    arrays["meta"][WANTED] = blocks
+    arrays["meta"][FIRST_END] = NEVER
+    arrays["meta"][TIMERS] = timers
+    return arrays
 
 
 def set_timer(m: Pending, timer: Number, node: Number, time: Number) -> None:
@@ -96,12 +103,12 @@ def set_timer(m: Pending, timer: Number, node: Number, time: Number) -> None:
 
 
 def take_timer(m: Pending, timer: Number) -> Number:
-    """Remove the first entry; the node whose timer is due with it, or -1."""
+    """Pop the timer's first queue entry; return the node at which the timer fires, or -1 if the entry is outdated."""
     time = m.queues[timer, 0, WHEN]
     code = m.queues[timer, 0, PAYLOAD]
     node = code >> NODE_BITS & NODE_MASK
     m.sizes[timer] = drop_first(m.queues[timer], m.sizes[timer])
-    if m.timers[timer, QUEUED_AT, node] != time:
+    if m.timers[timer, QUEUED_AT, node] != time:  # an earlier entry has replaced this one
         return -1
     due = m.timers[timer, DUE_AT, node]
     m.timers[timer, QUEUED_AT, node] = 0
@@ -109,7 +116,7 @@ def take_timer(m: Pending, timer: Number) -> Number:
         m.timers[timer, DUE_AT, node] = 0
         note_fired(m, time, TIMER << KIND_SHIFT | timer << SLOT_SHIFT | node << NODE_BITS)
         return node
-    if due != 0:
+    if due != 0:  # postponed, not cancelled
         m.timers[timer, QUEUED_AT, node] = due
         m.sizes[timer] = push(m.queues[timer], m.sizes[timer], due, code)
     return -1
@@ -124,13 +131,13 @@ def first_timer(m: Pending) -> Number:
     return first
 
 
-# Searches. A block ends those of all nodes and begins as many new ones, of which one is the first to end and counts. So
-# the logarithm behind a search's end is worked out only where a cheap bound does not rule out that it is the first.
+# Searches. Each block makes all nodes start a new search, and most of these are stopped before they end. So the exact
+# end, which costs a logarithm, is computed only if a cheap lower bound leaves open that the search ends first.
 
 
 def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
     """Return the end of a search of `length` (in units of 2**-48 of the node's mean)."""
-    mean = m.nodes[MEAN, node]  # see `hash_rates.packed_search`
+    mean = m.nodes[MEAN, node]  # if negative, in units of 2**LONG_SEARCH_BITS ns (`hash_rates.packed_search`)
     if mean < 0:
         return min(began + 1 + product3(-mean, length, 1, FRACTION - LONG_SEARCH_BITS), NEVER)
     return min(began + 1 + product3(mean, length, 1, FRACTION), NEVER)
@@ -138,8 +145,8 @@ def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
 
 def _work_out_end(w: RelayArrays, m: Pending, node: Number) -> Number:
     """Compute the exact end of a search of which only a bound was known."""
-    u = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
-    end = _end(m, node, m.nodes[BEGAN, node], unit_exponential(u, w.tables))
+    uniform = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
+    end = _end(m, node, m.nodes[BEGAN, node], unit_exponential(uniform, w.tables))
     m.nodes[END, node] = end
     m.nodes[BEGAN, node] = KNOWN
     return end
@@ -158,7 +165,7 @@ def _first_end(m: Pending) -> Number:
 
 
 def stop_search(w: RelayArrays, m: Pending, node: Number) -> None:
-    """Stop the search of `node`."""
+    """Stop the search of `node`. If it was to end first, find the search that now does."""
     m.nodes[END, node] = NEVER
     m.nodes[BEGAN, node] = KNOWN
     if m.meta[FIRST_NODE] == node:
@@ -174,9 +181,9 @@ def start_search(w: RelayArrays, m: Pending, time: Number, node: Number) -> None
     """Start a new search and draw its end."""
     stop_search(w, m, node)
     m.nodes[DRAWN, node] += 1
-    u = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
+    uniform = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
     m.nodes[BEGAN, node] = time
-    m.nodes[END, node] = _end(m, node, time, unit_exponential_least(u))
+    m.nodes[END, node] = _end(m, node, time, unit_exponential_least(uniform))
     if m.nodes[END, node] > m.meta[FIRST_END]:
         return
     end = _work_out_end(w, m, node)
@@ -197,15 +204,15 @@ def end_search(w: RelayArrays, m: Pending) -> Number:
 
 def note_fired(m: Pending, time: Number, code: Number) -> None:
     """Add an event to the trace."""
-    place = m.meta[NOTED]
-    m.trace[place, TRACE_TIME] = time
-    m.trace[place, TRACE_CODE] = code
-    m.meta[NOTED] = place + 1
+    index = m.meta[NOTED]
+    m.trace[index, TRACE_TIME] = time
+    m.trace[index, TRACE_CODE] = code
+    m.meta[NOTED] = index + 1
     m.meta[FIRED] += 1
 
 
 def end_of_run(w: RelayArrays, m: Pending) -> Number:
-    """Compute `Relay._end`."""
+    """Return the time after which no timer fires, or NEVER while blocks are mined or relayed (`sim.relay.Relay`)."""
     if m.meta[SEALED] < m.meta[WANTED]:
         return NEVER
     if w.meta[INCOMPLETE] == 0:
@@ -213,7 +220,7 @@ def end_of_run(w: RelayArrays, m: Pending) -> Number:
     return NEVER if w.meta[SIZE] > 0 else w.meta[NOW] + LOOKAHEAD_MAX_NS
 
 
-# What comes next, see `coming`.
+# The kinds of event that `coming` returns.
 NOTHING, MESSAGE, TIMER_DUE, SEARCH_ENDS = range(4)
 
 
@@ -224,15 +231,15 @@ def coming(w: RelayArrays, m: Pending) -> tuple[Number, Number, Number]:
     """
     timer = first_timer(m)
     due = m.queues[timer, 0, WHEN] if m.sizes[timer] > 0 else NEVER
-    what = TIMER_DUE
+    kind = TIMER_DUE
     if m.meta[SEALED] < m.meta[WANTED] and m.meta[FIRST_END] < due:
-        what, due = SEARCH_ENDS, m.meta[FIRST_END]
+        kind, due = SEARCH_ENDS, m.meta[FIRST_END]
     is_over = due > end_of_run(w, m)
     if w.meta[SIZE] > 0 and (is_over or w.heap[0, WHEN] <= due):
         return MESSAGE, timer, due
     if is_over or due == NEVER:
         return NOTHING, timer, due
-    return what, timer, due
+    return kind, timer, due
 
 
 def deliver(w: RelayArrays, m: Pending) -> Number:
@@ -249,6 +256,7 @@ def deliver(w: RelayArrays, m: Pending) -> Number:
 
 def lacking(w: RelayArrays, m: Pending) -> Number:
     """Return which array needs room before the next event, or FINISHED if none does."""
+    # A restored link can add two announcements for each block.
     if w.meta[SIZE] + w.const[RESERVE] + 2 * w.meta[SLOTS] > len(w.heap):
         return GROW
     if w.meta[TRACED] == TRACE_ROWS or m.meta[NOTED] == TRACE_ROWS:
@@ -260,13 +268,13 @@ def lacking(w: RelayArrays, m: Pending) -> Number:
 
 
 class Fired:
-    """A rolling hash over what fired."""
+    """A rolling hash over the fired timers and ended searches, by which runs are compared."""
 
     def __init__(self) -> None:
         self._hash = blake2b(digest_size=32)
 
     def fold(self, m: Pending) -> None:
-        """Hash what was noted since the last time."""
+        """Add the events in `m.trace` to the hash, and empty the trace."""
         self._hash.update(m.trace[: m.meta[NOTED]].astype("<i8", copy=False).data)
         m.meta[NOTED] = 0
 

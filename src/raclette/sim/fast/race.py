@@ -1,6 +1,11 @@
-"""The kernel of a mining race under the built-in rule: the blocks and draws of `sim.attacks.instant`, without engines.
+"""The compiled loop of a block-withholding attack under the longest-chain rule.
 
-It knows no strategy. Moves come from a table that the caller fills: `run` returns when it needs one that is missing.
+It gives the blocks and draws of `sim.attacks.instant` without running consensus engines. Three *groups* mine: 0 is the
+attacking *pool*, 1 the honest miners that receive the pool's block first in a tie, and 2 the other honest miners. After
+each block the pool makes a *move*: it waits, *shows* (publishes) withheld blocks, or adopts the public branch.
+
+The loop knows no strategy. Moves come from a table that `sim.attacks.compiled_race` fills: `run` returns when it needs
+one that is missing. The pool is *paying* while a double-spend attempt is under way.
 """
 
 from typing import NamedTuple
@@ -12,8 +17,11 @@ from raclette.primitives.units import SECOND
 from raclette.sim.fast.arithmetic import FRACTION, Words, draw, product3, surprisal
 from raclette.sim.fixed_point import LN2
 
-# Places in `Race.at`. TIP, THEIRS and the groups' HEADS (from HEADS + 1) are blocks, FORK and PUBLIC heights on the
-# pool's chain. ASKED is 1 while the last block awaits the pool's move. COUNTS begins those of double spends.
+# Indices of `Race.at`, the race's variables. PLACES is their number.
+# - FOUND: the latest block. SECONDS, NANOSECONDS: the clock. ASKED: 1 while that block awaits the pool's move.
+# - TIP: the block on which the pool mines. THEIRS: the public branch's tip. HEADS + g: the head of honest group g.
+# - FORK: the height of both tips' common ancestor. PUBLIC: the height up to which the pool's chain is published.
+# - COUNTS: the first of three counters of double spends.
 FOUND, SECONDS, NANOSECONDS, TIP, THEIRS, FORK, PUBLIC, ASKED, COUNTS = range(9)
 HEADS = COUNTS + 3
 PLACES = HEADS + 3
@@ -21,35 +29,33 @@ PLACES = HEADS + 3
 SUCCESSES, FAILURES = 1, 2
 # A move is a row: its kind, the blocks to show beyond the public branch's length, and what it adds to COUNTS.
 MOVE_KIND, MOVE_BEYOND, MOVE_COUNTS = range(3)
-UNKNOWN, ADOPT, WAIT, SHOW_ALL, SHOW = range(5)
-MOVE = 5
-# Cases of a table for each pair of lengths: heard or found, matched or not, paying or not.
+UNKNOWN, ADOPT, WAIT, SHOW_ALL, SHOW = range(5)  # the kinds; UNKNOWN marks a row that is not filled yet
+MOVE = 5  # the length of a row
+# Moves in the table for each pair of lengths, by three bits: the last block is honest (1), the pool has published as
+# many blocks as the public branch has (2), and the pool is paying (4).
 CASES = 8
 
 
 class Race(NamedTuple):
-    """The arrays of a race. Blocks are numbered as they are found; `chain` has the pool's by height.
-
-    `rates` are the groups' cumulated rates; `depths` counts reorganisations. Row 0 of `moves` holds a move that is used
-    once, the others the table.
-    """
+    """The arrays of a race. Blocks are numbered in the order in which they are found; genesis is 0."""
 
     at: Words
-    parents: Words
-    heights: Words
-    finders: Words
-    chain: Words
-    depths: Words
-    rates: Words
-    moves: Words
+    parents: Words  # by block
+    heights: Words  # by block
+    finders: Words  # by block: the group that mined it
+    chain: Words  # by height: the blocks of the pool's chain
+    depths: Words  # by depth: the number of honest groups' reorganisations
+    rates: Words  # by group: the cumulative mining rate, so the last is the total
+    moves: Words  # the table; row 0 holds a move that is used once, for lengths beyond the table
     logarithms: Words
 
 
 @compiled
 def run(race: Race, key: Number, mean: Number, blocks: Number, most: Number, width: Number, clips: Number) -> Number:
-    """Mine up to `blocks`, and up to `most` while a payment is open. Return -1, or the row whose move is missing.
+    """Mine up to `blocks` blocks, or `most` while the pool is paying. Return -1, or the row whose move is missing.
 
-    The table covers leads and public branches of up to `width` blocks; if it `clips`, its edge stands for longer ones.
+    `key` is the random key, and `mean` the mean block interval (ns). The table covers leads and public branches of up
+    to `width` blocks. With `clips`, longer ones use the moves of that length.
     """
     at = race.at
     while True:
@@ -57,32 +63,33 @@ def run(race: Race, key: Number, mean: Number, blocks: Number, most: Number, wid
         if not at[ASKED]:
             if at[FOUND] >= (most if paying else blocks):
                 return -1
-            _find(race, key, mean)
+            _mine_block(race, key, mean)
             at[ASKED] = 1
-        theirs = race.heights[at[THEIRS]] - at[FORK]
+        public_length = race.heights[at[THEIRS]] - at[FORK]
         lead = race.heights[at[TIP]] - race.heights[at[THEIRS]]
         row = 0
-        if clips or (theirs <= width and -width <= lead <= width):
-            row = 1 + (min(theirs, width) * (2 * width + 1) + width + max(-width, min(lead, width))) * CASES
+        if clips or (public_length <= width and -width <= lead <= width):
+            row = 1 + (min(public_length, width) * (2 * width + 1) + width + max(-width, min(lead, width))) * CASES
             row += 1 if race.finders[at[FOUND]] else 0
-            row += 2 if 0 < theirs <= at[PUBLIC] - at[FORK] else 0
+            row += 2 if 0 < public_length <= at[PUBLIC] - at[FORK] else 0
             row += 4 if paying else 0
         if race.moves[row, MOVE_KIND] == UNKNOWN:
             return row
-        _answer(race, race.moves[row])
+        _play_move(race, race.moves[row])
         race.moves[0, MOVE_KIND] = UNKNOWN
         at[ASKED] = 0
 
 
-def _find(race: Race, key: Number, mean: Number) -> None:
+def _mine_block(race: Race, key: Number, mean: Number) -> None:
     """Advance the clock, draw the finder, and add its block to the pool's view."""
     at = race.at
     block = at[FOUND] + 1
     at[FOUND] = block
-    waited = product3(mean, surprisal(draw(key, np.uint64(2 * block - 1)), race.logarithms), LN2, 2 * FRACTION)
-    waited += at[NANOSECONDS] + 1
-    at[SECONDS] += waited // SECOND
-    at[NANOSECONDS] = waited % SECOND
+    # Each block takes two draws: an exponential waiting time, and a uniform pick below the total rate.
+    elapsed_ns = product3(mean, surprisal(draw(key, np.uint64(2 * block - 1)), race.logarithms), LN2, 2 * FRACTION)
+    elapsed_ns += at[NANOSECONDS] + 1
+    at[SECONDS] += elapsed_ns // SECOND
+    at[NANOSECONDS] = elapsed_ns % SECOND
     pick = product3(draw(key, np.uint64(2 * block)), race.rates[2], 1, 64)
     group = 0
     while pick >= race.rates[group]:
@@ -95,44 +102,47 @@ def _find(race: Race, key: Number, mean: Number) -> None:
         at[TIP] = block
         race.chain[race.heights[block]] = block
         return
-    if parent != at[THEIRS]:
+    if parent != at[THEIRS]:  # the public tip changes branch, so find the new fork
         while race.heights[parent] > race.heights[at[TIP]] or race.chain[race.heights[parent]] != parent:
             parent = race.parents[parent]
         at[FORK] = race.heights[parent]
     at[THEIRS] = block
 
 
-def _answer(race: Race, move: Words) -> None:
+def _play_move(race: Race, move: Words) -> None:
     """Play the pool's move; group 1 receives its blocks before an honest one, group 2 after."""
     at = race.at
     for count in range(3):
         at[COUNTS + count] += move[MOVE_COUNTS + count]
-    public = race.heights[at[THEIRS]]
+    their_height = race.heights[at[THEIRS]]
     if move[MOVE_KIND] == ADOPT:
         block = at[THEIRS]
         while race.heights[block] > at[FORK]:
             race.chain[race.heights[block]] = block
             block = race.parents[block]
         at[TIP] = at[THEIRS]
-        at[FORK] = public
-        at[PUBLIC] = public
-    shown = at[PUBLIC]
+        at[FORK] = their_height
+        at[PUBLIC] = their_height
+    shown_height = at[PUBLIC]
     if move[MOVE_KIND] >= SHOW_ALL:
-        shown = max(shown, race.heights[at[TIP]] if move[MOVE_KIND] == SHOW_ALL else public + move[MOVE_BEYOND])
-    honest = at[FOUND] if race.finders[at[FOUND]] else 0
-    _deliver(race, 2, honest)
-    if shown > at[PUBLIC]:
-        at[PUBLIC] = shown
-        _deliver(race, 1, race.chain[shown])
-        _deliver(race, 2, race.chain[shown])
-        if shown > public:
-            at[THEIRS] = race.chain[shown]
-            at[FORK] = shown
-    _deliver(race, 1, honest)
+        shown_height = max(
+            shown_height, race.heights[at[TIP]] if move[MOVE_KIND] == SHOW_ALL else their_height + move[MOVE_BEYOND]
+        )
+    # If the pool found the last block, genesis stands in: delivering it changes nothing.
+    honest_block = at[FOUND] if race.finders[at[FOUND]] else 0
+    _deliver(race, 2, honest_block)
+    if shown_height > at[PUBLIC]:
+        at[PUBLIC] = shown_height
+        _deliver(race, 1, race.chain[shown_height])
+        _deliver(race, 2, race.chain[shown_height])
+        if shown_height > their_height:
+            at[THEIRS] = race.chain[shown_height]
+            at[FORK] = shown_height
+    _deliver(race, 1, honest_block)
 
 
 def _deliver(race: Race, group: Number, block: Number) -> None:
-    """Make the block the group's head if it is higher, and count the reorganisation."""
+    """Make the block the group's head if it is higher, and count the reorganisation. Skip a group that cannot mine."""
     old = race.at[HEADS + group]
     if race.rates[group] == race.rates[group - 1] or race.heights[block] <= race.heights[old]:
         return

@@ -1,9 +1,11 @@
-"""Compiled loop of `shared`, which replays memoised engine results.
+"""The compiled event loop of `fast.shared`, which replays memoised results of consensus engines.
 
-A *state* numbers equivalent engines (`shared.Comparable`). An *event* is an arriving block (its slot), a timer
-(negative) or the start (0). A *move* maps a state and an event to a list of effects and the next state. Without a move,
-or for an engine without a likeness (state -1), the loop returns to Python, which calls the engine. Memoised events are
-logged, so that they can be replayed to the engine later.
+Engines that would react alike share a numbered *state* (`shared.Comparable`). An *event* is a number: an arriving
+block's *slot* (its serial number), -1 - t for timer t, or START. A *move* maps a state and an event to a numbered list
+of effects and the next state. If no move matches, or the engine is in the state ALONE, the loop returns to Python,
+which calls the engine. All events are logged, so that those which an engine skipped can be replayed to it later.
+
+A *search* is a node's mining of one block. `w` holds the network's arrays (`block_relay`) and `m` the engines'.
 """
 
 from typing import Any, NamedTuple
@@ -40,17 +42,19 @@ from raclette.sim.relay_network import KEPT, NEVER, NODE_BITS
 
 Ints = npt.NDArray[Any]
 
-# Indices of `Engines.meta` beyond those of `pending`: nodes started, rows in the current log and in earlier ones, time
-# and node of the last event, and the list of effects to carry out for it (or NONE).
+# Indices of `Engines.meta` after those of `pending`. META is the array's length.
+# - STARTED: the nodes started. LOGGED, LOGGED_BEFORE: the rows in the current log, and in earlier ones.
+# - CLOCK: the time (ns) of the last event. ASKED: the node whose engine Python must call.
+# - ANSWER: the list of effects that this call returned, until it is carried out; otherwise NONE.
 STARTED, LOGGED, LOGGED_BEFORE, CLOCK, ASKED, ANSWER, META = range(SHARED, SHARED + 7)
 NONE = -1
-# Rows of `Engines.nodes` likewise: the node's state, and its last row in the log (counted from 1; 0: none).
+# Further rows of `Engines.nodes`: the node's state, and its last row in the log (counted from 1; 0: none).
 STATE, LATEST, NODE_ROWS = range(SHARED_ROWS, SHARED_ROWS + 3)
 # Columns of `Engines.moves`: event, list of effects, state after it, next move of the same state.
 EVENT, EFFECTS, NEXT, FOLLOWING = range(4)
-# Columns of `Engines.log`: when, what and how it was answered, row before it of the same node.
+# Columns of `Engines.log`: the time, a packed word, and the same node's previous row (counted as for LATEST).
 TIME, WORD, BEFORE = range(3)
-# A word of the log: list of effects, event (from the lowest timer on), peer.
+# The word packs, from high to low bits: the list of effects, the event plus TIMERS_MAX (so never negative), the peer.
 TIMERS_MAX = 8
 EVENT_SHIFT = NODE_BITS
 EVENT_BITS = 21
@@ -59,12 +63,13 @@ LIST_MAX = 1 << 63 - LIST_SHIFT
 # Columns of `Engines.spans` and `Engines.effects`.
 SPAN_BEGIN, SPAN_END = range(2)
 EFFECT_KIND, EFFECT_OPERAND, EFFECT_DELAY = range(3)
-# Effects: kind, and up to two numbers. ADOPT slot; SET timer, delay; CANCEL timer; STOP; SEAL target; PUBLISH slot.
+# Kinds of effect, with their operands: ADOPT slot; SET timer, delay; CANCEL timer; STOP the search; SEAL target, which
+# starts a search; PUBLISH slot.
 ADOPT, SET, CANCEL, STOP, SEAL, PUBLISH = range(6)
 START = 0
-ALONE = -1
+ALONE = -1  # the state of an engine that cannot be compared with others
 LOG_ROWS = 1 << 18
-# Why `drive` came back, beyond the reasons of `pending`.
+# Why `drive` returned, besides the reasons of `pending`: an engine must be called, a search ends, or the log is full.
 ASK, FOUND, LOG_FULL = range(SHARED_REASONS, SHARED_REASONS + 3)
 
 
@@ -92,7 +97,7 @@ class Engines(NamedTuple):
 
 def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
     """Allocate `nodes` unstarted engines that are to mine `blocks`."""
-    made = Engines(
+    engines = Engines(
         **idle(seed, nodes, NODE_ROWS, TIMERS_MAX, blocks, META),
         means=np.zeros((4, nodes), dtype=np.int64),
         effects=np.zeros((64, 3), dtype=np.int64),
@@ -101,52 +106,52 @@ def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
         moves=np.zeros((64, 4), dtype=np.int64),
         log=np.zeros((LOG_ROWS, 3), dtype=np.int64),
     )
-    made.nodes[STATE] = ALONE
-    made.meta[ANSWER] = NONE
-    made.meta[TIMERS] = 0
-    return made
+    engines.nodes[STATE] = ALONE
+    engines.meta[ANSWER] = NONE
+    engines.meta[TIMERS] = 0
+    return engines
 
 
-def _carry_out(w: RelayArrays, m: Engines, time: Number, node: Number, effects: Number) -> None:
-    for place in range(m.spans[effects, SPAN_BEGIN], m.spans[effects, SPAN_END]):
-        kind = m.effects[place, EFFECT_KIND]
-        which = m.effects[place, EFFECT_OPERAND]
+def _carry_out(w: RelayArrays, m: Engines, time: Number, node: Number, list_number: Number) -> None:
+    for index in range(m.spans[list_number, SPAN_BEGIN], m.spans[list_number, SPAN_END]):
+        kind = m.effects[index, EFFECT_KIND]
+        operand = m.effects[index, EFFECT_OPERAND]
         if kind == ADOPT:
-            m.nodes[HEAD, node] = which
+            m.nodes[HEAD, node] = operand
         elif kind == SET:
-            set_timer(m, which, node, min(time + m.effects[place, EFFECT_DELAY], NEVER))
+            set_timer(m, operand, node, min(time + m.effects[index, EFFECT_DELAY], NEVER))
         elif kind == CANCEL:
-            m.timers[which, DUE_AT, node] = 0
+            m.timers[operand, DUE_AT, node] = 0
         elif kind == STOP:
             stop_search(w, m, node)
         elif kind == SEAL:
-            m.nodes[MEAN, node] = m.means[which, node]
+            m.nodes[MEAN, node] = m.means[operand, node]
             start_search(w, m, time, node)
         else:
-            announce(w, time, which, node)
+            announce(w, time, operand, node)
 
 
 def _react(w: RelayArrays, m: Engines, time: Number, node: Number, event: Number, peer: Number) -> Number:
-    """Log an event; carry out its memoised effects and return True if there are any."""
+    """Log an event and carry out its memoised move. Return False if there is none, so the engine must be called."""
     meta = m.meta
-    place = meta[LOGGED]
-    meta[LOGGED] = place + 1
+    log_row = meta[LOGGED]
+    meta[LOGGED] = log_row + 1
     meta[CLOCK] = time
-    m.log[place, TIME] = time
-    m.log[place, BEFORE] = m.nodes[LATEST, node]
-    m.nodes[LATEST, node] = meta[LOGGED_BEFORE] + place + 1
+    m.log[log_row, TIME] = time
+    m.log[log_row, BEFORE] = m.nodes[LATEST, node]
+    m.nodes[LATEST, node] = meta[LOGGED_BEFORE] + log_row + 1
     word = (event + TIMERS_MAX) << EVENT_SHIFT | peer
     state = m.nodes[STATE, node]
     if state >= 0:
         move = m.first[state]
         while move != 0:
             if m.moves[move, EVENT] == event:
-                m.log[place, WORD] = m.moves[move, EFFECTS] << LIST_SHIFT | word
+                m.log[log_row, WORD] = m.moves[move, EFFECTS] << LIST_SHIFT | word
                 m.nodes[STATE, node] = m.moves[move, NEXT]
                 _carry_out(w, m, time, node, m.moves[move, EFFECTS])
                 return True
             move = m.moves[move, FOLLOWING]
-    m.log[place, WORD] = word
+    m.log[log_row, WORD] = word
     meta[ASKED] = node
     return False
 
@@ -165,9 +170,9 @@ def drive(w: RelayArrays, m: Engines) -> Number:
     """Carry out any pending answer, then run until Python is needed or the run ends; return the reason."""
     nodes = m.nodes.shape[1]
     while True:
-        lacks = lacking(w, m)
-        if lacks != FINISHED:
-            return lacks
+        reason = lacking(w, m)
+        if reason != FINISHED:
+            return reason
         if m.meta[LOGGED] == len(m.log):
             return LOG_FULL
         if m.meta[ANSWER] != NONE:
@@ -180,15 +185,15 @@ def drive(w: RelayArrays, m: Engines) -> Number:
             if not _react(w, m, 0, node, START, 0):
                 return ASK
             continue
-        what, timer, due = coming(w, m)
-        if what == MESSAGE:
+        kind, timer, due = coming(w, m)
+        if kind == MESSAGE:
             if deliver(w, m) and not _react(
                 w, m, w.out[0, OUT_TIME], w.out[0, OUT_NODE], w.out[0, OUT_SLOT], w.out[0, OUT_PEER]
             ):
                 return ASK
-        elif what == NOTHING:
+        elif kind == NOTHING:
             return FINISHED
-        elif what == SEARCH_ENDS:
+        elif kind == SEARCH_ENDS:
             return FOUND
         else:
             node = take_timer(m, timer)

@@ -1,4 +1,11 @@
-"""The compiled kernel for blocks between engines. See `sim.block_relay` for what it does and why it may run ahead."""
+"""The Python side of the compiled block relay: it drives `fast.block_relay` and manages that module's arrays.
+
+The relay simulates the network between consensus engines. It delivers blocks in batches, running ahead of the engines
+by at most the *look-ahead*, the shortest delay of a message; `sim.block_relay` explains why that is safe.
+
+The *wiring* describes the network, and the *wires* (`w`) are the arrays of a run. A block's *slot* is its serial
+number. Until all nodes have the block, it also has a *row* of per-node state. Times are in ns.
+"""
 
 from hashlib import blake2b
 
@@ -45,9 +52,10 @@ from raclette.sim.relay_network import (
     RelayNetwork,
 )
 
-# Draws of a node made at once: a call from Python costs as much as a few of them.
+# Search durations that are drawn at once for a node: a call from Python costs as much as a few draws.
 DRAWS_AHEAD = 16
-# Why `advance` returned: no event is left before the limit, or an array needs room.
+# Why `advance` returned: no event is left before the limit; the heap, the trace or the batch of deliveries is full; or
+# a block has reached all nodes, so its row can be freed.
 LIMIT_REACHED, GROW, TRACE_FULL, BATCH_FULL, ROW_DONE = range(5)
 
 
@@ -56,6 +64,7 @@ def advance(w: RelayArrays) -> int:
     """Run up to `meta[LIMIT]`, which deliveries lower; return the reason for stopping."""
     meta = w.meta
     while meta[SIZE] > 0 and w.heap[0, WHEN] < meta[LIMIT]:
+        # A restored link can add two announcements for each block.
         if meta[SIZE] + w.const[RESERVE] + 2 * meta[SLOTS] > len(w.heap):
             return GROW
         if meta[TRACED] == TRACE_ROWS:
@@ -76,8 +85,8 @@ class Rows:
     def __init__(self, wiring: RelayNetwork, lookahead: int) -> None:
         self.wires = make_wires(wiring, lookahead)
         self.wires.meta[DONE_ROW] = NO_ROW
-        self._free = list(range(len(self.wires.state)))[::-1]
-        self._finished: dict[int, npt.NDArray[np.int64]] = {}
+        self._free_rows = list(range(len(self.wires.state)))[::-1]
+        self._arrivals_by_slot: dict[int, npt.NDArray[np.int64]] = {}  # of blocks that all nodes have
         self._hash = blake2b(digest_size=32)
 
     def open(self) -> int:
@@ -88,17 +97,19 @@ class Rows:
             raise Misuse(f"at most {SLOT_MASK} blocks in a run")
         if slot == len(w.slots):
             self.wires = w = w._replace(slots=grown(w.slots, 2 * slot))
-        if not self._free:
-            old = len(w.state)
-            self._free = list(range(old, 2 * old))[::-1]
+        if not self._free_rows:
+            row_count = len(w.state)
+            self._free_rows = list(range(row_count, 2 * row_count))[::-1]
             self.wires = w = w._replace(
-                state=grown(w.state, 2 * old), times=grown(w.times, 2 * old), who=grown(w.who, 2 * old)
+                state=grown(w.state, 2 * row_count),
+                times=grown(w.times, 2 * row_count),
+                who=grown(w.who, 2 * row_count),
             )
-        row = self._free.pop()
+        row = self._free_rows.pop()
         w.state[row] = UNKNOWN
         w.times[row] = NEVER
         w.who[row] = -1
-        w.slots[slot] = row, 0
+        w.slots[slot] = row, 0  # no node has the block yet
         w.meta[SLOTS] += 1
         w.meta[INCOMPLETE] += 1
         return slot
@@ -108,8 +119,8 @@ class Rows:
         w = self.wires
         row = int(w.meta[DONE_ROW])
         if row != NO_ROW:
-            self._finished[int(w.meta[DONE_SLOT])] = w.times[row].copy()
-            self._free.append(row)
+            self._arrivals_by_slot[int(w.meta[DONE_SLOT])] = w.times[row].copy()
+            self._free_rows.append(row)
             w.meta[DONE_ROW] = NO_ROW
 
     def grow(self) -> None:
@@ -117,7 +128,7 @@ class Rows:
         self.wires = self.wires._replace(heap=grown(self.wires.heap, 2 * len(self.wires.heap)))
 
     def fold(self) -> None:
-        """Hash what happened since the last time."""
+        """Add the traced events to the run's digest, and empty the trace."""
         w = self.wires
         self._hash.update(w.trace[: w.meta[TRACED]].astype("<i8", copy=False).data)
         w.meta[TRACED] = 0
@@ -129,7 +140,7 @@ class Rows:
 
     def arrivals(self, slot: int) -> npt.NDArray[np.int64]:
         """Return when each node had the block; -1 if it does not."""
-        finished = self._finished.get(slot)
+        finished = self._arrivals_by_slot.get(slot)
         if finished is not None:
             return finished
         row = int(self.wires.slots[slot, ROW])
@@ -137,7 +148,10 @@ class Rows:
 
 
 class FastRelay:
-    """`sim.block_relay.ReferenceRelay`, compiled. The first one in a process loads or compiles the code."""
+    """`sim.block_relay.ReferenceRelay`, compiled. The first one in a process loads or compiles the code.
+
+    `relay_network.RelayKernel` documents the members.
+    """
 
     name = "fast"
 
@@ -189,11 +203,11 @@ class FastRelay:
         meta[LIMIT] = due + self.lookahead
         meta[OUT] = 0
         limit = None
-        while (why := advance(rows.wires)) != LIMIT_REACHED:
-            if why == BATCH_FULL:
-                limit = int(rows.wires.heap[0, WHEN])
+        while (reason := advance(rows.wires)) != LIMIT_REACHED:
+            if reason == BATCH_FULL:
+                limit = int(rows.wires.heap[0, WHEN])  # the batch ends before the next event
                 break
-            self._make_room(why)
+            self._make_room(reason)
         columns = rows.wires.out[: meta[OUT]].T.tolist()
         return Batch(int(meta[LIMIT]) if limit is None else limit, zip(*columns, strict=True))
 
@@ -204,37 +218,37 @@ class FastRelay:
             rows.wires.meta[OUT] = 0
             self._make_room(advance(rows.wires))
 
-    def _make_room(self, why: int) -> None:
-        if why == GROW:
+    def _make_room(self, reason: int) -> None:
+        if reason == GROW:
             self.rows.grow()
-        elif why == TRACE_FULL:
+        elif reason == TRACE_FULL:
             self.rows.fold()
-        elif why == ROW_DONE:
+        elif reason == ROW_DONE:
             self.rows.close()
 
     def arrivals(self, slot: int) -> list[int]:
-        found: list[int] = self.rows.arrivals(slot).tolist()
-        return found
+        times: list[int] = self.rows.arrivals(slot).tolist()
+        return times
 
     def digest(self) -> str:
         return self.rows.digest()
 
 
 class FastDraws(Draws):
-    """The same draws, some of every node in advance."""
+    """The durations of miners' nonce searches as in `Draws`, computed `DRAWS_AHEAD` at a time for each node."""
 
     def __init__(self, nodes: int, seed: int) -> None:
         super().__init__(nodes, seed)
         self._table = tables()
         self._ahead = np.zeros((nodes, DRAWS_AHEAD), dtype=np.int64)
         draw_ahead(self._ahead, U64(seed & (1 << 64) - 1), 0, nodes, 0, self._table)
-        # Read as Python integers, without a detour over numpy's.
+        # A flat memoryview yields Python integers directly, without creating numpy scalars.
         self._flat = self._ahead.data.cast("B").cast("q")
 
     def next(self, node: int) -> int:
         drawn = self._drawn[node]
         self._drawn[node] = drawn + 1
-        place = drawn % DRAWS_AHEAD
-        if not place and drawn:
+        column = drawn % DRAWS_AHEAD
+        if not column and drawn:
             draw_ahead(self._ahead, U64(self._seed & (1 << 64) - 1), node, node + 1, drawn, self._table)
-        return self._flat[node * DRAWS_AHEAD + place]
+        return self._flat[node * DRAWS_AHEAD + column]

@@ -1,4 +1,8 @@
-"""Memoisation of engine calls across nodes, with the same events and digest as `relay.Relay`.
+"""Memoisation of engine calls across simulated miners, with the same events and digest as `sim.relay.Relay`.
+
+An *engine* is a node's consensus state machine: it answers an event with effects. Its *likeness* is a fingerprint of
+its state. The compiled loop in `reactions` replays known answers, and defines the encoding of events, effects and the
+log; this module calls engines for the rest. A block's *slot* is its serial number. A *search* is the mining of a block.
 
 Most nodes receive the same blocks in the same order, and deterministic engines in one state (`Comparable` and
 equal chain contents) return the same effects. Engines without a likeness, and those that find or publish a block, are
@@ -52,7 +56,7 @@ _EVENT_MASK = (1 << r.EVENT_BITS) - 1
 # Events after which an engine is worth a copy. A copy takes as long as twenty events, and one more for each block of
 # the engine's tree.
 COPIED_AFTER = 20
-# An effect as compiled code has it.
+# An encoded effect: (kind, operand, delay).
 Row = tuple[int, int, int]
 
 
@@ -85,14 +89,14 @@ class SharedRelay(Relayed):
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
         self._rows = wires.rows
-        self._made = r.make_engines(seed, wires.nodes, 0)
+        self._arrays = r.make_engines(seed, wires.nodes, 0)
         self._trace = Fired()
-        self._logs: list[npt.NDArray[np.int64]] = []
-        # Kinds of engines that have a likeness: found out once, because it takes long.
+        self._full_logs: list[npt.NDArray[np.int64]] = []
+        # The engine classes that are `Comparable`, cached because that test is slow.
         self._comparable: frozenset[type] = frozenset()
-        self._states: dict[Hashable, int] = {}
-        self._moves = self._used = 0
-        self._lists: dict[tuple[Row, ...], int] = {}
+        self._states: dict[Hashable, int] = {}  # (engine class, chain contents, likeness) -> state
+        self._move_count = self._effect_count = 0  # rows in use of the arrays `moves` and `effects`
+        self._list_numbers: dict[tuple[Row, ...], int] = {}
         # The copy of an engine with its chain, the state that it is in, and how often it was asked.
         self._spare: tuple[Engine, LightChain] | None = None
         self._spare_state = r.ALONE
@@ -100,45 +104,45 @@ class SharedRelay(Relayed):
         # The value of `calls` from which the next copy may be made: copying takes no longer than the calls do.
         self._next_copy = 0
         self._timers: list[str] = []
-        self._targets: dict[int, int] = {}
+        self._targets: dict[int, int] = {}  # proof-of-work target -> row of the array `means`
 
     def run(self, blocks: int) -> None:
-        self._made.meta[WANTED] = blocks
+        self._arrays.meta[WANTED] = blocks
         with no_collection():
             kinds = {type(engine) for engine in self._engines}
             self._comparable = frozenset(kind for kind in kinds if issubclass(kind, Comparable))
             for node, (engine, chain) in enumerate(zip(self._engines, self._chains, strict=True)):
-                self._made.nodes[r.STATE, node] = self._state_of(engine, chain)
-            while (why := r.drive(self._rows.wires, self._made)) != FINISHED:
-                if why == r.ASK:
-                    self._ask(int(self._made.meta[r.ASKED]))
-                elif why == r.FOUND:
-                    self._find()
-                elif why == r.LOG_FULL:
+                self._arrays.nodes[r.STATE, node] = self._state_of(engine, chain)
+            while (reason := r.drive(self._rows.wires, self._arrays)) != FINISHED:
+                if reason == r.ASK:
+                    self._ask(int(self._arrays.meta[r.ASKED]))
+                elif reason == r.FOUND:
+                    self._finish_search()
+                elif reason == r.LOG_FULL:
                     self._new_log()
                 else:
-                    self._made = make_room(why, self._rows, self._made, self._trace)
-            self._trace.fold(self._made)
-        self.now = int(self._made.meta[r.CLOCK])
-        self._fired = int(self._made.meta[FIRED])
+                    self._arrays = make_room(reason, self._rows, self._arrays, self._trace)
+            self._trace.fold(self._arrays)
+        self.now = int(self._arrays.meta[r.CLOCK])
+        self._fired = int(self._arrays.meta[FIRED])
 
     def fired(self) -> str:
         return self._trace.hexdigest()
 
     @property
     def happened(self) -> int:
-        meta = self._made.meta
+        meta = self._arrays.meta
         return int(meta[r.LOGGED_BEFORE] + meta[r.LOGGED] + meta[SEALED])
 
     def heads(self) -> list[Header]:
         blocks = self.register.blocks
-        return [blocks[slot].header for slot in self._made.nodes[HEAD].tolist()]
+        return [blocks[slot].header for slot in self._arrays.nodes[HEAD].tolist()]
 
     def catch_up(self) -> None:
         """Replay all skipped events. Raises InvariantBroken if an engine's effects or head differ."""
         heads = self.heads()
         for node, chain in enumerate(self._chains):
-            self._tell_missed(node)
+            self._replay_missed(node)
             if chain.head != heads[node]:
                 raise InvariantBroken(f"node {node} follows block {chain.head.number}, not {heads[node].number}")
 
@@ -146,31 +150,31 @@ class SharedRelay(Relayed):
 
     def _ask(self, node: int) -> None:
         """Call an engine for an event that has no memoised result in its state."""
-        state = int(self._made.nodes[r.STATE, node])
+        state = int(self._arrays.nodes[r.STATE, node])
         if self._spare is not None and state == self._spare_state != r.ALONE:
             event, effects = self._ask_spare(node, *self._spare)
-            number = self._answer(effects)
-            after = self._spare_state = self._state_of(*self._spare)
+            list_number = self._queue_effects(effects)
+            next_state = self._spare_state = self._state_of(*self._spare)
         else:
-            calls = self.calls
-            event, effects = self._tell_missed(node)
-            number = self._answer(effects)
-            after = self._state_of(self._engines[node], self._chains[node])
-            if self.calls - calls > COPIED_AFTER and self.calls >= self._next_copy:
-                self._copy(node, after)
-        self._made.nodes[r.STATE, node] = after
+            calls_before = self.calls
+            event, effects = self._replay_missed(node)
+            list_number = self._queue_effects(effects)
+            next_state = self._state_of(self._engines[node], self._chains[node])
+            if self.calls - calls_before > COPIED_AFTER and self.calls >= self._next_copy:
+                self._copy(node, next_state)
+        self._arrays.nodes[r.STATE, node] = next_state
         # Results that publish a block are not shared.
-        if state != r.ALONE and after != r.ALONE and not any(kind == r.PUBLISH for kind, _, _ in effects):
-            self._remember(state, event, number, after)
+        if state != r.ALONE and next_state != r.ALONE and not any(kind == r.PUBLISH for kind, _, _ in effects):
+            self._remember(state, event, list_number, next_state)
 
     def _ask_spare(self, node: int, engine: Engine, chain: LightChain) -> tuple[int, tuple[Row, ...]]:
         """Return the node's latest event and the spare's effects for it."""
-        log, place = self._logged(int(self._made.nodes[r.LATEST, node]))
-        time, word, _ = log[place].tolist()
+        log, index = self._logged(int(self._arrays.nodes[r.LATEST, node]))
+        time, word, _ = log[index].tolist()
         event = (word >> r.EVENT_SHIFT & _EVENT_MASK) - r.TIMERS_MAX
         self.spare_calls += 1
-        answer = self._tell(node, self._event(time, event, word & NODE_MASK), engine, chain)
-        log[place, r.WORD] = self._number(answer) << r.LIST_SHIFT | word
+        answer = self._call_engine(node, self._decode_event(time, event, word & NODE_MASK), engine, chain)
+        log[index, r.WORD] = self._list_number(answer) << r.LIST_SHIFT | word
         return event, answer
 
     def _copy(self, node: int, state: int) -> None:
@@ -178,48 +182,53 @@ class SharedRelay(Relayed):
         self._spare = None  # the chain's new twin takes the place of the last one
         self._next_copy = self.calls + min(len(self.register.blocks), 2 * WINDOW)
         chain = self._chains[node].twin()
-        shared = {id(self._chains[node]): chain, id(self._seal): self._seal}
+        memo = {id(self._chains[node]): chain, id(self._seal): self._seal}
         with suppress(RecursionError):
-            self._spare, self._spare_state = (deepcopy(self._engines[node], shared), chain), state
+            self._spare, self._spare_state = (deepcopy(self._engines[node], memo), chain), state
 
     def _logged(self, row: int) -> tuple[npt.NDArray[np.int64], int]:
         """Return the array and index of a log row."""
-        chunk, place = divmod(row - 1, r.LOG_ROWS)
-        return self._logs[chunk] if chunk < len(self._logs) else self._made.log, place
+        chunk, index = divmod(row - 1, r.LOG_ROWS)
+        return self._full_logs[chunk] if chunk < len(self._full_logs) else self._arrays.log, index
 
-    def _find(self) -> None:
+    def _finish_search(self) -> None:
         """Handle the search that ends first."""
-        made, rows = self._made, self._rows
-        time, node = int(made.meta[FIRST_END]), int(made.meta[FIRST_NODE])
-        self._tell_missed(node)
-        found, slot = self._make_block(time, node)
+        arrays, rows = self._arrays, self._rows
+        time, node = int(arrays.meta[FIRST_END]), int(arrays.meta[FIRST_NODE])
+        self._replay_missed(node)
+        header, slot = self._make_block(time, node)
         if slot != rows.open():
             raise Misuse("the block registry and the relay kernel number blocks differently")
-        r.seal(rows.wires, made, slot)
+        r.seal(rows.wires, arrays, slot)
         rows.close()
-        self._answer(self._tell(node, Sealed(self._epoch + time, found), self._engines[node], self._chains[node]))
-        made.nodes[r.STATE, node] = self._state_of(self._engines[node], self._chains[node])
+        self._queue_effects(
+            self._call_engine(node, Sealed(self._epoch + time, header), self._engines[node], self._chains[node])
+        )
+        arrays.nodes[r.STATE, node] = self._state_of(self._engines[node], self._chains[node])
 
-    def _tell_missed(self, node: int) -> tuple[int, tuple[Row, ...]]:
-        """Replay an engine's skipped events and check its effects; return the last event and its effects."""
+    def _replay_missed(self, node: int) -> tuple[int, tuple[Row, ...]]:
+        """Replay an engine's skipped events; return the last event and its effects.
+
+        The effects are checked against the log, except for the last event, which may have no memoised result.
+        """
         missed: list[tuple[int, int]] = []
-        row = int(self._made.nodes[r.LATEST, node])
-        self._made.nodes[r.LATEST, node] = 0
+        row = int(self._arrays.nodes[r.LATEST, node])
+        self._arrays.nodes[r.LATEST, node] = 0
         while row:
-            log, place = self._logged(row)
-            time, word, row = log[place].tolist()
+            log, index = self._logged(row)
+            time, word, row = log[index].tolist()
             missed.append((time, word))
         event = r.START
         answer: tuple[Row, ...] = ()
-        for place, (time, word) in enumerate(reversed(missed), 1):
+        for index, (time, word) in enumerate(reversed(missed), 1):
             event = (word >> r.EVENT_SHIFT & _EVENT_MASK) - r.TIMERS_MAX
-            told = self._event(time, event, word & NODE_MASK)
-            answer = self._tell(node, told, self._engines[node], self._chains[node])
-            if place < len(missed) and self._lists.get(answer) != word >> r.LIST_SHIFT:
+            decoded = self._decode_event(time, event, word & NODE_MASK)
+            answer = self._call_engine(node, decoded, self._engines[node], self._chains[node])
+            if index < len(missed) and self._list_numbers.get(answer) != word >> r.LIST_SHIFT:
                 raise InvariantBroken(f"node {node} answers differently from engines with the same likeness")
         return event, answer
 
-    def _event(self, time: int, event: int, peer: int) -> Event:
+    def _decode_event(self, time: int, event: int, peer: int) -> Event:
         now = self._epoch + time
         if event == r.START:
             return Started(now)
@@ -227,13 +236,13 @@ class SharedRelay(Relayed):
             return TimerFired(now, self._timers[-1 - event])
         return BlockReceived(now, self._ids[peer], self.register.blocks[event], b"")
 
-    def _tell(self, node: int, event: Event, engine: Engine, chain: LightChain) -> tuple[Row, ...]:
+    def _call_engine(self, node: int, event: Event, engine: Engine, chain: LightChain) -> tuple[Row, ...]:
         """Call the engine, update its head and candidate, and return the encoded effects."""
         self.calls += 1
-        wanted = [self._row(node, chain, effect) for effect in engine.handle(event)]
-        return tuple([row for row in wanted if row is not None])
+        encoded = [self._encode_effect(node, chain, effect) for effect in engine.handle(event)]
+        return tuple([row for row in encoded if row is not None])
 
-    def _row(self, node: int, chain: LightChain, effect: Effect) -> Row | None:
+    def _encode_effect(self, node: int, chain: LightChain, effect: Effect) -> Row | None:
         """Encode an effect; return None if it needs no action."""
         if isinstance(effect, Adopt):
             slot = self.register.slots[effect.block_hash]
@@ -260,7 +269,7 @@ class SharedRelay(Relayed):
             if len(self._timers) == r.TIMERS_MAX:
                 raise Misuse(f"at most {r.TIMERS_MAX} timers at engine fidelity on the fast kernel, and {name} besides")
             self._timers.append(name)
-            self._made.meta[TIMERS] = len(self._timers)
+            self._arrays.meta[TIMERS] = len(self._timers)
         return self._timers.index(name)
 
     def _target(self, target: int) -> int:
@@ -268,66 +277,68 @@ class SharedRelay(Relayed):
         number = self._targets.get(target)
         if number is None:
             number = self._targets[target] = len(self._targets)
-            if number == len(self._made.means):
-                self._made = self._made._replace(means=grown(self._made.means, 2 * number))
+            if number == len(self._arrays.means):
+                self._arrays = self._arrays._replace(means=grown(self._arrays.means, 2 * number))
             work = search_work(target)
-            self._made.means[number] = [packed_search(work, power) for power in self._hash_power]
+            self._arrays.means[number] = [packed_search(work, power) for power in self._hash_power]
         return number
 
     # Arrays
 
-    def _answer(self, effects: tuple[Row, ...]) -> int:
+    def _queue_effects(self, effects: tuple[Row, ...]) -> int:
         """Queue effects for the current node; return the number of their list."""
         rows = self._rows
         published = sum(kind == r.PUBLISH for kind, _, _ in effects)
         while rows.wires.meta[SIZE] + (1 + published) * rows.wires.const[RESERVE] > len(rows.wires.heap):
             rows.grow()
-        number = self._number(effects)
-        self._made.meta[r.ANSWER] = number
+        number = self._list_number(effects)
+        self._arrays.meta[r.ANSWER] = number
         return number
 
-    def _number(self, effects: tuple[Row, ...]) -> int:
-        number = self._lists.get(effects)
+    def _list_number(self, effects: tuple[Row, ...]) -> int:
+        """Return the number of this list of effects; store the list if it is new. Raises Misuse for too many."""
+        number = self._list_numbers.get(effects)
         if number is None:
-            number = self._lists[effects] = len(self._lists)
+            number = self._list_numbers[effects] = len(self._list_numbers)
             if number == r.LIST_MAX:
                 raise Misuse(
                     f"engines gave over {r.LIST_MAX:,} different answers in {len(self.register.blocks):,} blocks, the "
                     "limit of the fast kernel; use fewer blocks or the reference kernel"
                 )
-            made, first, last = self._made, self._used, self._used + len(effects)
-            while last > len(made.effects):
-                made = made._replace(effects=grown(made.effects, 2 * len(made.effects)))
-            if number == len(made.spans):
-                made = made._replace(spans=grown(made.spans, 2 * number))
-            made.effects[first:last] = np.array(effects, dtype=np.int64).reshape(len(effects), 3)
-            made.spans[number] = first, last
-            self._made, self._used = made, last
+            arrays, first, last = self._arrays, self._effect_count, self._effect_count + len(effects)
+            while last > len(arrays.effects):
+                arrays = arrays._replace(effects=grown(arrays.effects, 2 * len(arrays.effects)))
+            if number == len(arrays.spans):
+                arrays = arrays._replace(spans=grown(arrays.spans, 2 * number))
+            arrays.effects[first:last] = np.array(effects, dtype=np.int64).reshape(len(effects), 3)
+            arrays.spans[number] = first, last
+            self._arrays, self._effect_count = arrays, last
         return number
 
     def _state_of(self, engine: Engine, chain: LightChain) -> int:
+        """Return the number that all equivalent engines share, or ALONE for an engine without a likeness."""
         kind = type(engine)
         likeness = cast(Comparable, engine).likeness() if kind in self._comparable else None
         if likeness is None:
             return r.ALONE
         number = self._states.setdefault((kind, chain.contents, likeness), len(self._states))
-        if number == len(self._made.first):
-            first = grown(self._made.first, 2 * number)
+        if number == len(self._arrays.first):
+            first = grown(self._arrays.first, 2 * number)
             first[number:] = 0
-            self._made = self._made._replace(first=first)
+            self._arrays = self._arrays._replace(first=first)
         return number
 
-    def _remember(self, state: int, event: int, effects: int, after: int) -> None:
+    def _remember(self, state: int, event: int, list_number: int, next_state: int) -> None:
         """Memoise the effects and next state for a state and event."""
-        self._moves += 1
-        if self._moves == len(self._made.moves):
-            self._made = self._made._replace(moves=grown(self._made.moves, 2 * self._moves))
-        self._made.moves[self._moves] = event, effects, after, self._made.first[state]
-        self._made.first[state] = self._moves
+        self._move_count += 1
+        if self._move_count == len(self._arrays.moves):
+            self._arrays = self._arrays._replace(moves=grown(self._arrays.moves, 2 * self._move_count))
+        self._arrays.moves[self._move_count] = event, list_number, next_state, self._arrays.first[state]
+        self._arrays.first[state] = self._move_count
 
     def _new_log(self) -> None:
-        meta = self._made.meta
-        self._logs.append(self._made.log)
+        meta = self._arrays.meta
+        self._full_logs.append(self._arrays.log)
         meta[r.LOGGED_BEFORE] += meta[r.LOGGED]
         meta[r.LOGGED] = 0
-        self._made = self._made._replace(log=np.empty_like(self._made.log))
+        self._arrays = self._arrays._replace(log=np.empty_like(self._arrays.log))
