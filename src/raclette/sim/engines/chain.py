@@ -1,10 +1,13 @@
-"""Synthetic chain for engine fidelity, with numbered work items in place of transactions.
+"""Synthetic chain for simulating consensus engines without whole nodes: numbered *items* stand for transactions.
 
 Each item is pending at every node from a given time, and a block takes the next items of its branch, so no mempool is
-needed. A body is one line that names its items; `Work.bytes_of` gives its size on the network. Protocols that order
-transactions first (`Draft.transactions`) take the items in *grains* of one account each, in any order.
+needed. A body is normally one *line*, an encoded range of items; `Work.bytes_of` gives its size on the network.
 
-All nodes share one register of blocks; each knows only those that it built, checked or fetched.
+Some protocols order transactions first, and then name them in their request to build a block (`Draft.transactions`).
+They take the items in *grains*: short ranges that stand for one account each. Their bodies have a line for each grain,
+in any order.
+
+All nodes share one `BlockRegistry` (`register`); each knows only the blocks that it built, checked or fetched.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence
@@ -23,7 +26,7 @@ from raclette.sim.stateless import NoAccounts
 
 # Bytes of an item's number in a body.
 _NUMBER_BYTES = 8
-# Accounts to which a block's worth of items belongs.
+# The number of grains into which a batch is divided.
 GRAINS = 8
 
 
@@ -59,7 +62,7 @@ class Work:
 
     @property
     def grain(self) -> int:
-        """Items of one account, where accounts matter."""
+        """The number of items in a grain."""
         return max(1, self.items // GRAINS)
 
     @property
@@ -95,18 +98,19 @@ class BlockRegistry:
     def __init__(self, genesis: Header, work: Work) -> None:
         self.genesis = genesis
         self.work = work
-        self.now = 0
+        self.now = 0  # virtual ns, set by the event loop
         self.blocks: dict[bytes, Block] = {genesis.hash: Block(genesis)}
-        self.taken: dict[bytes, int] = {genesis.hash: 0}
-        self.made: dict[bytes, int] = {genesis.hash: 0}
+        self.taken: dict[bytes, int] = {genesis.hash: 0}  # by block hash: the items in it and its ancestors
+        self.made: dict[bytes, int] = {genesis.hash: 0}  # by block hash: when it was proposed or built
         # When each proposal was sent, by its signed digest: a block derived from it has that digest as `mix_hash`.
         self.proposed: dict[bytes, int] = {}
-        # Of grains that were taken in any order: the number of the block that has each. Such chains do not fork.
+        # The validator registry, which is the same at every block.
         self.roll: tuple[Member, ...] = ()
+        # By a grain's line: the height of the block that has it. Chains of grains do not fork.
         self.grains: dict[bytes, int] = {}
         # Every grain that a draft has named; a block may take these out of order.
         self.drafted: set[bytes] = set()
-        self._first_grain = 0
+        self._first_grain = 0  # all items below this one are in blocks
 
     def add(self, block: Block) -> None:
         """Validate and add a block with a known parent, once. Raises InvalidBlock."""
@@ -126,15 +130,15 @@ class BlockRegistry:
         self.made[block.hash] = self.proposed.get(block.header.mix_hash, self.now)
 
     def _count(self, block: Block, before: int) -> int:
-        """Return the number of items that the block adds. Raises InvalidBlock."""
-        pieces = [read_line(line) for line in block.transactions]
-        if len(pieces) == 1 and block.transactions[0] not in self.drafted:
-            ((first, count),) = pieces
+        """Return the number of items that the block adds to the `before` of its ancestors. Raises InvalidBlock."""
+        ranges = [read_line(line) for line in block.transactions]
+        if len(ranges) == 1 and block.transactions[0] not in self.drafted:
+            ((first, count),) = ranges
             if first != before or not 0 < count <= self.work.room or before + count > self.work.total:
                 raise InvalidBlock("block-transaction", f"{count} items from {first} on, after {before}")
         elif not self.are_new(block.transactions, block.number):
             raise InvalidBlock("block-transaction", "items that the chain has already")
-        return sum(count for _, count in pieces)
+        return sum(count for _, count in ranges)
 
     def are_new(self, lines: Sequence[bytes], number: int) -> bool:
         """Return whether no block below `number` has any of these grains."""
@@ -153,7 +157,7 @@ class BlockRegistry:
 
 
 class WorkChain(NoAccounts):
-    """One node's view (`engine.contract.ChainView`); the host calls `adopt`, `finalize` and `durable_copy`."""
+    """One node's view (`engine.contract.ChainView`). Its *host*, the event loop, moves the head and finalises."""
 
     def __init__(self, register: BlockRegistry, chain_id: int) -> None:
         self.register = register
@@ -161,8 +165,8 @@ class WorkChain(NoAccounts):
         self.genesis = register.genesis
         self.head = register.genesis
         self.finalized = register.genesis
-        self._held: dict[bytes, Header] = {register.genesis.hash: register.genesis}
-        self._canonical: list[Header] = [register.genesis]
+        self._headers: dict[bytes, Header] = {register.genesis.hash: register.genesis}
+        self._canonical: list[Header] = [register.genesis]  # the head's branch, by height
         # The last block built from given grains.
         self._assembled: Block | None = None
         self._certificates: dict[bytes, bytes] = {}
@@ -170,10 +174,10 @@ class WorkChain(NoAccounts):
     # --- ChainView ------------------------------------------------------------------------------------------------
 
     def header(self, block_hash: bytes) -> Header | None:
-        return self._held.get(block_hash)
+        return self._headers.get(block_hash)
 
     def block(self, block_hash: bytes) -> Block | None:
-        return self.register.blocks[block_hash] if block_hash in self._held else None
+        return self.register.blocks[block_hash] if block_hash in self._headers else None
 
     def canonical(self, number: int) -> Header | None:
         return self._canonical[number] if 0 <= number < len(self._canonical) else None
@@ -188,7 +192,7 @@ class WorkChain(NoAccounts):
         return self.register.roll
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Return at most one block's worth of pending grains."""
+        """Return at most a block's worth of pending grains that `of` accepts and whose hashes are not in `without`."""
         chosen = (line for line in self.register.waiting() if of(line) and keccak256(line) not in without)
         return tuple(islice(chosen, self.register.work.grains))
 
@@ -197,7 +201,7 @@ class WorkChain(NoAccounts):
 
     def build(self, parent: Header, draft: Draft) -> Block:
         register = self.register
-        if parent.hash not in self._held:
+        if parent.hash not in self._headers:
             raise Misuse(f"building on unknown block {parent.number}")
         first = register.taken[parent.hash]
         if draft.transactions is None:
@@ -206,7 +210,7 @@ class WorkChain(NoAccounts):
             # Several proposers can name the same grain; a ledger would execute it once.
             named = dict.fromkeys(draft.transactions)
             new = (line for line in named if register.are_new((line,), parent.number + 1))
-            # Others wait on, as where a block's gas is used up.
+            # Grains beyond the block's capacity stay pending, as when a block's gas is used up.
             body = tuple(islice(new, register.work.grains if register.work.block_items else None))
             register.drafted.update(body)
         header = Header(
@@ -222,27 +226,27 @@ class WorkChain(NoAccounts):
         )
         block = Block(header, body)
         register.add(block)
-        self._held[block.hash] = header
+        self._headers[block.hash] = header
         self._assembled = None if draft.transactions is None else block
         return block
 
     def check(self, block: Block) -> None:
         if block is self._assembled:
-            # Not in `build`: an engine also builds trial blocks, whose grains must keep waiting.
+            # Mark the grains as included only now: an engine also builds trial blocks, whose grains stay pending.
             self.register.grains.update(dict.fromkeys(block.transactions, block.number))
         header = block.header
-        if header.hash in self._held:
+        if header.hash in self._headers:
             return
-        if header.parent_hash not in self._held:
+        if header.parent_hash not in self._headers:
             raise UnknownParent("unknown-parent", header.parent_hash.hex())
         self.register.add(block)
-        self._held[header.hash] = self.register.blocks[header.hash].header
+        self._headers[header.hash] = self.register.blocks[header.hash].header
 
     # --- the host's side ------------------------------------------------------------------------------------------
 
     def adopt(self, block_hash: bytes) -> None:
         """Make a known block the head. Raises Misuse for one that this node does not have."""
-        header = self._held.get(block_hash)
+        header = self._headers.get(block_hash)
         if header is None:
             raise Misuse(f"Adopt names block {block_hash.hex()[:12]}, which this node does not have")
         self.head = header
@@ -253,13 +257,13 @@ class WorkChain(NoAccounts):
         branch: list[Header] = []
         while header.number >= len(canonical) or canonical[header.number].hash != header.hash:
             branch.append(header)
-            header = self._held[header.parent_hash]
+            header = self._headers[header.parent_hash]
         del canonical[header.number + 1 :]
         canonical.extend(reversed(branch))
 
     def finalize(self, block_hash: bytes, certificate: bytes) -> None:
-        """Never revert this adopted block. Raises Misuse if it is not on the head's branch."""
-        header = self._held.get(block_hash)
+        """Make an adopted block final. Raises Misuse if it is not on the head's branch."""
+        header = self._headers.get(block_hash)
         if header is None or self.canonical(header.number) is not header:
             raise Misuse(f"Finalize names block {block_hash.hex()[:12]}, which is not on the head's branch")
         self._certificates[block_hash] = certificate
@@ -274,7 +278,7 @@ class WorkChain(NoAccounts):
         """Return what survives a crash: the final branch and its certificates."""
         copy = WorkChain(self.register, self.chain_id)
         copy._canonical = self._canonical[: self.finalized.number + 1]
-        copy._held = {header.hash: header for header in copy._canonical}
+        copy._headers = {header.hash: header for header in copy._canonical}
         copy._certificates = {header.hash: self.certificate(header.hash) for header in copy._canonical[1:]}
         copy.head = copy.finalized = self.finalized
         return copy

@@ -1,8 +1,15 @@
-"""Compiled loops of the fast voting kernel: arrival times of a broadcast, and sorted lists of votes in flight.
+"""Compiled loops that simulate voting protocols: arrival times of a broadcast, and sorted lists of votes in flight.
 
-They are in one file so that the compiler's cache notices any change. They use only integers and the caller's buffers. A
-row holds the votes for one statement at one place of `engine.vote_counting` (see `Book`). Inserting into these nearly
-sorted lists is cheaper than one heap of all pending votes.
+The first half, called by `fast_links`, mirrors `links.LinkModel`. A *frame* is one message on a *link* (one direction),
+and its *fate* is its arrival time or loss. A node's *calendar* holds the spans of time in which its receiving port is
+booked, as *edges*: each span's begin and end.
+
+The second half, called by `rows` and `fast_delivery`, holds votes back until their count at a node reaches a
+*threshold*, such as a quorum; a *wake* then hands them to the node's consensus engine. A *row* holds the votes for one
+value in one phase, view and height. Inserting into these nearly sorted lists is cheaper than one heap of all pending
+votes.
+
+All functions use only integers and the caller's buffers. Times are in ns.
 """
 
 from typing import Any, NamedTuple
@@ -19,14 +26,16 @@ from raclette.sim.ports import BURST_NS, PAUSE_SHIFT
 Words = npt.NDArray[Any]
 
 U64 = np.uint64
+# The encoding of a vote, which `Book` describes.
 KEY_SHIFT = 40
 ALONE, OWN = 1 << 20, 1 << 21
 WHEN, KEY, WHO = 0, 1, 2
 AUTHOR_MASK = ALONE - 1
+# Delay laws: a constant plus uniform jitter, a table of quantiles, or a call of the network model in Python.
 CONSTANT, QUANTILES, ASKED = 0, 1, 2
 # Why `launch` returned early.
 DELAY_WANTED, CALENDAR_FULL = 0, 1
-# Columns of `LinkArrays.ports`.
+# Columns of `LinkArrays.ports`: two rates in bits per second (0: no such port), and the calendar's edges in use.
 UPLOAD, DOWNLOAD, EDGES = 0, 1, 2
 # Columns of `LinkArrays.state`: the next frame's number, the last in-order arrival, the bits per second, and how long
 # the link has occupied the receiving port without a pause.
@@ -46,6 +55,7 @@ USELESS_FROM, SPENT_FROM = range(2)
 AGAIN_NODE, AGAIN_TIME, AGAIN_NUMBER, AGAIN_OVERTAKEN = range(4)
 _PHASE_SHIFT = U64(PHASE_SHIFT)
 _MASK63 = np.int64((1 << 63) - 1)
+# Negative arrival times, as in `links`: random loss, a blocked link, or a crash.
 _LOST, _SHUT, _DOWN = -1, -2, -3
 
 
@@ -56,80 +66,77 @@ def _chance(key: Number, counter: Number, ppm: Number) -> bool:
 
 def _noise_at(noise: Words, time: Number) -> Number:
     """Return the row of `noise` that applies at `time`, or -1."""
-    for place in range(len(noise) - 1, -1, -1):
-        if noise[place, BEGIN] <= time < noise[place, END]:
-            return place
+    for index in range(len(noise) - 1, -1, -1):
+        if noise[index, BEGIN] <= time < noise[index, END]:
+            return index
     return -1
 
 
 def _is_shut(spans: Words, pairs: Words, sender: Number, receiver: Number, finish: Number, arrival: Number) -> bool:
-    for place in range(len(spans)):
-        begin, end = spans[place, BEGIN], spans[place, END]
-        if (begin <= finish < end or begin <= arrival < end) and pairs[place, sender, receiver]:
+    for index in range(len(spans)):
+        begin, end = spans[index, BEGIN], spans[index, END]
+        if (begin <= finish < end or begin <= arrival < end) and pairs[index, sender, receiver]:
             return True
     return False
 
 
 def _is_down(down: Words, node: Number, time: Number) -> bool:
-    found = False
-    for place in range(len(down)):
-        found |= down[place, DOWN_NODE] == node and down[place, DOWN_BEGIN] <= time < down[place, DOWN_END]
-    return found
+    is_down = False
+    for index in range(len(down)):
+        is_down |= down[index, DOWN_NODE] == node and down[index, DOWN_BEGIN] <= time < down[index, DOWN_END]
+    return is_down
 
 
 def _crashes(down: Words, node: Number, after: Number, until: Number) -> bool:
-    found = False
-    for place in range(len(down)):
-        found |= down[place, DOWN_NODE] == node and after < down[place, DOWN_BEGIN] <= until
-    return found
+    crashes = False
+    for index in range(len(down)):
+        crashes |= down[index, DOWN_NODE] == node and after < down[index, DOWN_BEGIN] <= until
+    return crashes
 
 
 def _summary(fates: Words, count: Number) -> tuple[Number, Number, Number, Number, Number, Number]:
     """Return (arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates)."""
-    arriving, lost, shut, down, latest, seconds = 0, 0, 0, 0, 0, 0
-    for place in range(count):
-        arrival, second = fates[FATE_ARRIVAL, place], fates[FATE_DUPLICATE, place]
+    arriving, lost, shut, down, latest, duplicates = 0, 0, 0, 0, 0, 0
+    for index in range(count):
+        arrival, duplicate_at = fates[FATE_ARRIVAL, index], fates[FATE_DUPLICATE, index]
         arriving += arrival > 0
         lost += arrival == _LOST
         shut += arrival == _SHUT
         down += arrival == _DOWN
-        latest = max(latest, arrival, second)
-        seconds += second > 0
-    return arriving + seconds, lost, shut, down, latest, seconds
+        latest = max(latest, arrival, duplicate_at)
+        duplicates += duplicate_at > 0
+    return arriving + duplicates, lost, shut, down, latest, duplicates
 
 
 class LinkArrays(NamedTuple):
-    """Arrays for `launch`; times are in ns.
+    """The arrays of `launch`. A link's index is sender * nodes + receiver."""
 
-    `state` has (next number, last arrival, bits a second, burst length) and `keys` the random key of each direction;
-    `free` is when each uplink is idle. `figures` are the delay law, its constant, the jitter, whether it has a tail,
-    the largest reordering delay, the shift from a draw to its quantile, and the delay period. `ports` has (upload,
-    download, edges in use) and `edges` the `ports.Calendar` of each node.
-    """
-
-    state: Words
-    keys: Words
-    free: Words
-    figures: Words
-    quantiles: Words
-    places: Words
-    noise: Words
-    spans: Words
-    pairs: Words
-    down: Words
-    fates: Words
-    ports: Words
-    edges: Words
+    state: Words  # by link
+    keys: Words  # by link: its random key
+    free: Words  # by node: when its uplink is idle
+    figures: Words  # the parameters of delays
+    quantiles: Words  # delays by the sender's region, the receiver's region and quantile
+    places: Words  # by node: its region
+    noise: Words  # the periods of random loss, duplication and reordering
+    spans: Words  # the periods in which links are blocked
+    pairs: Words  # by such a period, sender and receiver: whether the link is blocked
+    down: Words  # the periods in which a node is down
+    fates: Words  # the output, with a column for each receiver
+    ports: Words  # by node
+    edges: Words  # by node: its calendar, ascending
 
 
 def _book(w: LinkArrays, node: Number, begin: Number, length: Number) -> Number:
-    """Do what `ports.Calendar.book` does. There must be room for one more span."""
+    """Book `length` of free port time from `begin` on, and return its end, as `ports.Calendar.book` does.
+
+    One merged span (low, high) replaces `edges[first:after]`. There must be room for one more span.
+    """
     edges, count = w.edges[node], w.ports[node, EDGES]
     first = count
     while first > 0 and edges[first - 1] >= begin:
         first -= 1
     after, low, time = first, begin, begin
-    if first & 1:
+    if first & 1:  # `begin` lies within a booked span
         low, time = edges[first - 1], edges[first]
         first, after = first - 1, first + 1
     while after < count and edges[after] - time < length:
@@ -166,7 +173,7 @@ def _make_room(w: LinkArrays, node: Number, now: Number) -> bool:
 
 
 def _in_turn(w: LinkArrays, link: Number, begin: Number, receiving: Number) -> Number:
-    """Do what `links.LinkModel._in_turn` does."""
+    """Return when a frame may begin at the receiving port: after the link's last frame, and after its pause."""
     burst = 0
     if begin <= w.state[link, LAST_ARRIVAL]:
         begin, burst = w.state[link, LAST_ARRIVAL], w.state[link, BURST]
@@ -188,9 +195,9 @@ def _obstacle(w: LinkArrays, now: Number, sender: Number, receiver: Number, fini
 def _interruption(
     w: LinkArrays, now: Number, sender: Number, receiver: Number, flight: Number, due: Number, arrival: Number
 ) -> Number:
-    """Do what `links.LinkModel._interruption` does."""
-    for place in range(len(w.spans)):
-        if due < w.spans[place, BEGIN] <= arrival and w.pairs[place, sender, receiver]:
+    """Return _SHUT or _DOWN if a fault begins while a frame waits for the port from `due` to `arrival`, else 0."""
+    for index in range(len(w.spans)):
+        if due < w.spans[index, BEGIN] <= arrival and w.pairs[index, sender, receiver]:
             return _SHUT
     if _crashes(w.down, sender, now, arrival - flight) or _crashes(w.down, receiver, due, arrival):
         return _DOWN
@@ -216,29 +223,30 @@ def _fate(
     flight: Number,
     receiving: Number,
 ) -> tuple[Number, Number]:
-    """Return the arrival (or why there is none) and the second arrival of a frame.
+    """Return a frame's arrival (or why there is none), and that of its duplicate (0: none).
 
-    On an idle path it arrives at `due`, `flight` ns after the end of its transfer.
+    Its last bit leaves at `finish`. On an idle path it arrives at `due`, `flight` ns after the end of its transfer. It
+    occupies the receiving port for `receiving` ns.
     """
     link = sender * len(w.free) + receiver
     number = w.state[link, NEXT_NUMBER]
-    base = 8 * number + 1
+    base = 8 * number + 1  # each frame has eight draws; `links._draw` lists their purposes
     w.state[link, NEXT_NUMBER] = number + 1
-    noisy = _noise_at(w.noise, finish)
-    if noisy >= 0 and _chance(w.keys[link], base + 1, w.noise[noisy, LOSS_PPM]):
+    noise_row = _noise_at(w.noise, finish)
+    if noise_row >= 0 and _chance(w.keys[link], base + 1, w.noise[noise_row, LOSS_PPM]):
         return _LOST, 0
-    is_late = noisy >= 0 and bool(_chance(w.keys[link], base + 2, w.noise[noisy, REORDER_PPM]))
+    is_late = noise_row >= 0 and bool(_chance(w.keys[link], base + 2, w.noise[noise_row, REORDER_PPM]))
     if is_late:
         late = product3(draw(w.keys[link], U64(base + 3)), w.figures[LATE_LIMIT], 1, 64)
         due, flight = due + late, flight + late
     arrival = due
     if receiving:
-        why = _obstacle(w, now, sender, receiver, finish, due)
-        if not why:
+        reason = _obstacle(w, now, sender, receiver, finish, due)
+        if not reason:
             earliest = due if is_late else max(due, w.state[link, LAST_ARRIVAL] + receiving)
-            why = _interruption(w, now, sender, receiver, flight, due, earliest)
-        if why:
-            return why, 0
+            reason = _interruption(w, now, sender, receiver, flight, due, earliest)
+        if reason:
+            return reason, 0
         begin = arrival - receiving
         if not is_late:
             begin = _in_turn(w, link, begin, receiving)
@@ -246,20 +254,20 @@ def _fate(
     if not is_late:
         arrival = max(arrival, w.state[link, LAST_ARRIVAL] + 1)
         w.state[link, LAST_ARRIVAL] = arrival
-    why = _interruption(w, now, sender, receiver, flight, due, arrival) if receiving else 0
-    if not why:
-        why = _obstacle(w, now, sender, receiver, finish, arrival)
-    if why:
-        return why, 0
-    second = 0
-    if noisy >= 0 and _chance(w.keys[link], base + 4, w.noise[noisy, DUPLICATE_PPM]):
+    reason = _interruption(w, now, sender, receiver, flight, due, arrival) if receiving else 0
+    if not reason:
+        reason = _obstacle(w, now, sender, receiver, finish, arrival)
+    if reason:
+        return reason, 0
+    duplicate_at = 0
+    if noise_row >= 0 and _chance(w.keys[link], base + 4, w.noise[noise_row, DUPLICATE_PPM]):
         w.state[link, NEXT_NUMBER] = number + 2
-        second = arrival + 1 + product3(draw(w.keys[link], U64(base + 5)), w.figures[LATE_LIMIT], 1, 64)
+        duplicate_at = arrival + 1 + product3(draw(w.keys[link], U64(base + 5)), w.figures[LATE_LIMIT], 1, 64)
         if receiving:
-            second = _book(w, receiver, max(arrival, second - receiving), receiving)
-        if _is_down(w.down, receiver, second):
-            second = 0
-    return arrival, second
+            duplicate_at = _book(w, receiver, max(arrival, duplicate_at - receiving), receiving)
+        if _is_down(w.down, receiver, duplicate_at):
+            duplicate_at = 0
+    return arrival, duplicate_at
 
 
 @compiled
@@ -270,19 +278,21 @@ def launch(
 
     Returns the position reached and `_summary`. On an early return the second result is CALENDAR_FULL (grow `edges`) or
     DELAY_WANTED (compute the next receiver's delay and pass it as `asked`; 0: none).
+
+    `bits` is the frame's bits times 10**9, so that dividing it by a rate gives ns.
     """
     nodes = len(w.free)
     law, constant, jitter = w.figures[LAW], w.figures[BASE_DELAY], w.figures[JITTER]
     clock = max(now, w.free[sender])
     upload = w.ports[sender, UPLOAD]
-    at_upload = bits // upload if upload else 0
-    for place in range(first, len(receivers)):
-        receiver = receivers[place]
+    upload_ns = bits // upload if upload else 0
+    for position in range(first, len(receivers)):
+        receiver = receivers[position]
         link = sender * nodes + receiver
         w.free[sender] = clock
         # A frame and its second copy add at most four edges.
         if w.ports[receiver, EDGES] + 4 > w.edges.shape[1] and not _make_room(w, receiver, now):
-            return place, CALENDAR_FULL, 0, 0, 0, 0, 0
+            return position, CALENDAR_FULL, 0, 0, 0, 0, 0
         if law == CONSTANT:
             delay = constant
             if jitter:
@@ -290,28 +300,28 @@ def launch(
         elif asked:
             delay, asked = asked, 0
         elif law == QUANTILES:
-            part = np.int64(delay_draw(w, link, clock) >> U64(w.figures[QUANTILE_SHIFT]))
-            if part == 0 and w.figures[HAS_TAIL]:
-                return place, DELAY_WANTED, 0, 0, 0, 0, 0
-            delay = constant + w.quantiles[w.places[sender], w.places[receiver], part]
+            quantile = np.int64(delay_draw(w, link, clock) >> U64(w.figures[QUANTILE_SHIFT]))
+            if quantile == 0 and w.figures[HAS_TAIL]:
+                return position, DELAY_WANTED, 0, 0, 0, 0, 0
+            delay = constant + w.quantiles[w.places[sender], w.places[receiver], quantile]
         else:
-            return place, DELAY_WANTED, 0, 0, 0, 0, 0
+            return position, DELAY_WANTED, 0, 0, 0, 0, 0
         # `models.transfer_times`, without a division where rates are equal.
         rate, download = w.state[link, RATE], w.ports[receiver, DOWNLOAD]
-        path, receiving = at_upload, 0
+        path, receiving = upload_ns, 0
         if rate != upload:
             path = bits // rate if rate else 0
         if download:
             receiving = max(1, path if download == rate else bits // download)
-        sending = at_upload if upload else path
+        sending = upload_ns if upload else path
         due = clock + max(path, max(sending, receiving)) + max(1, delay)
         clock += sending
-        w.fates[FATE_NUMBER, place] = w.state[link, NEXT_NUMBER]
-        arrival, second = _fate(w, now, sender, receiver, clock, due, max(1, delay), receiving)
-        w.fates[FATE_ARRIVAL, place], w.fates[FATE_DUPLICATE, place] = arrival, second
+        w.fates[FATE_NUMBER, position] = w.state[link, NEXT_NUMBER]
+        arrival, duplicate_at = _fate(w, now, sender, receiver, clock, due, max(1, delay), receiving)
+        w.fates[FATE_ARRIVAL, position], w.fates[FATE_DUPLICATE, position] = arrival, duplicate_at
     w.free[sender] = clock
-    arriving, lost, shut, down, latest, seconds = _summary(w.fates, len(receivers))
-    return len(receivers), arriving, lost, shut, down, latest, seconds
+    arriving, lost, shut, down, latest, duplicates = _summary(w.fates, len(receivers))
+    return len(receivers), arriving, lost, shut, down, latest, duplicates
 
 
 @compiled
@@ -328,51 +338,49 @@ def link_keys(seed_key: Number, nodes: Number, keys: Words) -> None:
 class Book(NamedTuple):
     """Arrays of all rows. `votes[row, receiver]` holds arrived and in-flight votes in order of arrival.
 
-    A vote is (WHEN in ns, KEY, WHO). KEY = sender << KEY_SHIFT | number breaks ties; WHO is the author, with ALONE set
-    if it is delivered singly and OWN for the receiver's own vote. `filled` counts the votes, `handed` those given to
-    the engine; `stage` is the next threshold. By row and author, `contents` is for the trace and `spoke` tells whether
-    a vote was sent. `limits[row]` is (`useless_from`, `spent_from`). `listeners` marks the nodes that any vote was sent
-    by or to. `again` and `authors` are output.
+    A vote is (WHEN, KEY, WHO). KEY, its *order*, breaks ties in time: sender << KEY_SHIFT | frame number. WHO, its
+    *tag*, is the author, with ALONE set if it is delivered singly and OWN for the receiver's own vote. So a tag below
+    ALONE marks a vote that is handed over from the row.
     """
 
     votes: Words
-    filled: Words
-    handed: Words
-    stage: Words
-    contents: Words
-    spoke: Words
-    limits: Words
-    listeners: Words
-    again: Words
-    authors: Words
+    filled: Words  # by row and node: the number of votes
+    handed: Words  # by row and node: how many of the first votes the engine has received
+    stage: Words  # by row and node: the index of the next threshold
+    contents: Words  # by row and author: 63 bits of the vote's hash, for the run's trace
+    spoke: Words  # by row and author: whether it has sent a vote
+    limits: Words  # by row: the final heights that make its votes irrelevant (`VoteInfo`)
+    listeners: Words  # by node: whether any vote was sent by it or to it
+    again: Words  # the output of `file_votes`
+    authors: Words  # the output of `take`
 
 
 def _insert(b: Book, row: Number, node: Number, time: Number, order: Number, tag: Number) -> Number:
     """Insert a vote after its equals; return its index."""
     votes = b.votes[row, node]
-    place = b.filled[row, node]
-    while place > 0 and (
-        votes[place - 1, WHEN] > time or (votes[place - 1, WHEN] == time and votes[place - 1, KEY] > order)
+    index = b.filled[row, node]
+    while index > 0 and (
+        votes[index - 1, WHEN] > time or (votes[index - 1, WHEN] == time and votes[index - 1, KEY] > order)
     ):
-        before = place - 1
-        votes[place, WHEN], votes[place, KEY], votes[place, WHO] = (
+        before = index - 1
+        votes[index, WHEN], votes[index, KEY], votes[index, WHO] = (
             votes[before, WHEN],
             votes[before, KEY],
             votes[before, WHO],
         )
-        place -= 1
-    votes[place, WHEN], votes[place, KEY], votes[place, WHO] = time, order, tag
+        index -= 1
+    votes[index, WHEN], votes[index, KEY], votes[index, WHO] = time, order, tag
     b.filled[row, node] += 1
-    return place
+    return index
 
 
 @compiled
 def find(b: Book, row: Number, node: Number, author: Number) -> Number:
     """Return the index of an author's vote, or -1."""
     votes = b.votes[row, node]
-    for place in range(b.filled[row, node]):
-        if votes[place, WHO] & AUTHOR_MASK == author:
-            return place
+    for index in range(b.filled[row, node]):
+        if votes[index, WHO] & AUTHOR_MASK == author:
+            return index
     return -1
 
 
@@ -387,16 +395,16 @@ def is_closed(b: Book, row: Number, node: Number, final: Number, thresholds: Wor
 @compiled
 def next_wake(b: Book, row: Number, thresholds: Words) -> tuple[Number, Number, Number]:
     """Return (time, node, key) of the first count that reaches its next threshold; time is NEVER if none does."""
-    first, whose, key = NEVER, 0, 0
+    earliest, earliest_node, key = NEVER, 0, 0
     for node in range(b.filled.shape[1]):
-        step = b.stage[row, node]
-        if step == len(thresholds) or b.filled[row, node] < thresholds[step]:
+        stage = b.stage[row, node]
+        if stage == len(thresholds) or b.filled[row, node] < thresholds[stage]:
             continue
-        place = thresholds[step] - 1
-        time = b.votes[row, node, place, WHEN]
-        if time < first:
-            first, whose, key = time, node, b.votes[row, node, place, KEY]
-    return first, whose, key
+        index = thresholds[stage] - 1
+        time = b.votes[row, node, index, WHEN]
+        if time < earliest:
+            earliest, earliest_node, key = time, node, b.votes[row, node, index, KEY]
+    return earliest, earliest_node, key
 
 
 @compiled
@@ -426,29 +434,35 @@ def file_votes(
     if not is_closed(b, row, sender, final, thresholds):
         reached = insert_own(b, row, sender, now, own, sender | OWN, thresholds)
     repeats = 0
-    for place in range(len(receivers)):
-        arrival, second, number = fates[FATE_ARRIVAL, place], fates[FATE_DUPLICATE, place], fates[FATE_NUMBER, place]
-        node = receivers[place]
+    for position in range(len(receivers)):
+        arrival, duplicate_at, number = (
+            fates[FATE_ARRIVAL, position],
+            fates[FATE_DUPLICATE, position],
+            fates[FATE_NUMBER, position],
+        )
+        node = receivers[position]
         b.listeners[node] = 1
         if arrival < 0:
             continue
-        known = find(b, row, node, sender) if is_repeated else -1
-        if known >= 0 and b.votes[row, node, known, WHEN] < arrival:
+        # A row keeps only the copy of an author's vote that arrives first.
+        existing = find(b, row, node, sender) if is_repeated else -1
+        if existing >= 0 and b.votes[row, node, existing, WHEN] < arrival:
             repeats = _repeat(b, repeats, node, arrival, number, 0)
         else:
-            if known >= 0:
-                if b.votes[row, node, known, WHO] < ALONE:
-                    old = b.votes[row, node, known, KEY] & ((1 << KEY_SHIFT) - 1)
-                    repeats = _repeat(b, repeats, node, b.votes[row, node, known, WHEN], old, 1)
-                _remove(b, row, node, known)
+            if existing >= 0:
+                if b.votes[row, node, existing, WHO] < ALONE:
+                    old_number = b.votes[row, node, existing, KEY] & ((1 << KEY_SHIFT) - 1)
+                    repeats = _repeat(b, repeats, node, b.votes[row, node, existing, WHEN], old_number, 1)
+                _remove(b, row, node, existing)
             _insert(b, row, node, arrival, sender << KEY_SHIFT | number, tag)
-        if second:
-            repeats = _repeat(b, repeats, node, second, number + 1, 0)
+        if duplicate_at:
+            repeats = _repeat(b, repeats, node, duplicate_at, number + 1, 0)
     time, node, key = next_wake(b, row, thresholds)
     return reached, repeats, time, node, key
 
 
 def _repeat(b: Book, repeats: Number, node: Number, time: Number, number: Number, overtaken: Number) -> Number:
+    """Append a copy to `again`, which has `repeats` rows so far; return the new number of rows."""
     again = b.again
     (
         again[repeats, AGAIN_NODE],
@@ -459,10 +473,10 @@ def _repeat(b: Book, repeats: Number, node: Number, time: Number, number: Number
     return repeats + 1
 
 
-def _remove(b: Book, row: Number, node: Number, place: Number) -> None:
+def _remove(b: Book, row: Number, node: Number, index: Number) -> None:
     votes = b.votes[row, node]
     last = b.filled[row, node] - 1
-    for at in range(place, last):
+    for at in range(index, last):
         votes[at, WHEN] = votes[at + 1, WHEN]
         votes[at, KEY] = votes[at + 1, KEY]
         votes[at, WHO] = votes[at + 1, WHO]
@@ -489,8 +503,8 @@ def take(b: Book, row: Number, node: Number, count: Number) -> tuple[Number, Num
     """
     taken = 0
     total = 0
-    for place in range(b.handed[row, node], count):
-        tag = b.votes[row, node, place, WHO]
+    for index in range(b.handed[row, node], count):
+        tag = b.votes[row, node, index, WHO]
         if tag < ALONE:
             b.authors[taken] = tag
             total = (total + b.contents[row, tag]) & _MASK63
@@ -509,22 +523,25 @@ def wake_up(
     if not is_closed(b, row, node, final, thresholds):
         taken, total = take(b, row, node, reached)
     b.stage[row, node] += 1
-    time, following, key = next_wake(b, row, thresholds)
-    return taken, total, time, following, key
+    time, next_node, key = next_wake(b, row, thresholds)
+    return taken, total, time, next_node, key
 
 
 @compiled
 def insert_own(
     b: Book, row: Number, node: Number, now: Number, limit: Number, tag: Number, thresholds: Words
 ) -> Number:
-    """Count a vote from now on, unless its author has one; return the count if it is the next threshold, else 0."""
+    """Count a vote from now on, unless its author has one; return the count if it is the next threshold, else 0.
+
+    `limit` is the vote's order, which puts it after the votes that have already arrived in this instant.
+    """
     if find(b, row, node, tag & AUTHOR_MASK) >= 0:
         return 0
-    place = _insert(b, row, node, now, limit, tag)
-    step = b.stage[row, node]
-    if step < len(thresholds) and place + 1 == thresholds[step]:
-        b.stage[row, node] = step + 1
-        return place + 1
+    index = _insert(b, row, node, now, limit, tag)
+    stage = b.stage[row, node]
+    if stage < len(thresholds) and index + 1 == thresholds[stage]:
+        b.stage[row, node] = stage + 1
+        return index + 1
     return 0
 
 

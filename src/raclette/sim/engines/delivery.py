@@ -1,8 +1,12 @@
-"""Message delivery between engines, with one queued event per copy in the reference kernel.
+"""Message delivery between simulated consensus engines: the common base class, and the plain Python kernel.
 
 Policy EVERY delivers each copy; FIRST only the first with the same content, which is also gossiped; QUORUM holds votes
 back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`VoteForwarding`);
 only block requests and their answers go directly to any node.
+
+The *world* is the event loop. The *wires* compute each copy's *fate*, its arrival time or loss, when it is *launched*.
+An *envelope* wraps a message; its *content* is a hash, and its *ballot* describes a counted vote. A *word* is a message
+that neighbours relay for its author, and a *giver* the neighbour from which a copy came. Nodes are named by index.
 """
 
 from abc import ABC, abstractmethod
@@ -32,11 +36,12 @@ from raclette.sim.engines.world import EPOCH, EngineLoop, Node
 from raclette.sim.kernel import Kind, place
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
 
-# Contents whose first receipts are remembered; far more than are ever on their way at once.
+# Message hashes remembered to detect duplicates; far more than are ever in flight at once.
 SEEN_MAX = 4_096
 # Reading a member of an enumeration takes as long as a call.
 _EVERY, _FIRST, _QUORUM = Policy.EVERY, Policy.FIRST, Policy.QUORUM
 
+# Votes for an engine, and the sum of their contents for the run's trace.
 Told = tuple[Gathered, int]
 
 
@@ -46,26 +51,29 @@ class VoteForwarding:
     def __init__(self, ids: Sequence[bytes], graph: Sequence[Sequence[int]]) -> None:
         self._ids = ids
         self._numbers = {node_id: number for number, node_id in enumerate(ids)}
-        self._words = [RelayedHashes() for _ in ids]
-        self._known: list[Neighbourhood] = []
-        said = [Neighbours(frozenset(ids[peer] for peer in row)) for row in graph]
+        self._relayed = [RelayedHashes() for _ in ids]
+        self._neighbourhoods: list[Neighbourhood] = []
+        announced = [Neighbours(frozenset(ids[peer] for peer in row)) for row in graph]
         for node_id, row in zip(ids, graph, strict=True):
             links = Links(node_id)
-            known = Neighbourhood(links)
+            neighbourhood = Neighbourhood(links)
             for peer in row:
                 links.up(ids[peer])
-                known.said(ids[peer], said[peer])
-            self._known.append(known)
+                neighbourhood.said(ids[peer], announced[peer])
+            self._neighbourhoods.append(neighbourhood)
 
     def hear(self, now: int, node: int, giver: int, author: int, word: int) -> RelayStatus:
-        """Record that `node` received `author`'s message with hash `word` from `giver`; return whether it is new."""
-        heard = self._words[node].add(now, self._ids[giver], word)
-        return RelayStatus.OURS if heard is RelayStatus.ECHO and giver == author else heard
+        """Record that `node` received `author`'s message with hash `word` from `giver`, and classify it.
+
+        NEWS is delivered and relayed; OURS, such as a repeat by the author, is only delivered; an ECHO is dropped.
+        """
+        status = self._relayed[node].add(now, self._ids[giver], word)
+        return RelayStatus.OURS if status is RelayStatus.ECHO and giver == author else status
 
     def receivers(self, node: int, giver: int, author: int, validators: tuple[bytes, ...]) -> tuple[int, ...]:
         """Return the nodes to which `node` relays the message."""
-        found = self._known[node].receivers(self._ids[author], validators)
-        return tuple(self._numbers[peer] for peer in found if peer != self._ids[giver])
+        peer_ids = self._neighbourhoods[node].receivers(self._ids[author], validators)
+        return tuple(self._numbers[peer] for peer in peer_ids if peer != self._ids[giver])
 
 
 class Uplinks(Protocol):
@@ -76,7 +84,7 @@ class Uplinks(Protocol):
 
 
 class Delivery(ABC):
-    """Message delivery. `sent` and `bytes` count by kind, `lost` by reason; `latest` is the last arrival."""
+    """Routing of the engines' messages. `sent`, `bytes` and `arriving` (not lost) count by kind, `lost` by reason."""
 
     kernel = ""
 
@@ -92,7 +100,9 @@ class Delivery(ABC):
         self.bytes = defaultdict[str, int](int)
         self.arriving = defaultdict[str, int](int)
         self.lost: Counter[str] = Counter()
+        # The last arrival (ns) of the copies sent before all nodes were done. A complete run ends no earlier.
         self.latest = 0
+        # (arrival, kind) of the copies sent after that, which may arrive after the run's end.
         self._late: list[tuple[int, str]] = []
         self._world = world
         self._wires = wires
@@ -101,11 +111,12 @@ class Delivery(ABC):
         all_nodes = tuple(range(len(world.nodes)))
         self._others = [all_nodes[:index] + all_nodes[index + 1 :] for index in all_nodes]
         self._neighbours = [tuple(row) for row in neighbours] if neighbours is not None else self._others
-        self._hops = (
+        self._forwarding = (
             VoteForwarding([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
         )
+        # By sender: (validators, receivers) of its last broadcast.
         self._receivers: dict[int, tuple[tuple[bytes, ...], tuple[int, ...]]] = {}
-        self._seen: dict[int, bytearray] = {}
+        self._seen: dict[int, bytearray] = {}  # by content: a flag for each node that has it
         self._tallies = [Tally() for _ in world.nodes]
 
     # --- sending --------------------------------------------------------------------------------------------------
@@ -113,29 +124,32 @@ class Delivery(ABC):
     def broadcast(self, node: Node, message: Message) -> None:
         """Send to every other linked validator."""
         validators = node.engine.validators()
-        known = self._receivers.get(node.index)
-        if known is None or known[0] is not validators:
+        cached = self._receivers.get(node.index)
+        if cached is None or cached[0] is not validators:
             numbers = self._world.numbers
             receivers = tuple(sorted(numbers[v] for v in validators if v in numbers and numbers[v] != node.index))
-            if self._hops is not None:
+            if self._forwarding is not None:
                 receivers = tuple(receiver for receiver in receivers if receiver in self._neighbours[node.index])
-            known = self._receivers[node.index] = (validators, receivers)
-        self._mail(self._envelope(node, message), node, known[1])
+            cached = self._receivers[node.index] = (validators, receivers)
+        self._mail(self._envelope(node, message), node, cached[1])
 
     def publish(self, node: Node, message: Message) -> None:
         """Gossip to all nodes."""
         envelope = self._envelope(node, message, gossip=True)
-        self._is_news(node.index, envelope)
+        self._is_news(node.index, envelope)  # marks the message as known to its sender
         self._mail(envelope, node, self._neighbours[node.index])
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
         """Send to one node; without a link, send to all neighbours for relaying."""
         envelope = self._envelope(node, message, to_all=False)
-        if self._hops is None or receiver in self._neighbours[node.index]:
+        if self._forwarding is None or receiver in self._neighbours[node.index]:
             self._mail(envelope, node, (receiver,))
         elif not envelope.is_word:
             self.lost["unlinked"] += 1
-        elif self._hops.hear(self._world.now, node.index, node.index, node.index, envelope.content) is RelayStatus.NEWS:
+        elif (
+            self._forwarding.hear(self._world.now, node.index, node.index, node.index, envelope.content)
+            is RelayStatus.NEWS
+        ):
             self._mail(envelope, node, self._neighbours[node.index])
 
     def _envelope(self, node: Node, message: Message, *, gossip: bool = False, to_all: bool = True) -> Envelope:
@@ -143,6 +157,7 @@ class Delivery(ABC):
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message):
             register = self._world.register
+            # Record when the proposal was first sent: the latency of a block derived from it counts from then.
             for claim in message.claims()[:1] if to_all else ():
                 register.proposed.setdefault(claim.digest, self._world.now)
             if message.block is not None:
@@ -153,12 +168,12 @@ class Delivery(ABC):
         # Count only votes that their author sends.
         if ballot is not None and ballot.author != author:
             ballot = None
-        is_word = self._hops is not None and not gossip and author_of(message) == author
+        is_word = self._forwarding is not None and not gossip and author_of(message) == author
         content = content_of(payload) >> 1
         return Envelope(node.index, message, kind, size, content, (author, message), policy, ballot, gossip, is_word)
 
     def _mail(self, envelope: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
-        """Count and launch; a vote of our own counts from now on."""
+        """Launch a node's own message. If it is a vote, count it at that node first."""
         if envelope.ballot is not None:
             gathered = self._tallies[node.index].own(envelope.ballot, node.chain.finalized.number)
             if gathered:
@@ -176,21 +191,26 @@ class Delivery(ABC):
 
     def delivered(self) -> Counter[str]:
         """Count the copies that have arrived so far, by kind."""
-        still = Counter(kind for arrival, kind in self._late if arrival > self._world.now)
-        return Counter(self.arriving) - still
+        in_flight = Counter(kind for arrival, kind in self._late if arrival > self._world.now)
+        return Counter(self.arriving) - in_flight
 
     # --- receiving ------------------------------------------------------------------------------------------------
 
     def _arrive(self, argument: tuple[Envelope, int, int, int]) -> None:
+        """Handle the arrival of one copy: (envelope, last hop, receiver, frame number on that link)."""
         envelope, sender, receiver, number = argument
         world = self._world
         if envelope.gossip:
             self._take_gossip(envelope, sender, receiver)
         elif isinstance(envelope.message, BlockRequest):
-            self._answer(receiver, sender, envelope.message)
+            self._serve_blocks(receiver, sender, envelope.message)
         elif isinstance(envelope.message, BlockResponse):
-            self._take(receiver, sender, envelope.message)
-        elif envelope.is_word and self._hops is not None and not self._pass_on(self._hops, envelope, sender, receiver):
+            self._take_blocks(receiver, sender, envelope.message)
+        elif (
+            envelope.is_word
+            and self._forwarding is not None
+            and not self._pass_on(self._forwarding, envelope, sender, receiver)
+        ):
             return
         elif envelope.ballot is not None:
             final = world.nodes[receiver].chain.finalized.number
@@ -202,25 +222,26 @@ class Delivery(ABC):
         elif envelope.policy is not _FIRST or self._is_news(receiver, envelope):
             world.deliver(receiver, envelope, sender)
 
-    def _pass_on(self, hops: VoteForwarding, envelope: Envelope, sender: int, receiver: int) -> bool:
+    def _pass_on(self, forwarding: VoteForwarding, envelope: Envelope, sender: int, receiver: int) -> bool:
         """Relay an envelope to nodes without a link to its author; return False for a duplicate."""
-        heard = hops.hear(self._world.now, receiver, sender, envelope.sender, envelope.content)
-        if heard is RelayStatus.NEWS:
+        status = forwarding.hear(self._world.now, receiver, sender, envelope.sender, envelope.content)
+        if status is RelayStatus.NEWS:
             validators = self._world.nodes[receiver].engine.validators()
-            further = hops.receivers(receiver, sender, envelope.sender, validators)
-            if further:
-                self._launch(envelope, receiver, further)
-        return heard is not RelayStatus.ECHO
+            next_hops = forwarding.receivers(receiver, sender, envelope.sender, validators)
+            if next_hops:
+                self._launch(envelope, receiver, next_hops)
+        return status is not RelayStatus.ECHO
 
     def _take_gossip(self, envelope: Envelope, sender: int, receiver: int) -> None:
-        """Pass on what is new, to all but its giver."""
+        """Deliver gossip. Without a full mesh, also forward its first copy to all neighbours but `sender`."""
         is_news = self._is_news(receiver, envelope)
-        if is_news and self._hops is not None:
+        if is_news and self._forwarding is not None:
             self._launch(envelope, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
         if is_news or envelope.policy is _EVERY:
             self._world.deliver(receiver, envelope)
 
     def _is_news(self, receiver: int, envelope: Envelope) -> bool:
+        """Record that `receiver` has the message; return whether it is the first copy there."""
         seen = self._seen.get(envelope.content)
         if seen is None:
             seen = self._seen[envelope.content] = bytearray(len(self._world.nodes))
@@ -263,35 +284,36 @@ class Delivery(ABC):
             self._ask(node, receiver, block_hash)
 
     def _ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
-        self._host_envelope(node, receiver, BlockRequest(block_hash), "ask", QUESTION_BYTES)
+        self._send_fetch_message(node, receiver, BlockRequest(block_hash), "ask", QUESTION_BYTES)
 
-    def _answer(self, node_index: int, asker: int, question: BlockRequest) -> None:
+    def _serve_blocks(self, node_index: int, asker: int, request: BlockRequest) -> None:
         """Send a block and its missing ancestors. Unlike a real node, this reads the requester's chain directly."""
-        node, known = self._world.nodes[node_index], self._world.nodes[asker].chain
+        node, asker_chain = self._world.nodes[node_index], self._world.nodes[asker].chain
         path: list[tuple[Block, bytes]] = []
         size = QUESTION_BYTES
-        block = node.chain.block(question.block_hash)
-        while block is not None and block.number and (not path or known.header(block.hash) is None):
+        block = node.chain.block(request.block_hash)
+        while block is not None and block.number and (not path or asker_chain.header(block.hash) is None):
             path.append((block, node.chain.certificate(block.hash)))
             block = node.chain.block(block.parent_hash)
         chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]
-        for found, certificate in chosen:
-            size += len(found.header.encoded) + self._world.register.work.bytes_of(found) + len(certificate)
-        self._host_envelope(node, asker, BlockResponse(question.block_hash, chosen), "blocks", size)
+        for included, certificate in chosen:
+            size += len(included.header.encoded) + self._world.register.work.bytes_of(included) + len(certificate)
+        self._send_fetch_message(node, asker, BlockResponse(request.block_hash, chosen), "blocks", size)
 
-    def _take(self, node_index: int, sender: int, answer: BlockResponse) -> None:
+    def _take_blocks(self, node_index: int, sender: int, answer: BlockResponse) -> None:
+        """Deliver the blocks of a response. If it is empty, ask the next node, until all were tried."""
         world = self._world
         node = world.nodes[node_index]
-        tried = node.asked.get(answer.block_hash)
-        if tried is None:
+        failures = node.asked.get(answer.block_hash)
+        if failures is None:
             return
         if not answer.blocks:
-            node.asked[answer.block_hash] = tried + 1
-            following = (sender + 1) % len(world.nodes)
-            if following == node.index:
-                following = (following + 1) % len(world.nodes)
-            if tried + 1 < len(world.nodes) - 1:
-                self._ask(node, following, answer.block_hash)
+            node.asked[answer.block_hash] = failures + 1
+            next_node = (sender + 1) % len(world.nodes)
+            if next_node == node.index:
+                next_node = (next_node + 1) % len(world.nodes)
+            if failures + 1 < len(world.nodes) - 1:
+                self._ask(node, next_node, answer.block_hash)
             return
         del node.asked[answer.block_hash]
         for block, certificate in answer.blocks:
@@ -299,12 +321,12 @@ class Delivery(ABC):
                 event = BlockReceived(EPOCH + world.now, world.nodes[sender].node_id, block, certificate)
                 world.deliver_block(node_index, event)
 
-    def _host_envelope(
+    def _send_fetch_message(
         self, node: Node, receiver: int, content: BlockRequest | BlockResponse, kind: str, size: int
     ) -> None:
-        stands_for = int.from_bytes(content.block_hash[:8], "big") >> 1
+        short_hash = int.from_bytes(content.block_hash[:8], "big") >> 1
         pair = (node.node_id, content)
-        envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair)
+        envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, short_hash, pair)
         self._launch(envelope, node.index, (receiver,))
 
 
@@ -329,18 +351,18 @@ class ReferenceDelivery(Delivery):
         fates = self.wires.launch(world.now, sender, receivers, envelope.size)
         world.trace.update(trace.row(world.now, sender, envelope.size, envelope.content))
         world.trace.update(trace.integers([arrival for arrival, _, _ in fates]))
-        if any(second for _, second, _ in fates):
-            world.trace.update(trace.integers([second for _, second, _ in fates]))
+        if any(duplicate_at for _, duplicate_at, _ in fates):
+            world.trace.update(trace.integers([duplicate_at for _, duplicate_at, _ in fates]))
         arriving = 0
-        for receiver, (arrival, second, number) in zip(receivers, fates, strict=True):
+        for receiver, (arrival, duplicate_at, number) in zip(receivers, fates, strict=True):
             if arrival < 0:
                 self.lost[WHY[arrival]] += 1
                 continue
             arriving += 1
             self._queue(envelope, sender, receiver, (arrival, 0, number))
-            if second:
+            if duplicate_at:
                 arriving += 1
-                self._queue(envelope, sender, receiver, (second, 0, number + 1))
+                self._queue(envelope, sender, receiver, (duplicate_at, 0, number + 1))
         self._account(envelope, len(receivers), arriving)
 
     def _queue(self, envelope: Envelope, sender: int, receiver: int, fate: Fate) -> None:

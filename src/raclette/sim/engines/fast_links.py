@@ -1,4 +1,10 @@
-"""Compiled form of `links.LinkModel`: handles a whole broadcast in one loop, with identical results."""
+"""Compiled form of `links.LinkModel`: handles a whole broadcast in one loop, with identical results.
+
+This module packs the network model and the fault plan into `compiled.LinkArrays`, which documents each array, and
+drives `compiled.launch`. A *frame* is one message to one receiver; its *fate* is its arrival time (ns) or its loss. A
+node's *calendar* holds the spans of time in which its download bandwidth is booked, as *edges*: each span's begin and
+end. A *law* says how delays are drawn, and a node's *place* is its region.
+"""
 
 from typing import Any
 
@@ -19,7 +25,10 @@ _POSITION, _STOP_REASON = range(2)
 
 
 class FastLinkModel:
-    """As `LinkModel`; `launch` fills `fates`, rows of arrivals, second copies and numbers, instead of making tuples."""
+    """A `LinkModel` whose `launch` overwrites the array `fates` instead of returning tuples.
+
+    `fates` has a column for each receiver, and three rows: the arrival, a duplicate's arrival, and the frame's number.
+    """
 
     def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: FaultPlan) -> None:
         self.model = model
@@ -30,10 +39,10 @@ class FastLinkModel:
         keys = np.zeros(nodes * nodes, dtype=np.uint64)
         compiled.link_keys(np.uint64(wires_key(seed)), nodes, keys)
         figures, quantiles, places = _law_of(model, nodes)
-        pairs = np.zeros((len(plan.shut), nodes if plan.shut else 1, nodes if plan.shut else 1), dtype=np.bool_)
-        for place, shut in enumerate(plan.shut):
+        is_blocked = np.zeros((len(plan.shut), nodes if plan.shut else 1, nodes if plan.shut else 1), dtype=np.bool_)
+        for index, shut in enumerate(plan.shut):
             for sender, receiver in shut.pairs:
-                pairs[place, sender, receiver] = True
+                is_blocked[index, sender, receiver] = True
         self._links = compiled.LinkArrays(
             state=state,
             keys=keys,
@@ -43,7 +52,7 @@ class FastLinkModel:
             places=places,
             noise=np.array(plan.noise, dtype=np.int64).reshape(-1, 5),
             spans=np.array([(shut.begin, shut.end) for shut in plan.shut], dtype=np.int64).reshape(-1, 2),
-            pairs=pairs,
+            pairs=is_blocked,
             down=np.array([(d.node, d.begin, d.end) for d in plan.down], dtype=np.int64).reshape(-1, 3),
             fates=self.fates,
             ports=np.array([(*port_rates(model, node), 0) for node in range(nodes)], dtype=np.int64),
@@ -55,21 +64,22 @@ class FastLinkModel:
 
         Returns (receivers, arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates).
         """
-        place = asked = 0
+        position = delay_ns = 0
+        # The compiled loop stops when it needs a larger calendar or a delay from the model, and is then resumed.
         while True:
-            summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
-            place = summary[_POSITION]
-            if place == len(receivers):
+            summary = compiled.launch(self._links, now, sender, position, delay_ns, size * BITS_TO_NS, receivers)
+            position = summary[_POSITION]
+            if position == len(receivers):
                 return summary
             if summary[_STOP_REASON] == compiled.CALENDAR_FULL:
                 edges = self._links.edges
                 self._links = self._links._replace(edges=np.concatenate((edges, np.zeros_like(edges)), axis=1))
-                asked = 0
+                delay_ns = 0
                 continue
-            receiver = int(receivers[place])
+            receiver = int(receivers[position])
             link = sender * self.nodes + receiver
             uniform = int(compiled.delay_draw(self._links, link, int(self._links.free[sender])))
-            asked = max(1, self.model.delay(sender, receiver, uniform))
+            delay_ns = max(1, self.model.delay(sender, receiver, uniform))
 
     def clear_uplink(self, node: int) -> None:
         """Drop the unsent frames of a restarting node."""
@@ -77,7 +87,10 @@ class FastLinkModel:
 
 
 def _law_of(model: NetworkModel, nodes: int) -> tuple[Words, Words, Words]:
-    """Return (figures, quantiles, places) for `compiled.launch`. Unknown models are called for each delay."""
+    """Return the law's parameters, the delays' quantiles for each pair of regions, and each node's region.
+
+    Other models than `Lan` and `Regions` with random delays get the law ASKED: they are called for each delay.
+    """
     places = np.zeros(nodes, dtype=np.int64)
     quantiles = np.zeros((1, 1, 1), dtype=np.int64)
     if type(model) is Lan:
@@ -87,20 +100,23 @@ def _law_of(model: NetworkModel, nodes: int) -> tuple[Words, Words, Words]:
     means = model.table.latency_ms
     regions = range(len(means))
     quantiles = np.zeros((len(means), len(means), 1 << QUANTILE_BITS), dtype=np.int64)
-    for one in regions:
-        for other in regions:
-            quantiles[one, other] = pareto_quantiles(means[one][other])
+    for source in regions:
+        for destination in regions:
+            quantiles[source, destination] = pareto_quantiles(means[source][destination])
     places[:] = model.places
     return _figures(compiled.QUANTILES, model.overhead, has_tail=True), quantiles, places
 
 
 def _figures(law: int, base: int = 0, *, jitter: int = 0, has_tail: bool = False) -> Words:
-    """Pack constants as arguments, so that cached compiled code never holds a stale value."""
+    """Pack constants as arguments, so that cached compiled code never holds a stale value.
+
+    Their order is that of `compiled.LAW` to `compiled.QUANTILE_SHIFT`. The constructor appends the delay period.
+    """
     return np.array([law, base, jitter, has_tail, LATE_NS, 64 - QUANTILE_BITS], dtype=np.int64)
 
 
 def _rates(model: NetworkModel, nodes: int) -> Words:
-    """Return the bits per second of every direction."""
+    """Return the bits per second of every link, indexed by sender * nodes + receiver."""
     if type(model) is Lan:
         return np.full(nodes * nodes, model.bits_per_s, dtype=np.int64)
     if type(model) is Regions:

@@ -4,6 +4,9 @@ It supports `Crash`, `Partition`, `CutLink` and `Impair`. A frame is lost if its
 leaves or arrives, if its sender crashes before the last bit has left, or if its receiver is down on arrival.
 
 Unlike at full fidelity, a crash never loses a persisted record, and a partition loses frames that TCP would resend.
+
+*Engine fidelity* simulates only consensus engines, and *full fidelity* whole nodes. A *frame* is one message on one
+direction of a link. Times are virtual ns.
 """
 
 from collections.abc import Sequence
@@ -13,9 +16,9 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.faults import Crash, CutLink, Fault, Impair, Partition
 
-# An end that never comes.
+# The end time of a permanent fault.
 NEVER = 1 << 62
-# The most that a reordered or repeated frame is late.
+# The longest extra delay of a reordered or duplicated frame.
 LATE_NS = 50 * MILLISECOND
 MILLION = 1_000_000
 
@@ -48,7 +51,7 @@ class Downtime(NamedTuple):
 
 
 class FaultPlan(NamedTuple):
-    """All faults of a run. Of overlapping noises the last one applies."""
+    """All faults of a run. If periods of `noise` overlap, the last one in the tuple applies."""
 
     shut: tuple[BlockedLinks, ...] = ()
     noise: tuple[LinkNoise, ...] = ()
@@ -71,12 +74,12 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
     for number, fault in enumerate(faults):
         end = fault.at + fault.lasting if fault.lasting else NEVER
         if isinstance(fault, Crash):
-            down.append(Downtime(_node(fault.node, nodes, number), fault.at, end, fault.wipe))
+            down.append(Downtime(_checked_node(fault.node, nodes, number), fault.at, end, fault.wipe))
         elif isinstance(fault, Partition | CutLink):
             pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b), (fault.b, fault.a)]
             for pair in pairs:
                 for node in pair:
-                    _node(node, nodes, number)
+                    _checked_node(node, nodes, number)
             shut.append(BlockedLinks(fault.at, end, tuple(pairs)))
         elif isinstance(fault, Impair):
             if fault.involved:
@@ -91,15 +94,15 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
     return FaultPlan(tuple(shut), tuple(noise), tuple(down))
 
 
-def _node(node: int, nodes: int, fault: int) -> int:
+def _checked_node(node: int, nodes: int, fault: int) -> int:
     if not 0 <= node < nodes:
         raise ConfigError(f"faults.{fault}: there is no node {node}; accepted are 0 to {nodes - 1}")
     return node
 
 
 def _check_overlap(down: list[Downtime]) -> None:
-    last: dict[int, int] = {}
-    for step in sorted(down, key=lambda step: (step.node, step.begin)):
-        if step.begin <= last.get(step.node, -1):
-            raise ConfigError(f"faults: node {step.node} crashes at {step.begin} ns while it is still down")
-        last[step.node] = step.end
+    restart_at: dict[int, int] = {}
+    for downtime in sorted(down, key=lambda downtime: (downtime.node, downtime.begin)):
+        if downtime.begin <= restart_at.get(downtime.node, -1):
+            raise ConfigError(f"faults: node {downtime.node} crashes at {downtime.begin} ns while it is still down")
+        restart_at[downtime.node] = downtime.end

@@ -1,4 +1,7 @@
-"""The links of engine fidelity: what becomes of each frame, decided when it is sent.
+"""The network between simulated consensus engines: each frame's *fate* (arrival or loss) is decided when it is sent.
+
+A *frame* is one message on a *link*, one direction between two nodes. A node's *uplink* and its receiving *port* model
+its upload and download bandwidth, which all its links share.
 
 A node sends one frame after another: start = max(now, uplink free), finish = start + bits / upload, then the link's
 delay. A link keeps order like TCP, except for frames that are repeated or reordered. All that can go wrong is in the
@@ -9,7 +12,8 @@ A frame books the receiver's port when it is sent (`ports.Calendar`), so frames 
 A link with a backlog leaves short pauses in its bookings, in which the small frames of other links arrive.
 A crash of either end or a cut loses the frames that wait for the port, and they do not occupy it.
 
-Deviations: one lane (blocks delay votes behind them), an unbounded queue at the uplink, connections that are always up.
+Unlike between whole nodes, votes cannot overtake queued blocks, the queue at the uplink is unbounded, and connections
+are always up.
 """
 
 from typing import TypeAlias
@@ -20,12 +24,12 @@ from raclette.sim.engines.fault_plan import LATE_NS, MILLION, FaultPlan, LinkNoi
 from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT, Calendar
 
-# Reasons for a lost frame; a frame's outcome is its arrival time (positive) or one of these.
+# Reasons for a lost frame: random loss, a blocked link, or a crash. They stand in place of the positive arrival time.
 LOST, SHUT, DOWN = -1, -2, -3
 WHY = {LOST: "loss", SHUT: "partition", DOWN: "down"}
-_GOLDEN = 0x9E3779B97F4A7C15
+_GOLDEN = 0x9E3779B97F4A7C15  # the increment of splitmix64
 _MASK = (1 << 64) - 1
-BITS_TO_NS = 8 * SECOND
+BITS_TO_NS = 8 * SECOND  # bytes times this, divided by bits per second, give ns
 _QUIET = LinkNoise(0, 0, 0, 0, 0)
 
 # For each receiver: when the frame arrives (or why it does not), when a second copy does (0: there is none), and the
@@ -39,7 +43,7 @@ def link_key(seed: int, sender: int, receiver: int) -> int:
 
 
 def wires_key(seed: int) -> int:
-    """Return the random key of a run's wires."""
+    """Return the run's random key, from which the keys of all links derive."""
     return mix64((seed ^ 0x77697265) & _MASK)
 
 
@@ -50,44 +54,48 @@ class LinkModel:
         self.model = model
         self.nodes = nodes
         self.plan = plan
+        # These four lists are indexed by link: sender * nodes + receiver.
         self._keys = [link_key(seed, sender, receiver) for sender in range(nodes) for receiver in range(nodes)]
-        self._numbers = [0] * (nodes * nodes)
-        self._last = [0] * (nodes * nodes)
-        self._bursts = [0] * (nodes * nodes)
-        self._free = [0] * nodes
-        self._rates = [port_rates(model, node) for node in range(nodes)]
+        self._next_number = [0] * (nodes * nodes)
+        self._last_arrival = [0] * (nodes * nodes)  # of frames that keep their order
+        self._burst_ns = [0] * (nodes * nodes)  # how long the link has occupied the port without a pause
+        self._uplink_free_at = [0] * nodes
+        self._rates = [port_rates(model, node) for node in range(nodes)]  # (upload, download) in bits per second
         self._calendars = [Calendar() for _ in range(nodes)]
-        self._period = delay_period(model)
+        self._delay_period = delay_period(model)
         self._shut = [(shut.begin, shut.end, frozenset(shut.pairs)) for shut in plan.shut]
-        self._down: list[list[tuple[int, int]]] = [[] for _ in range(nodes)]
+        self._down: list[list[tuple[int, int]]] = [[] for _ in range(nodes)]  # by node: (crash time, restart time)
         for down in plan.down:
             self._down[down.node].append((down.begin, down.end))
 
     def launch(self, now: int, sender: int, receivers: tuple[int, ...], size: int) -> list[Fate]:
         """Send `size` bytes (overhead included) to each receiver in order; return the outcomes."""
         fates: list[Fate] = []
-        free = max(now, self._free[sender])
+        free = max(now, self._uplink_free_at[sender])
         upload = self._rates[sender][0]
         for receiver in receivers:
             times = transfer_times(size, self.model.bandwidth(sender, receiver), upload, self._rates[receiver][1])
             fates.append(self._fate(now, sender, receiver, free, times))
             free += times[0]
-        self._free[sender] = free
+        self._uplink_free_at[sender] = free
         return fates
 
     def clear_uplink(self, node: int) -> None:
         """Drop the unsent frames of a restarting node."""
-        self._free[node] = 0
+        self._uplink_free_at[node] = 0
 
     def _fate(self, now: int, sender: int, receiver: int, start: int, times: tuple[int, int, int]) -> Fate:
-        """Decide the fate of a frame that is handed over at `now` and begins to leave at `start`."""
+        """Decide the fate of a frame that is handed over at `now` and begins to leave at `start`.
+
+        `times` are its ns on the uplink, at the receiving port (0: no port is modelled), and over an idle path.
+        """
         sending, receiving, path = times
         finish = start + sending
         link = sender * self.nodes + receiver
-        number = self._numbers[link]
-        self._numbers[link] = number + 1
+        number = self._next_number[link]
+        self._next_number[link] = number + 1
         key = self._keys[link]
-        draw = _draw(key, delay_number(key, self._period, start, number), 0)
+        draw = _draw(key, delay_number(key, self._delay_period, start, number), 0)
         arrival = start + path + max(1, self.model.delay(sender, receiver, draw))
         noise = self._noise(finish) if self.plan.noise else _QUIET
         if noise.loss_ppm and _draw(key, number, 1) * MILLION >> 64 < noise.loss_ppm:
@@ -95,39 +103,40 @@ class LinkModel:
         is_ordered = not (noise.reorder_ppm and _draw(key, number, 2) * MILLION >> 64 < noise.reorder_ppm)
         if not is_ordered:
             arrival += _draw(key, number, 3) * LATE_NS >> 64
+        # `due` is the arrival if no other frame is in the way, and `flight` the latency without the transfer.
         due, flight = arrival, arrival - start - path
         if receiving:
             # A frame that cannot reach the port, or is lost behind its link's backlog, does not occupy the port.
-            earliest = max(due, self._last[link] + receiving) if is_ordered else due
-            why = self._obstacle(now, sender, receiver, finish, due)
-            if why := why or self._interruption(now, sender, receiver, flight, due, earliest):
-                return why, 0, number
+            earliest = max(due, self._last_arrival[link] + receiving) if is_ordered else due
+            reason = self._obstacle(now, sender, receiver, finish, due)
+            if reason := reason or self._interruption(now, sender, receiver, flight, due, earliest):
+                return reason, 0, number
             begin = self._in_turn(link, arrival - receiving, receiving) if is_ordered else arrival - receiving
             arrival = self._calendars[receiver].book(now, begin, receiving)
         if is_ordered:
-            arrival = self._last[link] = max(arrival, self._last[link] + 1)
-        if receiving and (why := self._interruption(now, sender, receiver, flight, due, arrival)):
-            return why, 0, number
-        if why := self._obstacle(now, sender, receiver, finish, arrival):
-            return why, 0, number
-        second = 0
+            arrival = self._last_arrival[link] = max(arrival, self._last_arrival[link] + 1)
+        if receiving and (reason := self._interruption(now, sender, receiver, flight, due, arrival)):
+            return reason, 0, number
+        if reason := self._obstacle(now, sender, receiver, finish, arrival):
+            return reason, 0, number
+        duplicate_at = 0
         if noise.duplicate_ppm and _draw(key, number, 4) * MILLION >> 64 < noise.duplicate_ppm:
-            self._numbers[link] = number + 2
-            second = arrival + 1 + (_draw(key, number, 5) * LATE_NS >> 64)
+            self._next_number[link] = number + 2
+            duplicate_at = arrival + 1 + (_draw(key, number, 5) * LATE_NS >> 64)
             if receiving:
-                second = self._calendars[receiver].book(now, max(arrival, second - receiving), receiving)
-            if self._is_down(receiver, second):
-                second = 0
-        return arrival, second, number
+                duplicate_at = self._calendars[receiver].book(now, max(arrival, duplicate_at - receiving), receiving)
+            if self._is_down(receiver, duplicate_at):
+                duplicate_at = 0
+        return arrival, duplicate_at, number
 
     def _in_turn(self, link: int, begin: int, receiving: int) -> int:
         """Return when a frame may begin at the receiving port: after the link's last frame, and after its pause."""
         burst = 0
-        if begin <= self._last[link]:
-            begin, burst = self._last[link], self._bursts[link]
+        if begin <= self._last_arrival[link]:
+            begin, burst = self._last_arrival[link], self._burst_ns[link]
             if burst >= BURST_NS:
                 begin, burst = begin + (burst >> PAUSE_SHIFT), 0
-        self._bursts[link] = burst + receiving
+        self._burst_ns[link] = burst + receiving
         return begin
 
     def _obstacle(self, now: int, sender: int, receiver: int, finish: int, arrival: int) -> int:
@@ -169,4 +178,8 @@ class LinkModel:
 
 
 def _draw(key: int, number: int, purpose: int) -> int:
+    """Return a uniform 64-bit draw for frame `number` of the link with this `key`.
+
+    The purposes are: 0 delay, 1 loss, 2 reordering, 3 its extra delay, 4 duplication, 5 the duplicate's extra delay.
+    """
     return mix64((key + _GOLDEN * (8 * number + purpose + 1)) & _MASK)

@@ -1,4 +1,4 @@
-"""Message types at engine fidelity."""
+"""Message types at engine fidelity, where the simulator runs consensus engines without whole nodes."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -11,29 +11,25 @@ from raclette.engine.vote_counting import VoteInfo
 class Policy(Enum):
     """Delivery policy for a kind of message (see `delivery`)."""
 
-    EVERY = "every"
-    FIRST = "first"
-    QUORUM = "quorum"
+    EVERY = "every"  # the engine receives each copy
+    FIRST = "first"  # it receives only the first copy with the same content
+    QUORUM = "quorum"  # votes are held back, and delivered together when their count reaches a threshold
 
 
 @dataclass(slots=True)
 class Envelope:
-    """An engine's message with the data that is the same for all receivers.
+    """An engine's message, or a block request or response, with the data that is the same for all receivers."""
 
-    `content` is 63 bits of its hash; `size` includes overhead and block body; `pair` is (sender's id, message).
-    `ballot` is set for counted votes, `is_word` for messages that are relayed to nodes without a link to the sender
-    (`delivery.VoteForwarding`).
-    """
-
-    sender: int
+    sender: int  # the index of the node that sent it first
     message: Any
     kind: str
-    size: int
-    content: int
-    pair: tuple[bytes, Any]
+    size: int  # in bytes, with the frame's overhead and any block body
+    content: int  # 63 bits of the hash of the message, or of the requested block
+    pair: tuple[bytes, Any]  # (the sender's node id, the message)
     policy: Policy = Policy.EVERY
-    ballot: VoteInfo | None = None
-    gossip: bool = False
+    ballot: VoteInfo | None = None  # set for a vote that is counted under `Policy.QUORUM`
+    gossip: bool = False  # whether it is flooded to all nodes
+    # Whether the sender is its author, and neighbours relay it to nodes without a link to the sender.
     is_word: bool = False
 
 

@@ -1,4 +1,11 @@
-"""Python interface to the compiled rows of votes in flight (see `compiled`)."""
+"""Python interface to the compiled rows of votes in flight (see `compiled`).
+
+`fast_delivery` holds votes back until their count at a node reaches a *threshold*, such as a quorum; a *wake* then
+hands them to the node's consensus engine. A *ballot* describes a vote: its *place* is its phase, view and height, and
+its *statement* the value that it supports. A *row* lists the votes of one place and statement for each receiver, sorted
+by arrival time (ns) and then by *order*, a tie-breaking key. A vote's *tag* is its author's index with flags.
+`compiled.Book` documents the arrays.
+"""
 
 from collections.abc import Hashable
 from operator import itemgetter
@@ -17,16 +24,17 @@ Words = npt.NDArray[Any]
 # Memory of all rows together; a row takes 24 bytes for each pair of a receiver and an author.
 ROWS_BYTES_MAX = 256 * 1024 * 1024
 ROWS_MIN, ROWS_MAX = 8, 512
-# Looking for rows that are not needed takes a few microseconds each; memory that is used again stays in the cache.
+# The least value of `Rows.collect_at`. Checking a row takes a few microseconds, but reused rows stay in the CPU's
+# cache.
 COLLECT_LEAST = 12
 _KEY_MAX = (1 << 62) - 1
-# When a count reaches its next threshold, at which node, and the order at that moment.
+# (time, node, order) of the vote with which a count reaches its next threshold.
 Wake: TypeAlias = tuple[int, int, int]
 NO_WAKE: Wake = (NEVER, 0, 0)
 
 
 class Row:
-    """Votes for one statement at one place, by author. `wake` is queued; nothing arrives after `latest`."""
+    """The Python objects that belong to row `index` of the arrays."""
 
     __slots__ = ("ballot", "envelopes", "index", "latest", "messages", "thresholds", "wake")
 
@@ -34,14 +42,14 @@ class Row:
         self.index = index
         self.ballot = ballot
         self.thresholds = thresholds
-        self.envelopes: dict[int, Envelope] = {}
-        self.messages: list[Any] = [None] * nodes
-        self.wake = NO_WAKE
-        self.latest = 0
+        self.envelopes: dict[int, Envelope] = {}  # by author
+        self.messages: list[Any] = [None] * nodes  # by author
+        self.wake = NO_WAKE  # the valid one among the row's scheduled wakes
+        self.latest = 0  # the last arrival time of any of its votes
 
 
 class Rows:
-    """All rows of a run, recycled."""
+    """A fixed pool of rows for `nodes` receivers and `authors` voters. `free` has the indices of the unused rows."""
 
     def __init__(self, nodes: int, authors: int) -> None:
         count = min(ROWS_MAX, max(ROWS_MIN, ROWS_BYTES_MAX // (24 * nodes * authors)))
@@ -61,7 +69,7 @@ class Rows:
         self._authors = self.book.authors.data
         self.nodes = nodes
         self.free = list(range(count - 1, -1, -1))
-        # Rows in use by place, in order of their making.
+        # The rows in use by place, oldest first.
         self.rows: dict[Hashable, Row] = {}
         # Number of rows in use at which unneeded ones are collected.
         self.collect_at = COLLECT_LEAST
@@ -96,17 +104,17 @@ class Rows:
 
     def find(self, row: Row, node: int, author: int) -> int:
         """Return the index of an author's vote at a node, or -1."""
-        place: int = compiled.find(self.book, row.index, node, author)
-        return place
+        index: int = compiled.find(self.book, row.index, node, author)
+        return index
 
     def take(self, row: Row, node: int, count: int) -> tuple[int, int]:
-        """Hand over what waits among the first `count`; return the number of `votes` and the sum of their contents."""
+        """Hand over the held votes among the first `count`; return their number and the sum of their hashes."""
         return compiled.take(self.book, row.index, node, count)
 
     def votes(self, row: Row, taken: int) -> tuple[Any, ...]:
-        """Return the messages that were last handed over, in order of arrival."""
-        found = itemgetter(*self._authors[:taken].tolist())(row.messages)
-        return found if taken > 1 else (found,)
+        """Return the `taken` messages that were last handed over, in order of arrival."""
+        messages = itemgetter(*self._authors[:taken].tolist())(row.messages)
+        return messages if taken > 1 else (messages,)  # `itemgetter` returns a single item bare
 
     def arrived(self, row: Row, node: int, time: int, order: int) -> int:
         """Count the votes that have arrived."""
@@ -118,7 +126,7 @@ class Rows:
         compiled.forget(self.book, row.index, node, now)
 
     def is_closed(self, row: Row, node: int, final: int) -> bool:
-        """Return whether the row's votes can no longer affect `node`."""
+        """Return whether the row's votes can no longer affect `node`, whose last final block has the height `final`."""
         return bool(compiled.is_closed(self.book, row.index, node, final, row.thresholds))
 
     def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: Words) -> bool:
@@ -131,5 +139,6 @@ class Rows:
         )
 
 
+# An order after that of every vote.
 LAST = _KEY_MAX
 __all__ = ["LAST", "Row", "Rows", "Wake"]

@@ -1,4 +1,10 @@
-"""Entry point of engine fidelity: builds a world, runs it until its work is decided, and reports."""
+"""Entry point of engine fidelity: builds a world, runs it until its work is decided, and reports.
+
+At *engine fidelity* the simulator runs only the consensus state machines (*engines*), not whole nodes. The *world* is
+their event loop, and the *work* a synthetic load of transactions (*items*). A *kernel* carries the messages:
+"reference" in plain Python, or "fast" in machine code. A *policy* says whether an engine receives every copy of a
+message, only the first, or votes in whole quorums. A *liar* is a Byzantine node.
+"""
 
 import gc
 from collections.abc import Callable, Mapping, Sequence
@@ -30,11 +36,12 @@ from raclette.sim.models import NetworkModel, make_model
 from raclette.sim.topology import random_regular
 from raclette.sim.world import make_seal, make_signatures, node_ids
 
-# A link's state is kept for every pair of nodes; beyond this it passes 100 MB. Larger worlds are for relayed blocks.
+# A link's state is kept for every pair of nodes; beyond this it passes 100 MB. `sim.relay` runs more miners.
 NODES_MAX = 1_000
 # When work begins to arrive: after engines have greeted each other, so that greetings do not mix with decisions.
 WORK_START = SECOND
 
+# Takes a node's index and engine, and returns the engine to run in its place.
 Wrap = Callable[[int, Engine], Engine]
 
 
@@ -48,7 +55,7 @@ class Decision:
     number: int
     hash: bytes
     items: int
-    made: int
+    made: int  # when the block was proposed or built
     settled: tuple[int, ...]
 
     @property
@@ -78,9 +85,9 @@ class EnginesReport:
     delivered: dict[str, int]
     lost: dict[str, int]
     told: dict[str, int]
-    accusations: dict[str, int]
-    views: tuple[int, ...]
-    digest: str
+    accusations: dict[str, int]  # counts by reason
+    views: tuple[int, ...]  # each node's last view; 0 in a protocol without views
+    digest: str  # a hash of all events
 
     @property
     def messages(self) -> int:
@@ -181,7 +188,7 @@ class EnginesRun:
         self._signatures = make_signatures(seed)
         self._seal = make_seal(seed)
         self._ids = node_ids(nodes, seed)
-        self._parameters = self._protocol.parameters.written_out(self._defaults() | dict(parameters or {}))
+        self._parameters = self._protocol.parameters.written_out(self._default_parameters() | dict(parameters or {}))
         model = make_model(network, nodes, seed) if isinstance(network, str) else network
         plan = make_plan(faults, nodes, loss_ppm, duplicate_ppm)
         genesis = Header(
@@ -198,7 +205,7 @@ class EnginesRun:
         self.world = EngineLoop(
             self._ids,
             register,
-            self._make,
+            self._make_engine,
             chain_id=CHAIN_ID_DEFAULT,
             seed=seed,
             plan=plan,
@@ -220,7 +227,7 @@ class EnginesRun:
         The cycle collector is disabled meanwhile: no cycles are made, and it would take an eighth of the time.
         """
         world = self.world
-        collects = gc.isenabled()
+        was_enabled = gc.isenabled()
         gc.disable()
         try:
             world.start()
@@ -228,7 +235,7 @@ class EnginesRun:
             if complete:
                 world.drain()
         finally:
-            if collects:
+            if was_enabled:
                 gc.enable()
         return self._report(complete)
 
@@ -247,13 +254,13 @@ class EnginesRun:
         wires = LinkModel(model, self._nodes, self._seed, plan)
         return ReferenceDelivery(self.world, wires, policies, default, neighbours)
 
-    def _defaults(self) -> dict[str, Any]:
-        given: dict[str, Any] = {}
-        if self._protocol.seals:
-            given |= {"initial_difficulty": MINING_DIFFICULTY, "block_interval_s": MINING_INTERVAL_S}
+    def _default_parameters(self) -> dict[str, Any]:
+        defaults: dict[str, Any] = {}
+        if self._protocol.seals:  # proof of work
+            defaults |= {"initial_difficulty": MINING_DIFFICULTY, "block_interval_s": MINING_INTERVAL_S}
         if "validators" in self._protocol.parameters.model_fields:
-            given["validators"] = ["0x" + node_id.hex() for node_id in self._ids[: self._nodes - self._observers]]
-        return given
+            defaults["validators"] = ["0x" + node_id.hex() for node_id in self._ids[: self._nodes - self._observers]]
+        return defaults
 
     def _hash_power(self) -> list[Rate]:
         if not self._protocol.seals:
@@ -263,7 +270,7 @@ class EnginesRun:
             int(self._parameters["initial_difficulty"]), int(self._parameters["block_interval_s"]), shares
         )
 
-    def _make(self, index: int, chain: WorkChain, records: dict[bytes, bytes]) -> Engine:
+    def _make_engine(self, index: int, chain: WorkChain, records: dict[bytes, bytes]) -> Engine:
         node_id = self._ids[index]
         active = index < self._nodes - self._observers
         beneficiary = sha256(node_id).digest()[:20]
@@ -303,8 +310,8 @@ class EnginesRun:
         world = self.world
         alive = [node for node in world.nodes if node.alive]
         decisions: list[Decision] = []
-        tops = [node.chain.finalized if node.engine.needs_certificate else node.chain.head for node in alive]
-        for number in range(1, min((top.number for top in tops), default=0) + 1):
+        tips = [node.chain.finalized if node.engine.needs_certificate else node.chain.head for node in alive]
+        for number in range(1, min((top.number for top in tips), default=0) + 1):
             header, *others = [node.chain.canonical(number) for node in alive]
             if header is None or others.count(header) < len(others):
                 break
@@ -333,6 +340,7 @@ def _policy(key: str, name: str) -> Policy:
 
 
 def _check_counts(nodes: int, observers: int, *, least_1: Mapping[str, int], least_0: Mapping[str, int]) -> None:
+    """Raise ConfigError for a count out of range. `least_1` and `least_0` hold named arguments with that minimum."""
     if not 1 <= nodes <= NODES_MAX:
         raise ConfigError(f"nodes: {nodes}; accepted are 1 to {NODES_MAX}")
     if not 0 <= observers < nodes:

@@ -1,11 +1,15 @@
-"""Reference vote counting for policy QUORUM, by the rules of `engine.vote_counting`.
+"""Vote counting in plain Python for the simulator's delivery policy QUORUM, by the rules of `engine.vote_counting`.
 
-A phase costs n(n-1) deliveries, of which an engine needs n, so the host holds votes back and delivers them in one
-`Gathered`. The engine still validates each signed vote, so a wrong count can only delay it. A place stores each
-author's first statement; a box holds the count and the undelivered envelopes of one statement.
+A phase costs n(n-1) deliveries, of which the consensus engines need n, so the simulator holds votes back and delivers
+them in one `Gathered` event. The engine still validates each signed vote, so a wrong count can only delay it.
 
-Compared with EVERY, equivocation at a final height goes unnoticed, a lagging replica sees votes beyond its window at a
-quorum or timer instead of at f+1, and under heavy loss two votes of one instant may be sent in another order.
+A *ballot* describes a vote: its *place* is its phase, view and height, and its *statement* the value that it supports.
+Held votes are released at the counts `acts_at`; a vote marked `alone` counts, but is never held. A place closes when
+block `useless_from` is final, or block `spent_from` if the last of those counts was reached (the place is *spent*).
+
+Compared with the policy EVERY, which delivers each vote at once, equivocation at a final height goes unnoticed, a
+lagging replica sees votes beyond its window at a quorum or timer instead of at f+1, and under heavy loss two votes of
+one instant may be sent in another order.
 """
 
 from collections.abc import Hashable, Sequence
@@ -16,7 +20,7 @@ from raclette.sim.engines.messages import Envelope
 
 
 class Waiting(NamedTuple):
-    """A vote that has come and is not handed over. The fields before the last order it among others of its node."""
+    """A held vote. Its arrival time (ns), sender and frame number on the link give its order of arrival."""
 
     time: int
     sender: int
@@ -25,13 +29,15 @@ class Waiting(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """What the engine gets now: `gathered` at once, if there is any, then each of `alone` by itself."""
+    """The votes to deliver now: first any `gathered` ones in one event, then each of `alone` in its own."""
 
     gathered: list[Waiting]
     alone: list[Envelope]
 
 
 class _Box:
+    """The number of votes for one statement, and those of them that are still held, by author."""
+
     __slots__ = ("count", "waiting")
 
     def __init__(self) -> None:
@@ -46,8 +52,8 @@ class _Place:
 
     def __init__(self, useless_from: int) -> None:
         self.useless_from = self.closes_at = useless_from
-        self.said: dict[bytes, bytes] = {}
-        self.boxes: dict[bytes, _Box] = {}
+        self.said: dict[bytes, bytes] = {}  # author -> its first statement
+        self.boxes: dict[bytes, _Box] = {}  # by statement
 
 
 class Tally:
@@ -57,14 +63,14 @@ class Tally:
         self._places: dict[Hashable, _Place] = {}
 
     def resume(self, ballot: VoteInfo, authors: Sequence[bytes], waiting: Sequence[Waiting], *, spent: bool) -> None:
-        """Take over a count from the fast kernel: its authors and its undelivered votes."""
+        """Take over a count from `fast_delivery`: its authors and its undelivered votes."""
         place = self._place(ballot)
         box = place.boxes.setdefault(ballot.statement, _Box())
         for author in authors:
             place.said[author] = ballot.statement
         box.count += len(authors)
         for entry in waiting:
-            box.waiting[entry.envelope.pair[0]] = entry
+            box.waiting[entry.envelope.pair[0]] = entry  # keyed by the sender's node id
         if spent:
             place.closes_at = min(place.closes_at, ballot.spent_from)
 
@@ -80,23 +86,23 @@ class Tally:
         place = self._place(ballot)
         if place.closes_at <= final:
             return Verdict([], [envelope] if ballot.alone else [])
-        said = place.said.get(ballot.author)
-        if said is None:
+        first_statement = place.said.get(ballot.author)
+        if first_statement is None:
             if not ballot.alone:
                 box = place.boxes.setdefault(ballot.statement, _Box())
                 box.waiting[ballot.author] = Waiting(time, envelope.sender, number, envelope)
             return Verdict(self._count(place, ballot), [envelope] if ballot.alone else [])
-        earlier = place.boxes[said].waiting
-        if said != ballot.statement:
-            first = earlier.pop(ballot.author, None)
+        held = place.boxes[first_statement].waiting
+        if first_statement != ballot.statement:  # equivocation: the engine must see both votes
+            first = held.pop(ballot.author, None)
             return Verdict([], [first.envelope, envelope] if first is not None else [envelope])
         # A repeat is dropped while the first copy is held; otherwise it signals a loss and is delivered.
-        return Verdict([], [] if ballot.author in earlier and not ballot.alone else [envelope])
+        return Verdict([], [] if ballot.author in held and not ballot.alone else [envelope])
 
     def flush(self, final: int) -> list[Waiting]:
         """Remove and return all held votes that still matter, in order of arrival."""
-        for known in [known for known, place in self._places.items() if place.useless_from <= final]:
-            del self._places[known]
+        for key in [key for key, place in self._places.items() if place.useless_from <= final]:
+            del self._places[key]
         waiting: list[Waiting] = []
         for place in self._places.values():
             for box in place.boxes.values() if place.closes_at > final else ():
@@ -112,6 +118,7 @@ class Tally:
         return place
 
     def _count(self, place: _Place, ballot: VoteInfo) -> list[Waiting]:
+        """Count an author's first vote; release and return the held votes if that reaches a threshold."""
         place.said[ballot.author] = ballot.statement
         box = place.boxes.setdefault(ballot.statement, _Box())
         box.count += 1

@@ -1,7 +1,8 @@
-"""The trace of a run: a rolling hash, equal for two runs if and only if the same things happened in the same order.
+"""The trace of a simulated run: a rolling hash that is equal if the same things happened in the same order.
 
-Every envelope is folded in with its fate when it is sent, and every event when an engine hears it. So the hash says
-when each copy arrives and what came of it, though a kernel need not look at each copy by itself.
+A message is hashed when it is sent, with its arrival time or loss at each receiver. An event is hashed when a consensus
+engine handles it. The hash thus covers every copy of a message, even in the fast kernel (the compiled simulator), which
+does not handle each copy singly.
 """
 
 from collections.abc import Callable, Sequence
@@ -9,7 +10,8 @@ from hashlib import blake2b
 from struct import Struct, pack
 from sys import byteorder
 
-# Encodes (time, node, kind or size, content) of an event or a message.
+# Encodes an event as (time, node, kind, content), or a message as (time, sender, size, content). The content is a
+# number that identifies it, such as 63 bits of a hash.
 row = Struct("<4q").pack
 
 
@@ -18,7 +20,7 @@ def integers(values: Sequence[int]) -> bytes:
     return pack(f"<{len(values)}q", *values)
 
 
-# Does what `integers` does, for a buffer of them.
+# Encodes a buffer of native 64-bit integers, with the same result as `integers`.
 words: Callable[[memoryview], bytes] = memoryview.tobytes if byteorder == "little" else integers
 
 

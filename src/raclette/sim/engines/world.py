@@ -2,6 +2,11 @@
 
 Events are ordered by (time, place, number), never by insertion. Proofs of work are drawn rather than searched. Gossip
 repair, mempool, ledger and store are not modelled: see `fault_plan`, `links` and `chain`. `delivery` routes messages.
+
+An *engine* is a consensus protocol's state machine; *engine fidelity* simulates it without the rest of a node. An
+event's *place* (`where`) packs its kind and nodes into a sort key. The *work* is the synthetic load of transactions,
+and the *register* holds all blocks. A node *settles* a block by finalising it, or by adopting it in a protocol without
+certificates. The *trace* is a hash of all events. Times are virtual ns from 0; engines see them with `EPOCH` added.
 """
 
 from collections.abc import Callable, Sequence
@@ -44,23 +49,25 @@ from raclette.sim.kernel import Kind, place
 from raclette.sim.runaway_timers import RunawayTimerCheck
 
 EPOCH = EPOCH_S * SECOND
-# Events that one event may cause at one node in the same instant before we say that it never ends.
+# Events that one event may cause at one node in the same instant; more count as an endless loop.
 EVENTS_PER_TURN_MAX = 1_000
 _STREAM_SEAL = 1 << 34
 _MASK63 = (1 << 63) - 1
+# The number of each kind of event in the trace. A crash has -1, and a restart -2.
 _CODES = {
     kind: code
     for code, kind in enumerate((Started, Received, Gathered, BlockReceived, TimerFired, Sealed, Pending), start=1)
 }
 
-# Kinds of queued events; `step` orders what shares a key.
+# The callback of a queued event.
 Action: TypeAlias = Callable[[Any], None]
+# Makes an engine from the node's index, its chain and its persisted records.
 EngineMaker: TypeAlias = Callable[[int, WorkChain, dict[bytes, bytes]], Engine]
 
 
 @dataclass(slots=True)
 class Node:
-    """An engine with its chain and disk. `timers` maps names to (due time, number), `queued` to their queue entry."""
+    """An engine with its chain, disk and timers."""
 
     index: int
     node_id: bytes
@@ -68,15 +75,15 @@ class Node:
     engine: Engine
     hash_power: Rate = 0
     alive: bool = True
-    records: dict[bytes, bytes] = field(default_factory=dict)
-    timers: dict[str, tuple[int, int]] = field(default_factory=dict)
-    queued: dict[str, int] = field(default_factory=dict)
-    searching: int = 0
-    counter: int = 0
+    records: dict[bytes, bytes] = field(default_factory=dict)  # the disk
+    timers: dict[str, tuple[int, int]] = field(default_factory=dict)  # name -> (due time, number)
+    queued: dict[str, int] = field(default_factory=dict)  # timer's name -> time of its valid queue entry
+    searching: int = 0  # the number of the current nonce search; 0: none
+    counter: int = 0  # the last number given to a timer or search
     crashes: int = 0
-    asked: dict[bytes, int] = field(default_factory=dict)
-    is_done: bool = False
-    counts: Callable[[Message], VoteInfo | None] | None = None
+    asked: dict[bytes, int] = field(default_factory=dict)  # requested block's hash -> empty responses so far
+    is_done: bool = False  # whether it has settled all work, or is planned to crash for good
+    counts: Callable[[Message], VoteInfo | None] | None = None  # describes a message as a vote
 
     def __post_init__(self) -> None:
         self.run(self.engine)
@@ -114,22 +121,22 @@ class EngineLoop:
     ) -> None:
         self.now = 0
         self.pace = RunawayTimerCheck()
-        # The key of what happens now: nothing with a smaller one is still to come.
+        # (time, place, number) of the current event.
         self.key = (0, 0, 0)
         self.register = register
         self.trace = trace.new_trace()
         self.plan = plan
         self.delivery: Any = None
-        self._told = [0] * (len(_CODES) + 1)
+        self._event_counts = [0] * (len(_CODES) + 1)
         self.accusations: list[Accusation] = []
-        # hash -> when each node settled on it (-1: not yet): final, or adopted where nothing is ever final.
+        # By block hash: when each node settled it (-1: not yet).
         self.settled: dict[bytes, list[int]] = {}
-        self._total = register.work.total
-        self._make = make
+        self._total_items = register.work.total
+        self._make_engine = make
         self._seal = seal
         self._seed = seed
         self._heap: list[tuple[int, int, int, int, Action, Any]] = []
-        self._carry: dict[type, Callable[[Node, Any], None]] = {
+        self._effect_handlers: dict[type, Callable[[Node, Any], None]] = {
             Persist: self._persist,
             Broadcast: self._broadcast,
             Publish: self._publish,
@@ -150,20 +157,20 @@ class EngineLoop:
             chain = WorkChain(register, chain_id)
             power = hash_power[index] if hash_power else 0
             self.nodes.append(Node(index, node_id, chain, make(index, chain, {}), power))
-        self.undone = len(self.nodes)
+        self.undone = len(self.nodes)  # the number of nodes that are not `is_done`
         # Events, with their contents, to deliver at this node right after the effects that are being executed.
         self.due: list[tuple[Gathered, int]] = []
-        self._adopted = False
+        self._adopted = False  # whether the engine has just moved its head, so that it may need a `Pending`
 
     # --- the loop -------------------------------------------------------------------------------------------------
 
     @property
     def told(self) -> dict[str, int]:
         """The number of events that engines have handled, by name."""
-        return {kind.__name__: self._told[code] for kind, code in _CODES.items() if self._told[code]}
+        return {kind.__name__: self._event_counts[code] for kind, code in _CODES.items() if self._event_counts[code]}
 
     def schedule(self, time: int, where: int, number: int, step: int, action: Action, argument: Any) -> None:
-        """Schedule an event, identified by (time, where, number, step)."""
+        """Schedule `action(argument)`. Events run in the order of (time, where, number, step)."""
         heappush(self._heap, (time, where, number, step, action, argument))
 
     def start(self) -> None:
@@ -182,7 +189,7 @@ class EngineLoop:
         self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._bring_work, 1)
 
     def run_until(self, horizon: int) -> bool:
-        """Let everything up to and including `horizon` happen, or until every node is done. True if all are."""
+        """Run up to and including the time `horizon`, or until every node is done; return whether all are."""
         self._run(horizon, until_done=True)
         if self.undone:
             self._reach(horizon)
@@ -207,14 +214,17 @@ class EngineLoop:
             action(argument)
 
     def tell(self, node: Node, event: Event, content: int = 0) -> None:
-        """Pass an event to the engine and carry out its effects, followed by all events that it causes at once."""
-        turns, carry = 0, self._carry
+        """Pass an event to the engine and carry out its effects, followed by all events that it causes at once.
+
+        `content` is a number that identifies the event in the trace, such as a message's hash.
+        """
+        turns, handlers = 0, self._effect_handlers
         while True:
             code = _CODES[type(event)]
-            self._told[code] += 1
+            self._event_counts[code] += 1
             self.trace.update(trace.row(self.now, node.index, code, content & _MASK63))
             for effect in node.engine.handle(event):
-                carry[type(effect)](node, effect)
+                handlers[type(effect)](node, effect)
             turns += 1
             if self.due:
                 event, content = self.due.pop(0)
@@ -228,19 +238,19 @@ class EngineLoop:
             if turns > EVENTS_PER_TURN_MAX:
                 raise InvariantBroken(f"the {node.engine.name} engine loops without advancing time at {self.now} ns")
 
-    # --- life -----------------------------------------------------------------------------------------------------
+    # --- starts, workload and crashes -----------------------------------------------------------------------------
 
     def _start(self, node: Node) -> None:
         self.tell(node, Started(EPOCH + self.now))
 
     def _bring_work(self, number: int) -> None:
-        """Notify idle nodes that batch `number` (without a pace, all work) has arrived."""
+        """Announce batch `number` (all work, if `work.pace` is 0) to the nodes whose chains have all earlier work."""
         work = self.register.work
-        before = work.arrived(self.now - 1) if self.now else 0
+        earlier_items = work.arrived(self.now - 1) if self.now else 0
         if work.pace and number < work.blocks:
             self.schedule(self.now + work.pace, place(Kind.CLIENT, 0), number, 0, self._bring_work, number + 1)
         for node in self.nodes:
-            if node.alive and self.register.taken[node.chain.head.hash] >= before:
+            if node.alive and self.register.taken[node.chain.head.hash] >= earlier_items:
                 self.tell(node, Pending(EPOCH + self.now))
 
     def _crash(self, down: Downtime) -> None:
@@ -261,7 +271,7 @@ class EngineLoop:
             node.chain = WorkChain(self.register, node.chain.chain_id)
         else:
             node.chain = node.chain.durable_copy()
-        node.run(self._make(node.index, node.chain, dict(node.records)))
+        node.run(self._make_engine(node.index, node.chain, dict(node.records)))
         node.alive = True
         self.delivery.revive(node.index)
         self.tell(node, Started(EPOCH + self.now))
@@ -281,30 +291,31 @@ class EngineLoop:
         node.counter += 1
         due = self.now + effect.delay
         node.timers[effect.name] = (due, node.counter)
-        # What is queued for this timer and comes no later will look where it has moved to.
+        # An entry that is queued no later than `due` suffices: `_check_timer` will queue the timer again.
         if node.queued.get(effect.name, NEVER) > due:
             self._queue_timer(node, effect.name, due, node.counter)
 
     def _queue_timer(self, node: Node, name: str, due: int, number: int) -> None:
         node.queued[name] = due
-        self.schedule(due, place(Kind.TIMER, node.index), number, 0, self._look, (node, name, number))
+        self.schedule(due, place(Kind.TIMER, node.index), number, 0, self._check_timer, (node, name, number))
 
     def _cancel_timer(self, node: Node, effect: CancelTimer) -> None:
         node.timers.pop(effect.name, None)
 
-    def _look(self, argument: tuple[Node, str, int]) -> None:
+    def _check_timer(self, argument: tuple[Node, str, int]) -> None:
         """Fire a timer, or queue it again if it was postponed, as most are with every block."""
         node, name, number = argument
-        if node.queued.get(name) != self.now:
+        if node.queued.get(name) != self.now:  # an earlier entry has replaced this one
             return
         del node.queued[name]
-        due, current = node.timers.get(name, (0, 0))
-        if current and (due, current) != (self.now, number):
-            self._queue_timer(node, name, due, current)
-        elif current:
+        due, current_number = node.timers.get(name, (0, 0))  # 0: cancelled
+        if current_number and (due, current_number) != (self.now, number):
+            self._queue_timer(node, name, due, current_number)
+        elif current_number:
             self._fire(node, name, number)
 
     def _fire(self, node: Node, name: str, number: int) -> None:
+        """Fire a timer, after delivering the votes that were held back for the node."""
         del node.timers[name]
         self.pace.fired(self.now, node.index, name)
         waiting = self.delivery.flush(node.index)
@@ -339,14 +350,14 @@ class EngineLoop:
             times = self.settled[header.hash] = [-1] * len(self.nodes)
         if times[node.index] < 0:
             times[node.index] = self.now
-        if not node.is_done and self.register.taken[header.hash] >= self._total:
+        if not node.is_done and self.register.taken[header.hash] >= self._total_items:
             node.is_done = True
             self.undone -= 1
 
     def _accuse(self, node: Node, effect: Accuse) -> None:
         self.accusations.append(Accusation(self.now, node.index, effect.peer, effect.reason, effect.evidence))
 
-    # --- effects: work --------------------------------------------------------------------------------------------
+    # --- effects: mining ------------------------------------------------------------------------------------------
 
     def _search(self, node: Node, effect: Seal) -> None:
         """Draw when the search ends: exponential, as long as 2**256 / target hashes take."""
@@ -359,12 +370,12 @@ class EngineLoop:
         mean = ((1 << 256) // (effect.target + 1)) * SECOND // node.hash_power
         time = self.now + 1 + fixed_point.exponential(mean, draw)
         argument = (node, effect.header, node.counter)
-        self.schedule(time, place(Kind.SEALED, node.index), node.counter, 0, self._found, argument)
+        self.schedule(time, place(Kind.SEALED, node.index), node.counter, 0, self._finish_search, argument)
 
     def _stop_search(self, node: Node, effect: StopSealing) -> None:
         node.searching = 0
 
-    def _found(self, argument: tuple[Node, Header, int]) -> None:
+    def _finish_search(self, argument: tuple[Node, Header, int]) -> None:
         node, header, number = argument
         if node.searching == number:
             node.searching = 0
@@ -390,7 +401,7 @@ class EngineLoop:
     # --- deliveries -----------------------------------------------------------------------------------------------
 
     def deliver(self, receiver: int, envelope: Envelope, giver: int | None = None) -> None:
-        """Deliver a message to one engine, from `giver` or else from its sender."""
+        """Deliver a message to one engine, as coming from the neighbour `giver`, or else from its original sender."""
         sender_id, message = envelope.pair
         if giver is not None:
             sender_id = self.nodes[giver].node_id
