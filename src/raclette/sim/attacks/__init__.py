@@ -1,4 +1,9 @@
-"""Attacks on proof of work: mining strategies, the pool that follows them, and a fast world to measure them in."""
+"""Attacks on proof of work: mining strategies, the pool that follows them, and a fast world to measure them in.
+
+The *pool* is the coalition of attacking miners. It withholds its blocks, and its *strategy* decides when to *show*
+(publish) them. A *race* is the contest between its branch (*ours*) and the public one (*theirs*). The *world* is a
+simulation without network delays. docs/reference/attack-model.md describes the model.
+"""
 
 from raclette.sim.attacks.depth import SAFE_ODDS, safe_depth
 from raclette.sim.attacks.instant import AttackReport, InstantWorld, Watcher, run_attack

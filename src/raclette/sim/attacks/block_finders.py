@@ -1,4 +1,8 @@
-"""The finder of each block of a race: about 170 bytes a block."""
+"""A record of who mined each block in a simulated mining attack, from which `instant` computes the revenues.
+
+A block's *finder*, or *owner*, is the number of the group of miners that mined it. A *mining rule* is a variant of
+Bitcoin's rules, whose blocks may also pay other miners. The record takes about 170 bytes a block.
+"""
 
 from array import array
 from collections.abc import Sequence
@@ -11,10 +15,11 @@ class BlockFinders:
     """Every block found, its parent, finder and difficulty."""
 
     def __init__(self, genesis: Header) -> None:
+        # Indexed by slot, a block's position in the order of finding. Genesis has slot 0, and no parent or owner.
         self._parents = array("q", [-1])
         self._owners = array("q", [-1])
         self._work: list[int] = [0]
-        # Under a mining rule, by slot: the finders that the block pays, in block rewards.
+        # By slot: (owner, amount in block rewards), for blocks that pay anything but one reward to their finder.
         self._paid: dict[int, Sequence[tuple[int, Number]]] = {}
         self._slots: dict[bytes, int] = {genesis.hash: 0}
 
@@ -53,6 +58,7 @@ class BlockFinders:
         return sum(self._work[slot] for slot in self._branch(tip))
 
     def _branch(self, tip: bytes) -> list[int]:
+        """Return the slots from `tip` down to height 1."""
         slot, branch = self._slots[tip], []
         while slot > 0:
             branch.append(slot)

@@ -1,6 +1,11 @@
-"""Races of the built-in rule in machine code, with the results of `InstantWorld`.
+"""Block-withholding attacks under the longest-chain rule in machine code, with the results of `InstantWorld`.
 
-The strategy's own class decides: it is asked once for each situation, and `sim.fast.race` keeps the answer.
+In a *race*, group 0 (the attacking *pool*, with the share `alpha` of the hash power) mines against the honest groups 1
+and 2. Group 1, the share `gamma` of the honest power, follows the pool in a tie. After each block the pool's strategy
+chooses a *move*: wait, *show* (publish) blocks, or adopt the public branch.
+
+The compiled loop, `sim.fast.race`, documents the arrays. It keeps the moves in a table, and returns here when one is
+missing, so the strategy is asked once for each situation.
 """
 
 from copy import copy
@@ -31,49 +36,51 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
     Raises ConfigError.
     """
     powers = powers_of(alpha, gamma)
-    spends = strategy if isinstance(strategy, PrivateChain) else None
+    double_spend = strategy if isinstance(strategy, PrivateChain) else None
     if blocks > BLOCKS_MAX:
         raise ConfigError(f"blocks: {blocks:,}; accepted are up to {BLOCKS_MAX:,}")
-    most = max(0, blocks) + (OVERTIME_MAX if spends else 0)
+    block_limit = max(0, blocks) + (OVERTIME_MAX if double_spend else 0)
+    # Lengths beyond the horizon change no move. If the table reaches that far, the loop clips them to its width.
     horizon = horizon_of(strategy) or WIDTH_MAX + 1
     width = min(horizon, WIDTH_MAX)
     arrays = kernel.Race(
         at=np.zeros(kernel.PLACES, np.int64),
-        parents=np.zeros(most + 1, np.int32),
-        heights=np.zeros(most + 1, np.int32),
-        finders=np.zeros(most + 1, np.int8),
-        chain=np.zeros(most + 1, np.int32),
-        depths=np.zeros(most + 1, np.int32),
+        parents=np.zeros(block_limit + 1, np.int32),
+        heights=np.zeros(block_limit + 1, np.int32),
+        finders=np.zeros(block_limit + 1, np.int8),
+        chain=np.zeros(block_limit + 1, np.int32),
+        depths=np.zeros(block_limit + 1, np.int32),
         rates=np.array(list(accumulate(power * _RATE for power in powers)), np.int64),
         moves=np.zeros((1 + (width + 1) * (2 * width + 1) * kernel.CASES, kernel.MOVE), np.int32),
         logarithms=tables(),
     )
-    at, counts = arrays.at, arrays.at[kernel.COUNTS : kernel.HEADS]
+    variables, counts = arrays.at, arrays.at[kernel.COUNTS : kernel.HEADS]
     counts[:] = _counts(strategy)
     key, clips = np.uint64(stream_key(seed, STREAM_ATTACK)), int(horizon == width)
-    while (row := kernel.run(arrays, key, INTERVAL_S * SECOND, blocks, most, width, clips)) >= 0:
+    while (row := kernel.run(arrays, key, INTERVAL_S * SECOND, blocks, block_limit, width, clips)) >= 0:
         arrays.moves[row] = _ask(strategy, arrays)
-    head = int(at[kernel.HEADS + (1 if powers[1] >= powers[2] else 2)])
+    # The larger honest group decides which chain is the main one.
+    head = int(variables[kernel.HEADS + (1 if powers[1] >= powers[2] else 2)])
     finders = np.zeros(arrays.heights[head], np.int8)
     kernel.finders_of_branch(arrays, head, finders)
     attempts, successes, failures = counts.tolist()
-    if spends:
-        spends.attempts, spends.successes, spends.failures = attempts, successes, failures
-    found, height, won = int(at[kernel.FOUND]), len(finders), finders == 0
-    pool_blocks, pool_main = found - int(np.count_nonzero(arrays.finders)), int(np.count_nonzero(won))
+    if double_spend:
+        double_spend.attempts, double_spend.successes, double_spend.failures = attempts, successes, failures
+    mined, height, is_pools = int(variables[kernel.FOUND]), len(finders), finders == 0
+    pool_blocks, pool_main = mined - int(np.count_nonzero(arrays.finders)), int(np.count_nonzero(is_pools))
     report = AttackReport(
         strategy=strategy.name,
         alpha=alpha,
         gamma=gamma,
         rule="heaviest",
         seed=seed,
-        blocks=found,
+        blocks=mined,
         height=height,
         pool_blocks=pool_blocks,
         pool_main=pool_main,
-        stale=found - height,
+        stale=mined - height,
         pool_stale=pool_blocks - pool_main,
-        seconds=int(at[kernel.SECONDS]),
+        seconds=int(variables[kernel.SECONDS]),
         difficulty=DIFFICULTY,
         work=height * DIFFICULTY,
         reorganisations={depth: int(arrays.depths[depth]) for depth in np.flatnonzero(arrays.depths).tolist() if depth},
@@ -82,25 +89,34 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
         failures=failures,
         censored=int(attempts > successes + failures),
     )
-    return report, won
+    return report, is_pools
 
 
 def _counts(strategy: Any) -> tuple[int, int, int]:
+    """Return the strategy's double-spend counters; zeros if it has none."""
     is_counting = isinstance(strategy, PrivateChain)
     return (strategy.attempts, strategy.successes, strategy.failures) if is_counting else (0, 0, 0)
 
 
 def _ask(strategy: Strategy, arrays: kernel.Race) -> tuple[int, ...]:
-    """Return the strategy's move after the last block, as a row of the table."""
-    at = arrays.at.tolist()
-    before = at[kernel.COUNTS : kernel.HEADS]
+    """Return the strategy's move after the last block, as a row of the table.
+
+    The row has the move's kind, the blocks shown beyond the public branch's length, and the increments of `_counts`.
+    """
+    variables = arrays.at.tolist()
+    counts_before = variables[kernel.COUNTS : kernel.HEADS]
     if isinstance(strategy, PrivateChain):
+        # The compiled loop has the current counters, so ask a copy that is set to them.
         strategy = copy(strategy)
-        strategy.attempts, strategy.successes, strategy.failures = before
-    tops = int(arrays.heights[at[kernel.TIP]]), int(arrays.heights[at[kernel.THEIRS]]), at[kernel.PUBLIC]
-    fork = Fork(*(height - at[kernel.FORK] for height in tops))
-    move = strategy.heard(fork) if arrays.finders[at[kernel.FOUND]] else strategy.found(fork)
-    show = len(range(fork.ours)[: move.show])
+        strategy.attempts, strategy.successes, strategy.failures = counts_before
+    heights = (
+        int(arrays.heights[variables[kernel.TIP]]),
+        int(arrays.heights[variables[kernel.THEIRS]]),
+        variables[kernel.PUBLIC],
+    )
+    fork = Fork(*(height - variables[kernel.FORK] for height in heights))
+    move = strategy.heard(fork) if arrays.finders[variables[kernel.FOUND]] else strategy.found(fork)
+    show = len(range(fork.ours)[: move.show])  # limited by slicing, as in `Pool`
     kind = kernel.SHOW_ALL if show == fork.ours else kernel.SHOW
     kind = kernel.ADOPT if move.adopt else kind if show else kernel.WAIT
-    return kind, show - fork.theirs, *(new - old for new, old in zip(_counts(strategy), before, strict=True))
+    return kind, show - fork.theirs, *(new - old for new, old in zip(_counts(strategy), counts_before, strict=True))

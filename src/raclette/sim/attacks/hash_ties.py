@@ -1,4 +1,10 @@
-"""What an attacker learns from hashes, under a rule that decides ties by the hashes of both last blocks."""
+"""What an attacker learns from hashes, under a rule that decides ties by the hashes of both last blocks.
+
+A *rule* is a variant of Bitcoin's mining rules. An attacker that withholds blocks knows their hashes, and so its
+prospects in a tie: its *luck*. A block's *rival* is the other branch's block at the same height. A hash's *rank* is its
+quantile by strength in ties; 0 is the weakest. The search for the best attack (`lab.attack`) keeps the luck in its
+states, and `saved_policy` reads it during a simulation.
+"""
 
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -11,6 +17,7 @@ from typing import Any, NamedTuple
 from raclette.protocols.mining import Rule, RuleError, decisions
 
 RANKS = 8
+# The number of hashes from which the ranks' boundaries are estimated, and of those that are compared in all pairs.
 _SAMPLE, _TOURNAMENT = 1024, 64
 
 
@@ -25,30 +32,36 @@ class Luck(NamedTuple):
 
 
 def has_rank(ours: int, theirs: int) -> bool:
-    """Return whether a race of these lengths has a block that can meet its rival next."""
+    """Return whether `Luck.rank` exists when the attacker's branch has `ours` blocks and the honest one `theirs`."""
     return ours > theirs or ours == theirs - 1
 
 
 class HashTies:
-    """A rule's ties. If it orders all hashes, they fall into `RANKS` equally likely `ranks`; if none is better, one."""
+    """A rule's tie-breaking, learned by trying it.
+
+    If the rule orders all hashes, as "the smallest wins" does, they fall into `RANKS` equally likely `ranks`. If every
+    hash wins about half of its ties, there is one rank.
+    """
 
     def __init__(self, rule: Rule) -> None:
         """Try the rule on a sample of hashes. Raises RuleError if anything else decides its ties."""
         self._rule = rule
-        self._strength = cmp_to_key(self._order)
+        self._strength = cmp_to_key(self._compare)
         sample = [sha256(b"%d" % number).digest() for number in range(_SAMPLE)]
         scores = dict.fromkeys(sample[:_TOURNAMENT], 0)
         for number, (one, other) in enumerate(combinations(scores, 2)):
             wins = self._wins(one, other)
+            # The winner must depend neither on the order of arrival nor on the branches' length.
             if wins == self._wins(other, one, length=1 + number % decisions.RACE_MAX):
                 raise unsupported(rule)
             scores[one if wins else other] += 1
-        is_order = len(set(scores.values())) == _TOURNAMENT
-        if not is_order and not all(_TOURNAMENT // 5 < score < 4 * _TOURNAMENT // 5 for score in scores.values()):
+        # In a round robin, all scores differ exactly if the results form a total order.
+        is_total_order = len(set(scores.values())) == _TOURNAMENT
+        if not is_total_order and not all(_TOURNAMENT // 5 < score < 4 * _TOURNAMENT // 5 for score in scores.values()):
             raise unsupported(rule)
-        self.ranks = RANKS if is_order else 1
+        self.ranks = RANKS if is_total_order else 1
         step = _SAMPLE // self.ranks
-        self._borders = sorted(map(self._strength, sample))[step::step]
+        self._rank_boundaries = sorted(map(self._strength, sample))[step::step]
 
     def chance(self, rank: int | None) -> float:
         """Return the probability that a block of this rank beats a new rival."""
@@ -60,17 +73,20 @@ class HashTies:
         if not has_rank(len(ours), theirs):
             return Luck(wins)
         contested = ours[theirs] if len(ours) > theirs else their_tip
-        return Luck(wins, bisect_left(self._borders, self._strength(contested)))
+        return Luck(wins, bisect_left(self._rank_boundaries, self._strength(contested)))
 
-    def _order(self, one: bytes, other: bytes) -> int:
+    def _compare(self, one: bytes, other: bytes) -> int:
         return 1 if self._wins(one, other) else -1
 
     def _wins(self, later: bytes, first: bytes, length: int = 1) -> bool:
-        """Ask the rule, with blocks that have nothing but equal work and the last ones' hashes."""
-        below: list[Any] = [SimpleNamespace(work=1)] * (length - 1)
-        ours, theirs = ([*below, SimpleNamespace(work=1, hash=tip)] for tip in (first, later))
+        """Return whether a node on the tip `first` switches to the tip `later`, if both branches have `length` blocks.
+
+        The stub blocks have only equal work and the tips' hashes, so a rule that reads more raises RuleError.
+        """
+        ancestors: list[Any] = [SimpleNamespace(work=1)] * (length - 1)
+        current, challenger = ([*ancestors, SimpleNamespace(work=1, hash=tip)] for tip in (first, later))
         try:
-            chance = decisions.switch_probability(self._rule, ours, theirs)
+            chance = decisions.switch_probability(self._rule, current, challenger)
         except RuleError as error:
             raise unsupported(self._rule) from error
         if chance not in (0, 1):

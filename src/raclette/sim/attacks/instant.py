@@ -8,6 +8,10 @@ the group's engine like any other, and may come second there.
 
 Fork choice, header rules and difficulty are the protocol's, and the pool is that of `sim.liars`. Latency, gossip,
 transactions and stale blocks among honest miners are not modelled.
+
+An *engine* is the protocol's state machine, and its *view* its chain of headers. The *pool* is the attacker. To *seal*
+a header is to give it a proof of work, here a simulated one. A *mining rule* (`protocols.mining`) is a variant of the
+built-in protocol with its own ties, fork choice, rewards or difficulty.
 """
 
 from collections import Counter
@@ -43,7 +47,7 @@ from raclette.sim.measured_code import measured_code
 
 # Shares of hash power are integers of this many parts, so that every draw is the same everywhere.
 PARTS = 1_000_000_000
-# Seconds between blocks, and hashes of one, at the start: Bitcoin's interval, and a difficulty with room below it.
+# The default block interval is Bitcoin's. The initial difficulty, in expected hashes per block, leaves room to fall.
 INTERVAL_S = 600
 DIFFICULTY = 1 << 40
 EPOCH = 1_700_000_000 * SECOND
@@ -52,8 +56,8 @@ CHAIN_ID = 1
 OVERTIME_MAX = 100_000
 # Rates are fixed-point numbers with 64 binary places, and one more for each bit of a difficulty beyond this many.
 _DIFFICULTY_BITS = 54
-STREAM_ATTACK = 11
-_POOL = 0
+STREAM_ATTACK = 11  # the number of this simulation's random stream
+_POOL = 0  # the pool's group
 # Stands for accounts of no group, which a mining rule may pay too.
 _NO_GROUP = -1
 BUILT_IN = "nakamoto"
@@ -72,17 +76,17 @@ class AttackReport:
     strategy: str
     alpha: float
     gamma: float
-    rule: str
+    rule: str  # the fork choice
     seed: int
     blocks: int
     height: int
-    pool_blocks: int
-    pool_main: int
+    pool_blocks: int  # all blocks that the pool found
+    pool_main: int  # those of them on the main chain
     stale: int
     pool_stale: int
     seconds: int
     difficulty: int
-    work: int
+    work: int  # the summed difficulty of the main chain
     reorganisations: Mapping[int, int] = field(default_factory=dict)
     attempts: int = 0
     successes: int = 0
@@ -147,8 +151,8 @@ def powers_of(alpha: float, gamma: float) -> tuple[int, int, int]:
     if not 0 <= gamma <= 1:
         raise ConfigError(f"gamma: {gamma}; accepted are 0 to 1")
     pool_power = round(alpha * PARTS)
-    first = round(gamma * (PARTS - pool_power))
-    return pool_power, first, PARTS - pool_power - first
+    gamma_power = round(gamma * (PARTS - pool_power))
+    return pool_power, gamma_power, PARTS - pool_power - gamma_power
 
 
 class InstantWorld:
@@ -172,18 +176,18 @@ class InstantWorld:
         """
         measured_code([protocol])
         powers = powers_of(alpha, gamma)
-        given = {
+        settings = {
             "difficulty_rule": "fixed",
             "initial_difficulty": DIFFICULTY,
             "block_interval_s": INTERVAL_S,
             "half_life_s": 72 * INTERVAL_S,
         } | dict(parameters or {})
-        self.mining_rule = rule = None if protocol == BUILT_IN else find_rule(protocol, given)
-        self.parameters = parse_parameters(Parameters, given) if rule is None else rule.parameters
+        self.mining_rule = rule = None if protocol == BUILT_IN else find_rule(protocol, settings)
+        self.parameters = parse_parameters(Parameters, settings) if rule is None else rule.parameters
         genesis = Header(bytes(32), 0, EPOCH // SECOND, difficulty=self.parameters.initial_difficulty)
         self.pool = Pool(strategy)
         self.groups = [
-            _Group(protocol, number, power, given, genesis, self.pool) for number, power in enumerate(powers)
+            _Group(protocol, number, power, settings, genesis, self.pool) for number, power in enumerate(powers)
         ]
         attacker = self.groups[_POOL]
         attacker.engine = PoolMiner(attacker.engine, attacker.setup, self.pool, clock=clock)
@@ -195,7 +199,7 @@ class InstantWorld:
             make_rule(self.parameters, genesis) if rule is None else RuleDifficulty(rule, genesis)
         )
         self._random = Random(seed, STREAM_ATTACK)
-        # Hashes a second of one part, scaled: so that all parts make a block an interval at the initial difficulty.
+        # The difficulty at which the whole hash power finds one block per interval.
         self._scale = self.parameters.initial_difficulty
         for group in self.groups:
             self._handle(group, Started(self.now))
@@ -208,38 +212,40 @@ class InstantWorld:
         header = sealed = _SEAL.seal(self._candidate(group))
         paid = None
         if self.mining_rule is not None:
-            header = group.view.built.sealed_with(sealed.nonce)  # with its references
+            header = group.view.built.sealed_with(sealed.nonce)  # the full header, with its references to stale blocks
             owners = {each.beneficiary: each.number for each in self.groups}
             paid = [
-                (owners.get(to, _NO_GROUP), part) for to, part in shares(self.mining_rule, header, group.view.header)
+                (owners.get(account, _NO_GROUP), amount)
+                for account, amount in shares(self.mining_rule, header, group.view.header)
             ]
         self.ledger.found(header, group.number, paid)
         if self._watcher is not None:
             self._watcher.found(self.now - EPOCH, group.number, header)
         if group.number == _POOL:
-            shown = self._handle(group, Sealed(self.now, sealed))
+            published = self._handle(group, Sealed(self.now, sealed))
             for honest in self.groups[1:]:
-                self._deliver(honest, shown)
+                self._deliver(honest, published)
             return
         block = Block(header)
-        answer = self._handle(self.groups[_POOL], BlockReceived(self.now, None, block, b""))
-        self._deliver(self.groups[1], [*answer, block])
-        self._deliver(self.groups[2], [block, *answer])
+        pool_reply = self._handle(self.groups[_POOL], BlockReceived(self.now, None, block, b""))
+        self._deliver(self.groups[1], [*pool_reply, block])
+        self._deliver(self.groups[2], [block, *pool_reply])
 
     def _draw(self) -> _Group:
         """Advance the clock to the next block and return its finder. Each group has its own branch's difficulty."""
-        targets = [self.pool.tip, *(group.view.head.hash for group in self.groups[1:])]
+        tips = [self.pool.tip, *(group.view.head.hash for group in self.groups[1:])]
         difficulties = []
-        for group, tip in zip(self.groups, targets, strict=True):
+        for group, tip in zip(self.groups, tips, strict=True):
             parent = group.view.header(tip)
             if parent is None:
                 raise InvariantBroken(f"group {group.number} mines on a block that it does not have")
             difficulties.append(self._rule.after(parent, group.view.header))
-        places = 64 + max(0, max(self._scale, *difficulties).bit_length() - _DIFFICULTY_BITS)
-        rates = [(group.power << places) // each for group, each in zip(self.groups, difficulties, strict=True)]
+        # A group finds blocks at a rate of power / difficulty, in fixed point with `precision` binary places.
+        precision = 64 + max(0, max(self._scale, *difficulties).bit_length() - _DIFFICULTY_BITS)
+        rates = [(group.power << precision) // each for group, each in zip(self.groups, difficulties, strict=True)]
         total = sum(rates)
-        mean = self.parameters.block_interval_s * SECOND * ((PARTS << places) // self._scale) // total
-        self.now += 1 + fixed_point.exponential(mean, self._random.next64())
+        mean_ns = self.parameters.block_interval_s * SECOND * ((PARTS << precision) // self._scale) // total
+        self.now += 1 + fixed_point.exponential(mean_ns, self._random.next64())
         pick = self._random.below(total)
         for group, rate in zip(self.groups, rates, strict=True):
             if pick < rate:
@@ -262,7 +268,7 @@ class InstantWorld:
     def _handle(self, group: _Group, event: Event) -> list[Block]:
         """Pass an event to the group's engine; return the blocks that it published."""
         effects: tuple[Effect, ...] = group.engine.handle(event)
-        shown: list[Block] = []
+        published: list[Block] = []
         for effect in effects:
             if isinstance(effect, Adopt):
                 depth = group.view.adopt(effect.block_hash)
@@ -271,8 +277,8 @@ class InstantWorld:
                 if self._watcher is not None:
                     self._watcher.adopted(self.now - EPOCH, group.number, effect.block_hash, depth)
             elif isinstance(effect, Publish) and (block := getattr(effect.message, "block", None)) is not None:
-                shown.append(block)
-        return shown
+                published.append(block)
+        return published
 
     # The whole run
 
@@ -301,10 +307,10 @@ class InstantWorld:
         """Return the report for the branch of `head`."""
         head = self.head
         owners = self.ledger.owners_of_branch(head.hash)
-        found = self.ledger.found_by(_POOL)
-        mine = sum(1 for owner in owners if owner == _POOL)
+        pool_blocks = self.ledger.found_by(_POOL)
+        pool_main = sum(1 for owner in owners if owner == _POOL)
         strategy = self.pool.strategy
-        spends = strategy if isinstance(strategy, PrivateChain) else None
+        double_spend = strategy if isinstance(strategy, PrivateChain) else None
         rewards = None if self.mining_rule is None else self.ledger.rewards_of_branch(head.hash)
         return AttackReport(
             strategy=strategy.name,
@@ -314,18 +320,18 @@ class InstantWorld:
             seed=seed,
             blocks=self.ledger.blocks,
             height=head.number,
-            pool_blocks=found,
-            pool_main=mine,
+            pool_blocks=pool_blocks,
+            pool_main=pool_main,
             stale=self.ledger.blocks - head.number,
-            pool_stale=found - mine,
+            pool_stale=pool_blocks - pool_main,
             seconds=(self.now - EPOCH) // SECOND,
             difficulty=head.difficulty,
             work=self.ledger.work_of_branch(head.hash),
             reorganisations=dict(sorted(self.reorganisations.items())),
-            attempts=spends.attempts if spends else 0,
-            successes=spends.successes if spends else 0,
-            failures=spends.failures if spends else 0,
-            censored=int(spends.paying) if spends else 0,
+            attempts=double_spend.attempts if double_spend else 0,
+            successes=double_spend.successes if double_spend else 0,
+            failures=double_spend.failures if double_spend else 0,
+            censored=int(double_spend.paying) if double_spend else 0,
             paid=None if rewards is None else float(sum(rewards.values())),
             pool_paid=None if rewards is None else float(rewards.get(_POOL, 0)),
         )
@@ -353,13 +359,13 @@ def run_attack(
     With the default rule, parameters and clock, the strategies of this package run in machine code, with the same
     results. `kernel="reference"` runs the engines instead; `"fast"` fails if there is no compiler.
     """
-    is_plain = rule == "heaviest" and not parameters and clock is true_clock and horizon_of(strategy) is not None
-    if choose_kernel(kernel) == "fast" and is_plain and protocol == BUILT_IN:
+    is_compilable = rule == "heaviest" and not parameters and clock is true_clock and horizon_of(strategy) is not None
+    if choose_kernel(kernel) == "fast" and is_compilable and protocol == BUILT_IN:
         from raclette.sim.attacks.compiled_race import race
 
         return race(strategy, alpha, gamma, blocks, seed)[0]
-    given = {"fork_choice": rule} | dict(parameters or {})
-    world = InstantWorld(strategy, alpha, gamma, seed, parameters=given, clock=clock, protocol=protocol)
+    settings = {"fork_choice": rule} | dict(parameters or {})
+    world = InstantWorld(strategy, alpha, gamma, seed, parameters=settings, clock=clock, protocol=protocol)
     world.run(blocks)
     world.finish_attempt()
     return world.report(seed, alpha, gamma)

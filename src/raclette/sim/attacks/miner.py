@@ -4,7 +4,9 @@ The inner engine receives everything public and behaves as an honest node, excep
 are validated by the chain but neither adopted nor announced, so the node's status, headers and bodies do not reveal
 them. Once released, the engine receives them like any other block and the node publishes them.
 
-A pool member acts only on events, so each of several members polls its task queue every `POLL_NS`.
+An *engine* is a node's consensus state machine. A *pool* is a coalition of attacking miners, which queues blocks for
+its members to store or *show* (publish). A member acts only on events, so each of several members polls its queue every
+`POLL_NS`. A `RuleEngine` runs a variant of Bitcoin's rules, whose blocks may *reference* stale blocks (uncles).
 """
 
 from collections.abc import Callable
@@ -38,7 +40,7 @@ POLL = "nakamoto/pool"
 POLL_NS = 20 * MILLISECOND
 _MINING_TIMERS = (MINE, REFRESH)
 
-# What a miner writes as its time (ns): from the true time, and from the earliest that the rules accept now.
+# Chooses a block's timestamp from the true time and the earliest time that the rules accept, all in ns.
 Clock: TypeAlias = Callable[[int, int], int]
 
 
@@ -68,7 +70,7 @@ class SideMiner:
             self._mining = Mining(setup, parameters, make_rule(parameters, setup.chain.genesis))
         self._may_reference = isinstance(engine, RuleEngine) and engine.rule.references_max > 0
         self._clock = clock
-        self._target = b""
+        self._target = b""  # the hash of the block that is being mined on
 
     # Hooks for subclasses
 
@@ -103,7 +105,7 @@ class SideMiner:
                 effects += self._mine(now)
             case Pending(now):
                 effects += self._mining.on_pending(now)
-            case BlockReceived(_, None, block, _) if self.is_secret(block):
+            case BlockReceived(_, None, block, _) if self.is_secret(block):  # no peer: it comes from this node
                 pass
             case _:
                 self.follow(event, effects)
@@ -115,13 +117,13 @@ class SideMiner:
 
     def follow(self, event: Event, effects: list[Effect]) -> None:
         """Pass an event to the inner engine and drop its mining effects."""
-        before = self.public_head
+        previous_head = self.public_head
         for effect in self.inner.handle(event):
             match effect:
                 case Seal() | StopSealing():
                     pass
                 case SetTimer(name=name) if name == MINE and self._may_reference:
-                    effects.append(effect)
+                    effects.append(effect)  # the next candidate may have new blocks to reference
                 case SetTimer(name=name) | CancelTimer(name=name) if name in _MINING_TIMERS:
                     pass
                 case Adopt(block_hash):
@@ -132,7 +134,7 @@ class SideMiner:
         match event:
             case BlockReceived(_, _, block, _) | Received(_, _, BlockAnnouncement(_, block)) if block is not None:
                 self.heard(block.hash)
-        if self.public_head != before:
+        if self.public_head != previous_head:
             self.heard(self.public_head)
 
     def show(self, now: int, block: Block, effects: list[Effect]) -> None:
@@ -154,6 +156,7 @@ class SideMiner:
     # Mining
 
     def _retarget(self, effects: list[Effect]) -> None:
+        """If the block to mine on has changed, stop mining and schedule a new start."""
         tip = self.tip()
         target = tip if self.chain.header(tip) is not None else self.public_head
         if target != self._target:
@@ -161,6 +164,7 @@ class SideMiner:
             effects += [*self._mining.stop(), SetTimer(MINE, SETTLE_NS)]
 
     def _mine(self, now: int) -> list[Effect]:
+        """Start mining on `_target`, with the timestamp that the clock chooses."""
         head = self.chain.header(self._target)
         if head is None:
             return []
@@ -224,10 +228,11 @@ class PoolMiner(SideMiner):
         if isinstance(self.inner, RuleEngine):
             self._now, self.pool.would_win = event.now, self._would_win
         effects = super().handle(event)
-        wakes = isinstance(event, Started) or (isinstance(event, TimerFired) and event.name == POLL)
-        return (*effects, SetTimer(POLL, POLL_NS)) if self._polls and wakes else effects
+        is_poll_due = isinstance(event, Started) or (isinstance(event, TimerFired) and event.name == POLL)
+        return (*effects, SetTimer(POLL, POLL_NS)) if self._polls and is_poll_due else effects
 
     def _would_win(self, tip: bytes) -> bool:
+        """Return whether honest nodes would adopt the withheld `tip` now, as the inner engine judges it."""
         header = self.chain.header(tip)
         return isinstance(self.inner, RuleEngine) and header is not None and self.inner.would_win(self._now, header)
 
@@ -242,20 +247,21 @@ class PoolMiner(SideMiner):
 
     def heard(self, block_hash: bytes) -> None:
         """Report the block to the pool, after its unreported ancestors."""
-        unheard: list[Header] = []
+        unreported: list[Header] = []
         header = None if self.pool.knows(block_hash) else self.chain.header(block_hash)
         while header is not None and header.number > self.pool.lowest:
-            unheard.append(header)
+            unreported.append(header)
             header = None if self.pool.knows(header.parent_hash) else self.chain.header(header.parent_hash)
-        if unheard and not self.pool.knows(unheard[-1].parent_hash):
+        if unreported and not self.pool.knows(unreported[-1].parent_hash):
+            # The branch forks below the pool's tree. That matters only if it has become the public chain.
             if block_hash == self.public_head:
-                self.pool.start_over(unheard[0])
+                self.pool.start_over(unreported[0])
             return
-        for header in reversed(unheard):
+        for header in reversed(unreported):
             self.pool.hear(header)
 
     def work_off(self, now: int, effects: list[Effect]) -> None:
-        """Do what the pool decided, in order, as far as our chain has what it builds on."""
+        """Store and publish the blocks that the pool has queued, in order; stop at one whose parent the chain lacks."""
         while self._tasks and self.takes(self._tasks[0].block):
             task = self._tasks.popleft()
             if task.show:

@@ -2,6 +2,10 @@
 
 The pool keeps the block tree from shortly below the fork, consults its strategy after each block, and queues tasks for
 its members. Members share the object through `LiarContext.shared`; `miner` does their network side.
+
+The *pool* is a coalition of attacking miners in a simulation. *Ours* is the branch on which it mines, *theirs* the best
+public branch, and the *fork* their common ancestor. To *show* a block is to publish it. A *mining rule* is a variant of
+Bitcoin's rules, under which the branch with more work need not win.
 """
 
 from bisect import bisect_left
@@ -29,7 +33,7 @@ class _Entry(Linked):
         self.number = header.number
         self.parent = parent
         self.work: int = header.difficulty + (parent.work if parent is not None else 0)
-        self.block = block
+        self.block = block  # None for the first root and for blocks of other miners
         self.public = block is None
 
 
@@ -49,12 +53,13 @@ class Pool:
         self.restarts = 0
         # Under a mining rule: whether honest nodes would adopt this withheld block now. The members set it.
         self.would_win: Callable[[bytes], bool] | None = None
-        self._entries: dict[bytes, _Entry] = {}
-        self._tip: _Entry | None = None
+        self._entries: dict[bytes, _Entry] = {}  # by hash; parents come before their children
+        self._tip: _Entry | None = None  # the tip of our branch; both tips are None until a member joins
         self._theirs: _Entry | None = None
-        # Our last public block, while a strategy that knows the rule expects that an honest block on it would win.
+        # Our last published block, if the strategy said that it does not win at once (`Move.wins`). An honest block on
+        # top of it becomes their tip, whatever its work.
         self._rival: _Entry | None = None
-        self._tasks: dict[int, deque[Task]] = {}
+        self._tasks: dict[int, deque[Task]] = {}  # by member
         # The last result of `_above_fork`, and the two tips for which it holds.
         self._branch: list[_Entry] = []
         self._branch_of: tuple[_Entry, _Entry] | None = None
@@ -64,7 +69,7 @@ class Pool:
         if self._tip is None:
             self._begin(head)
         tasks = self._tasks[member] = deque()
-        tasks.extend(Task(block, False) for block in self.hidden)
+        tasks.extend(Task(block, show=False) for block in self.hidden)
         return tasks
 
     def knows(self, block_hash: bytes) -> bool:
@@ -84,7 +89,7 @@ class Pool:
     @property
     def lowest(self) -> int:
         """The height below which blocks are pruned."""
-        return self._anchor().number
+        return self._root().number
 
     @property
     def tip(self) -> bytes:
@@ -97,10 +102,10 @@ class Pool:
         branch = self._above_fork()
         ours, theirs = len(branch), self._their_tip().number - self._mine_on().number + len(branch)
         is_refused = self.would_win is not None and ours > theirs > 0 and not self.would_win(self.tip)
-        return (RefusedFork if is_refused else Fork)(ours, theirs, _public(branch))
+        return (RefusedFork if is_refused else Fork)(ours, theirs, _count_public(branch))
 
     def luck(self, ties: HashTies) -> Luck:
-        """Return what the hashes of both branches tell."""
+        """Return the pool's prospects in a tie, under a rule that decides ties by block hashes."""
         return ties.luck([entry.hash for entry in self._above_fork()], self.fork.theirs, self._their_tip().hash)
 
     # Events
@@ -114,7 +119,7 @@ class Pool:
         entry = self._entries[block.hash] = _Entry(block.header, parent, block)
         for other, tasks in self._tasks.items():
             if other != member:
-                tasks.append(Task(block, False))
+                tasks.append(Task(block, show=False))
         if entry.work > self._mine_on().work:
             self._tip = entry
             self._play(self.strategy.found(self.fork))
@@ -143,22 +148,24 @@ class Pool:
     # Strategy
 
     def _play(self, move: Move) -> None:
+        """Carry out a move. One that adopts their branch publishes blocks first only if it sets `wins`."""
         if not move.adopt or move.wins is not None:
             branch, theirs = self._above_fork(), self._theirs
-            shown = branch[_public(branch) : move.show]
+            shown = branch[_count_public(branch) : move.show]
             for entry in shown:
                 self._show(entry)
+            # The strategy's verdict overrides the comparison of work in `_show`.
             if shown and move.wins is not None:
                 self._theirs, self._rival = (shown[-1], None) if move.wins else (theirs, shown[-1])
         if move.adopt:
             self._tip, self._rival = self._theirs, None
-        self._forget()
+        self._prune()
 
     def _show(self, entry: _Entry) -> None:
         if not entry.public and entry.block is not None:
             entry.public = True
             for tasks in self._tasks.values():
-                tasks.append(Task(entry.block, True))
+                tasks.append(Task(entry.block, show=True))
         if entry.work > self._their_tip().work:
             self._theirs = entry  # the best public block is now the pool's
 
@@ -190,24 +197,25 @@ class Pool:
             if ours.parent is not ours_before:
                 return False
             branch.append(ours)
+        # Walk down their new blocks. If one of them is on our branch, the fork has moved up to it.
         while theirs is not theirs_before:
-            place = theirs.number - branch[0].number
-            if place < 0:
+            index = theirs.number - branch[0].number
+            if index < 0:
                 return False
-            if place < len(branch) and branch[place] is theirs:
-                del branch[: place + 1]
+            if index < len(branch) and branch[index] is theirs:
+                del branch[: index + 1]
                 break
             theirs = _parent(theirs)
         return True
 
-    def _anchor(self) -> _Entry:
+    def _root(self) -> _Entry:
         return next(iter(self._entries.values()))
 
     def _mine_on(self) -> _Entry:
-        return _known(self._tip)
+        return _require_tip(self._tip)
 
     def _their_tip(self) -> _Entry:
-        return _known(self._theirs)
+        return _require_tip(self._theirs)
 
     def _begin(self, header: Header) -> None:
         entry = _Entry(header, None, None)
@@ -216,22 +224,22 @@ class Pool:
         self._rival = None
         self._branch_of = None
 
-    def _forget(self) -> None:
-        """Drop what lies deep below the fork, or hangs off it there."""
-        fork = self._their_tip().number
+    def _prune(self) -> None:
+        """Move the root up to `MARGIN` blocks below the fork once it lags far, and keep only its descendants."""
+        fork_height = self._their_tip().number
         branch = self._above_fork()
-        fork = branch[0].number - 1 if branch else fork
-        if fork - self.lowest < max(2 * MARGIN, len(branch)):
+        fork_height = branch[0].number - 1 if branch else fork_height
+        if fork_height - self.lowest < max(2 * MARGIN, len(branch)):
             return
         root = self._mine_on()
-        while root.number > fork - MARGIN:
+        while root.number > fork_height - MARGIN:
             root = _parent(root)
         root.parent = None
-        kept = {root.hash: root}
+        remaining = {root.hash: root}
         for entry in self._entries.values():
-            if entry.parent is not None and entry.parent.hash in kept:
-                kept[entry.hash] = entry
-        self._entries = kept
+            if entry.parent is not None and entry.parent.hash in remaining:
+                remaining[entry.hash] = entry
+        self._entries = remaining
 
 
 def _branch_above(ours: _Entry, theirs: _Entry) -> list[_Entry]:
@@ -247,12 +255,12 @@ def _branch_above(ours: _Entry, theirs: _Entry) -> list[_Entry]:
     return branch
 
 
-def _public(branch: list[_Entry]) -> int:
+def _count_public(branch: list[_Entry]) -> int:
     """Count the public blocks of a branch; they come before all hidden ones."""
     return bisect_left(branch, True, key=lambda entry: not entry.public)
 
 
-def _known(entry: _Entry | None) -> _Entry:
+def _require_tip(entry: _Entry | None) -> _Entry:
     if entry is None:
         raise LookupError("a pool without members has no branch")
     return entry

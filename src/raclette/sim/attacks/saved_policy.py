@@ -1,4 +1,10 @@
-"""The policy that `raclette lab attack` finds, as a file and as a strategy."""
+"""The policy that `raclette lab attack` finds, as a file and as a strategy.
+
+That command searches for the best block-withholding attack on a *rule*, a variant of Bitcoin's mining rules. The
+resulting *policy* gives an action for each state of the *race* between the attacker's branch (`Fork.ours`) and the
+honest one (`Fork.theirs`). As a *strategy*, it directs a simulated pool of attacking miners. If block hashes decide
+ties, a state also has *luck*: the attacker's prospects in a tie (`hash_ties`).
+"""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -46,7 +52,7 @@ class State(BaseModel):
     @property
     def move(self) -> Move:
         """The action for a pool."""
-        return Move(self.publish, self.action == "adopt", self.action == "override")
+        return Move(self.publish, adopt=self.action == "adopt", wins=self.action == "override")
 
 
 class _File(BaseModel):
@@ -81,13 +87,14 @@ class SavedPolicy(Solved):
         self.reads_hashes = any(state.luck for state in states)
         # The luck of the current race; the pool's miner sets it.
         self.luck: Callable[[], Luck | None] = _no_luck
+        # Reversed, so that the first of several states with one key remains.
         self._by_fork = {(s.attacker, s.honest, s.last, s.luck, s.split): s for s in reversed(states)}
         # Whether the fork alone determines each move, as under the longest-chain rule.
         self.is_stateless = len(self._by_fork) == len(states) and all(
             (s.action == "override") == (s.publish > s.honest) and not (s.action == "adopt" and s.publish)
             for s in states
         )
-        self._next: tuple[int, ...] = ()
+        self._next: tuple[int, ...] = ()  # the indices of the states that can follow the last one
 
     @classmethod
     def read(cls, path: Path | str) -> Self:
@@ -117,10 +124,11 @@ class SavedPolicy(Solved):
         return self._move(fork, "honest")
 
     def _move(self, fork: Fork, last: Literal["attacker", "honest"]) -> Move:
-        seen, split = (fork.ours, fork.theirs, last, self.luck()), 0 < fork.theirs <= fork.shown
-        expected = (self.states[number] for number in self._next)
-        state = next((each for each in expected if (each.attacker, each.honest, each.last, each.luck) == seen), None)
-        state = state or self._by_fork.get((*seen, split)) or self._by_fork.get((*seen, not split))
+        """Return the matching state's move. Prefer a successor of the last state, then a state with equal `split`."""
+        key, split = (fork.ours, fork.theirs, last, self.luck()), 0 < fork.theirs <= fork.shown
+        successors = (self.states[number] for number in self._next)
+        state = next((each for each in successors if (each.attacker, each.honest, each.last, each.luck) == key), None)
+        state = state or self._by_fork.get((*key, split)) or self._by_fork.get((*key, not split))
         self._next = () if state is None or self.is_stateless else state.next
         if state is None:
             return ADOPT if fork.lead < 0 else Move(fork.ours)

@@ -6,6 +6,9 @@ and in whole nodes (`sim.liars`).
 
 Lengths are in blocks, as in the papers. With a changing difficulty, branches of equal length may differ in work by a
 few percent; the chain always decides by work.
+
+The *pool* is the coalition of attacking miners. *Ours* is its branch and *theirs* the public one. To *show* a block is
+to publish it, and a *draw* is a tie between two public branches. A *mining rule* is a variant of Bitcoin's rules.
 """
 
 from collections.abc import Callable
@@ -107,15 +110,15 @@ class Stubborn:
 
     def found(self, fork: Fork) -> Move:
         """Publish the block that wins a draw, unless equal-fork stubborn."""
-        won = fork.lead == 1 and fork.theirs > 0
-        return Move(fork.ours) if won and not self.fork else WAIT
+        wins_tie = fork.lead == 1 and fork.theirs > 0
+        return Move(fork.ours) if wins_tie and not self.fork else WAIT
 
     def heard(self, fork: Fork) -> Move:
         if fork.lead < 0:
             return ADOPT if -fork.lead > self.trail or not fork.ours else WAIT
         if fork.lead == 1 and not self.lead:
-            return Move(fork.ours)
-        return Move(min(fork.ours, fork.theirs))
+            return Move(fork.ours)  # their branch is only one behind: override it
+        return Move(min(fork.ours, fork.theirs))  # match their length
 
 
 class Selfish(Stubborn):
@@ -174,11 +177,12 @@ class PrivateChain:
     def heard(self, fork: Fork) -> Move:
         if not self.paying:
             if self.premined:
-                return ADOPT
+                return ADOPT  # the next attempt begins only with a block of the pool
             self.attempts += 1
         return self._take(fork)
 
     def _take(self, fork: Fork) -> Move:
+        """End the attempt by publishing or by giving up, or else wait."""
         if fork.theirs >= self.confirmations and fork.lead > 0 and not fork.is_refused:
             self.successes += 1
             return Move(fork.ours)
@@ -236,7 +240,7 @@ class Policy:
 
 
 class Solved:
-    """Base of strategies that may declare themselves functions of the fork alone."""
+    """Base of computed policies. One sets `is_stateless` if its moves depend on the fork alone, and can be cached."""
 
     is_stateless = False
 

@@ -1,4 +1,8 @@
-"""A light chain for one group of miners: headers, and which is the head. Blocks are empty and nothing is executed."""
+"""A light chain for one group of miners: headers, and which is the head. Blocks are empty and nothing is executed.
+
+In the attack simulation of `instant`, each group's consensus engine uses a `View` in place of a real chain. A *race* is
+the contest between the attacker's branch and the public one.
+"""
 
 from collections.abc import Callable
 
@@ -8,17 +12,17 @@ from raclette.engine.contract import Draft
 from raclette.primitives.errors import UnknownParent
 from raclette.sim.stateless import Stateless
 
-# Headers kept below the head and below the fork of a race: more than the fork choice's window.
+# Heights kept below both the head and the fork of a race: more than the depth to which the fork choice tracks blocks.
 KEPT = 4_096
 
 
 class View(Stateless):
-    """Implements `engine.ChainView`."""
+    """The chain as one engine sees it (`engine.contract.ChainView`)."""
 
     def __init__(self, genesis: Header, chain_id: int, fork: Callable[[], int] | None = None) -> None:
         """Start at genesis; `fork` returns the lowest height at which the current race can fork."""
-        self._fork = fork
-        self._prune_at = 2 * KEPT
+        self._lowest_fork_height = fork
+        self._prune_at = 2 * KEPT  # the number of headers above which old ones are dropped
         self.chain_id = chain_id
         self.genesis = self.head = self.finalized = genesis
         # The header that `build` made last.
@@ -45,13 +49,16 @@ class View(Stateless):
         return Block(header)
 
     def check(self, block: Block) -> None:
-        """Store the header. Raises UnknownParent."""
+        """Store the header without validating it, and prune old ones from time to time. Raises UnknownParent."""
         headers = self._headers
         if block.parent_hash not in headers:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
         headers.setdefault(block.hash, block.header)
         if len(headers) > self._prune_at:
-            lowest = min(self.head.number, self._fork() if self._fork else self.head.number) - KEPT
+            lowest = (
+                min(self.head.number, self._lowest_fork_height() if self._lowest_fork_height else self.head.number)
+                - KEPT
+            )
             for old in [header.hash for header in headers.values() if header.number < lowest]:
                 del headers[old]
             self._prune_at = 2 * max(KEPT, len(headers))
