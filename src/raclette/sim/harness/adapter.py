@@ -1,8 +1,13 @@
-"""Base class and lookup of adapters, which tell the hunt what it must know about a protocol.
+"""Base class and lookup of adapters, which describe a protocol to the hunt (randomised testing with faults).
 
-An adapter names the protocol's messages, invariants and Byzantine behaviour, draws its parameters, and decides when a
-world has settled. A protocol exports its adapter class as `ADAPTER` in its module `lab.adapter`. Without that module it
-gets the kit's adapter, or `plain.Plain`.
+An adapter names the protocol's messages, invariants and Byzantine behaviour, and draws its parameters. A protocol
+exports its adapter class as `ADAPTER` in its module `lab.adapter`. Without that module it gets the adapter of the *kit*
+(the base classes for users' own protocols) if it is built on that, and otherwise `fallback_adapter.Plain`.
+
+A *world* is a simulated network of consensus engines without nodes. It is *healed* when its faults have ended, and has
+*settled* when its replicas have executed all transactions. A *tactic* is one way in which the hunt draws a run's faults
+(docs/reference/hunt-tactics.md). A *liar* is a Byzantine replica, and a *lie* a named way to falsify its messages. A
+*seal* is a block's proof of work.
 """
 
 from abc import ABC, abstractmethod
@@ -45,7 +50,7 @@ class Adapter(ABC):
     """The hunt's view of one protocol. The defaults suit a BFT protocol without mining.
 
     Further abilities are optional: see `schedule.Fitter`, `schedule.Planner`, `steady.Paced`, `latency.Bounded` and
-    `lasting_faults.Tolerant`.
+    `lasting_faults.Tolerant` in `lab.hunt.engines`.
     """
 
     protocol: str
@@ -63,7 +68,8 @@ class Adapter(ABC):
     rotates = False
     # True if the hunt must measure whether rounds follow the clock, and may not expect a bare quorum to make progress.
     may_be_clocked = False
-    # Time that `steady` adds for recovery after an outage of one kind of message, in multiples of that outage.
+    # Time that the tactic `steady` adds for recovery after an outage of one kind of message, in multiples of that
+    # outage.
     recovery_outages = 0
     # Counters, of `tally` or of the tactics, that a hunt of full length must raise at least once.
     expected: Sequence[str] = ()
@@ -105,16 +111,16 @@ class Adapter(ABC):
 
     def make_adversary(self, replica: Replica | BareReplica, random: Random) -> Adversary[Any]:
         """Create the adversary that controls a Byzantine replica; by the method `trickster` if a subclass has one."""
-        made: Adversary[Any] = getattr(self, "trickster", self.adversary)(replica, random)
-        return made
+        adversary: Adversary[Any] = getattr(self, "trickster", self.adversary)(replica, random)
+        return adversary
 
     def factory(self) -> EngineFactory:
-        """Return a factory of honest engines with the world's ideal seal. Call it after `parameters`."""
-        entry, roll, seal = self._entry, self._roll, IdealSeal(b"world")
+        """Return a factory of honest engines whose proof of work is simulated. Call it after `parameters`."""
+        entry, registry, seal = self._entry, self._roll, IdealSeal(b"world")
 
         def make(setup: EngineSetup) -> Engine:
-            if roll and isinstance(setup.chain, LightChain):
-                setup.chain.roll = roll
+            if registry and isinstance(setup.chain, LightChain):
+                setup.chain.roll = registry
             return entry.make(setup, seal)
 
         return make
@@ -187,6 +193,7 @@ class Adapter(ABC):
         return "" if world.have_all(followers) else self._missing(world, followers)
 
     def _missing(self, world: EngineWorld, replicas: Sequence[Replica]) -> str:
+        """Describe how many transactions some of these replicas lack, and each replica's progress."""
         missing = sum(any(tx not in replica.chain.included for replica in replicas) for tx in world.submitted)
         return f"{missing} transactions are not executed everywhere: {', '.join(map(self.state_of, replicas))}"
 
@@ -210,6 +217,6 @@ def find_adapter(protocol: str) -> Adapter:
     from raclette.sim.harness.fallback_adapter import Plain
 
     entry = find_protocol(protocol)
-    own = entry.lab("adapter")
-    make: Callable[[str], Adapter] = own.ADAPTER if own is not None else Kit if entry.is_of_kit else Plain
+    module = entry.lab("adapter")
+    make: Callable[[str], Adapter] = module.ADAPTER if module is not None else Kit if entry.is_of_kit else Plain
     return make(protocol)

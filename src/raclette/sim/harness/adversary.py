@@ -1,9 +1,17 @@
 """Base classes and lookup of adversaries, which make the false messages of one Byzantine replica.
 
-An adversary works on messages only, so one class serves engines alone and whole nodes. Random bytes fail at the gate;
-bugs behind it need messages that are well-formed, validly signed and slightly wrong. It signs only with its own key.
+An adversary works on messages only, so one class serves simulations of engines alone and of whole nodes. Random bytes
+fail at the *gate*, which decodes and verifies messages; bugs behind it need messages that are well-formed, validly
+signed and slightly wrong. An adversary signs only with its own key.
 
-A protocol exports its class as `ADVERSARY` in `lab.adversary`. Otherwise it gets the kit's, or `Adversary` itself.
+- A *lie* is a named way to replace a message that the replica's unmodified engine sends.
+- A *retort* is an extra message in answer to a received one; a *forgery* is an extra message made on request.
+- A *rival* is a valid block or message that conflicts with the replica's real one.
+- A *liar* is a named Byzantine behaviour of a whole node (`sim.liars`).
+- A *memory* is a bounded dictionary of what the adversary has seen.
+
+A protocol exports its class as `ADVERSARY` in `lab.adversary`. Otherwise it gets `KitAdversary` if it is built on
+`protocols.kit`, or `Adversary` itself.
 """
 
 from collections.abc import Mapping, Sequence
@@ -57,14 +65,18 @@ class Position(NamedTuple):
 
 
 class Adversary(Generic[C]):
-    """Adversary of a replica whose engine has a core of type `C`. This class alone withholds and relabels messages.
+    """Adversary of a replica whose engine keeps its protocol state in a *core* of type `C`.
 
-    The hunt, the exam and the liar `adversary` call `lies` and `retorts`. The liar `mutate` calls `mutate`,
-    `equivocate` calls `rival`, `forge` calls `forge` and `with_other_proof`, and `spam` calls `junk`; they do so only
-    if `ACCEPTED` is not empty. A subclass implements `signed` first, since the methods that change a message use it.
+    This base class only withholds messages, or *relabels* (mutates and re-signs) them. The randomised tests, the
+    conformance tests and the liar `adversary` call `lies` and `retorts`. Other liars call further methods, but only if
+    `ACCEPTED` is not empty: `mutate` calls `mutate`, `equivocate` calls `rival`, `forge` calls `forge` and
+    `with_other_proof`, and `spam` calls `junk`.
+
+    A subclass implements `signed` first, since the methods that change a message use it.
     """
 
-    # Names for `lies`, each with the kinds of messages that it replaces; without kinds, those of the adapter's phases.
+    # Names for `lies`, each with the kinds of messages that it replaces. An empty sequence stands for all kinds that
+    # belong to a round (`Adapter.phases`).
     LIES: ClassVar[Mapping[str, Sequence[str]]] = {"relabel": (), "withhold": ()}
     # Names for `retorts`.
     RETORTS: ClassVar[Sequence[str]] = ()
@@ -88,7 +100,7 @@ class Adversary(Generic[C]):
         self.replica = replica
         self.random = random
         self.capacity = capacity
-        self._heights: dict[bytes, int] = {}
+        self._heights: dict[bytes, int] = {}  # block hash -> height
         self.prepare()
 
     def prepare(self) -> None:
@@ -128,7 +140,7 @@ class Adversary(Generic[C]):
 
     def hashes(self, height: int | None = None) -> list[bytes]:
         """Return the recorded hashes of one height, or of all; the oldest first."""
-        return [known for known, at in self._heights.items() if height in (None, at)]
+        return [block_hash for block_hash, its_height in self._heights.items() if height in (None, its_height)]
 
     def other_hashes(self, vote: Message) -> list[bytes]:
         """Return the recorded hashes at the vote's height, without the vote's own."""
@@ -180,8 +192,8 @@ class Adversary(Generic[C]):
             case "relabel":
                 hashes = [header.hash for height in range(3) if (header := replica.chain.canonical(height)) is not None]
                 signatures = replica.world.signatures
-                found = relabelled(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
-                return [random.choice(found) if found else message]
+                variants = relabelled(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
+                return [random.choice(variants) if variants else message]
             case _ if self.is_proposal(message):
                 if message.block is None:
                     return [message]
@@ -197,7 +209,7 @@ class Adversary(Generic[C]):
         return [message]
 
     def false_header(self, name: str, header: Header) -> Header:
-        """Return a proposal's header under the lie `name`. The first case is a valid block."""
+        """Return a proposal's header under the lie `name`; "other-block" and "both-blocks" keep the block valid."""
         match name:
             case "other-block" | "both-blocks":
                 return replace(header, timestamp=header.timestamp + 1)
@@ -277,6 +289,7 @@ class CommitteeAdversary(Adversary[N]):
     """Adversary in a committee of numbered replicas. It keeps `capacity` hashes for each of as many heights."""
 
     def prepare(self) -> None:
+        # Height -> the block hashes seen there, as an ordered set.
         self._by_height: dict[int, dict[bytes, None]] = {}
 
     @property
@@ -289,13 +302,13 @@ class CommitteeAdversary(Adversary[N]):
         return self.core.committee.numbers[self.replica.node_id]
 
     def note_hash(self, height: int, block_hash: bytes) -> None:
-        known = self._by_height.get(height, {})
-        self.remember(known, block_hash, None)
-        self.remember(self._by_height, height, known)
+        hashes = self._by_height.get(height, {})
+        self.remember(hashes, block_hash, None)
+        self.remember(self._by_height, height, hashes)
 
     def hashes(self, height: int | None = None) -> list[bytes]:
         heights = self._by_height if height is None else (height,)
-        return [known for at in heights for known in self._by_height.get(at, ())]
+        return [block_hash for its_height in heights for block_hash in self._by_height.get(its_height, ())]
 
     def draw_other_member(self) -> int:
         """Draw the number of another replica."""
@@ -303,7 +316,7 @@ class CommitteeAdversary(Adversary[N]):
         return (self.me + 1 + self.random.below(max(1, size - 1))) % size
 
     def smallest_quorum(self) -> list[int]:
-        """Return the numbers of the fewest replicas that are a quorum. `Committee.quorum` counts seats instead."""
+        """Return the numbers of the fewest replicas that are a quorum. `Committee.quorum` is a weight instead."""
         committee = self.core.committee
         return committee.fewest(range(committee.size))
 
@@ -354,9 +367,9 @@ def rival_block(
     With `branch` it extends the parent's rival if there is one, so each half of the network gets its own chain. Returns
     None if no rival can be built, or if it has no transactions and `empty` is False.
     """
-    known = rivals.get(header.hash)
-    if known is not None:
-        return chain.block(known.hash)
+    rival = rivals.get(header.hash)
+    if rival is not None:
+        return chain.block(rival.hash)
     parent = (rivals.get(header.parent_hash) if branch else None) or chain.header(header.parent_hash)
     if parent is None or chain.header(parent.hash) is None:
         return None
@@ -380,5 +393,5 @@ def rival_block(
 
 def rival_hash(rivals: Mapping[bytes, Header], block_hash: bytes) -> bytes:
     """Return the hash of the block's rival, or else that of a nonexistent block."""
-    known = rivals.get(block_hash)
-    return known.hash if known is not None else sha256(b"rival of " + block_hash)
+    rival = rivals.get(block_hash)
+    return rival.hash if rival is not None else sha256(b"rival of " + block_hash)

@@ -1,4 +1,8 @@
-"""Base class of the invariants around an engine, and their exception."""
+"""Base class of the invariants that watch a consensus engine's events and effects, and their exception.
+
+An invariant runs in two kinds of simulation: in a *world of engines* (`harness.world`), which has no ledger, gossip or
+sync, and on *whole nodes* (`sim.checkers.engine_invariants`). An *instance* is one running engine, a `Replica`.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -18,7 +22,7 @@ _omitted: ContextVar[frozenset[str]] = ContextVar("omitted", default=frozenset()
 
 @contextmanager
 def omitting(names: Iterable[str]) -> Iterator[None]:
-    """Leave out exactly these invariants inside the block."""
+    """Make `Violation.report` ignore the named invariants, and no others, inside the `with` block."""
     token = _omitted.set(frozenset(names))
     try:
         yield
@@ -52,7 +56,7 @@ class Checker:
     A whole node calls only the hooks that a subclass overrides, and does so before it carries out the event's effects.
     """
 
-    # True if all whole nodes of a run need the same instance, as the replicas of an engine world have.
+    # True if all whole nodes of a run must share one checker object, as the replicas of an engine world do.
     shared: ClassVar[bool] = False
     # True on whole nodes, which call `sample`. Elsewhere `after` must do that work itself.
     sampled = False

@@ -1,4 +1,10 @@
-"""Fallback adapter for a protocol without its own; pace and message kinds are measured in a fault-free run."""
+"""Fallback adapter, which describes a protocol to the randomised tests if the protocol has no adapter of its own.
+
+It learns the protocol's timeouts and message kinds from a short fault-free run. A *phase* is a kind of signed message
+that belongs to a round. A protocol *seals* if it mines blocks, and is *clocked* if its rounds follow the clock
+(`slots`). The *kit* is the set of base classes for users' own protocols. There, a `Word` is a signed message, a `Note`
+an unsigned one, and a `Speaker` an engine that declares both.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
@@ -26,17 +32,23 @@ ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
 NODES, CALM_MS = 4, 3_000
 # Longer timers do not count as leader timeouts.
 PATIENCE_NS_MAX = 30 * SECOND
+# Lower bound of the protocol's unit of time (`Plain.unit_ms`).
 UNIT_MS_LEAST = 50
-# Units of time within which a healed world must settle.
+# Units of time within which all transactions must be executed once the faults have ended.
 UNITS_TO_SETTLE = 60
-# A replica of a clocked protocol that signed with its clock ahead waits until the other clocks reach that slot.
+# Extra time for a clocked protocol: a replica that signed with its clock ahead waits until the other clocks reach that
+# slot.
 SKEWS_MS = 30_000
 
 
 class OneWord(Checker):
-    """Invariant: no equivocation, even across a crash, per ballot position or (kit) per message kind and round."""
+    """Invariant: an honest replica never signs two statements for one position, even across a crash.
+
+    The position is the one that the engine's `ballot` names, or on the kit the message's kind and round.
+    """
 
     def __init__(self) -> None:
+        # (replica number, position) -> the first statement that the replica signed there.
         self.words: dict[tuple[int, Any], bytes] = {}
         # The last message that carried each block, for replicas that lack it.
         self.blocks: dict[bytes, Message] = {}
@@ -47,13 +59,13 @@ class OneWord(Checker):
         engine = replica.engine
         ballot = engine.ballot(message) if isinstance(engine, CountsVotes) else None
         if ballot is not None:
-            author, place, statement = ballot.author, ballot.place, ballot.statement
+            author, position, statement = ballot.author, ballot.place, ballot.statement
         elif isinstance(message, Word) and message.once:
-            author, place, statement = message.sender, (message.kind, message.round), message.claim.digest
+            author, position, statement = message.sender, (message.kind, message.round), message.claim.digest
         else:
             return
-        if author == replica.node_id and self.words.setdefault((replica.number, place), statement) != statement:
-            raise Violation("equivocation", f"{replica.name} equivocated at {place}", replica.number)
+        if author == replica.node_id and self.words.setdefault((replica.number, position), statement) != statement:
+            raise Violation("equivocation", f"{replica.name} equivocated at {position}", replica.number)
 
 
 class _WithAncestors(Checker):
@@ -61,7 +73,7 @@ class _WithAncestors(Checker):
 
     def __init__(self) -> None:
         super().__init__()
-        self._heights: dict[int, int] = {}
+        self._heights: dict[int, int] = {}  # replica's index -> height of its last final block
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         checked, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
@@ -79,10 +91,11 @@ class _Validity(_WithAncestors, Validity):
 
 
 class Profile(NamedTuple):
-    """Behaviour of a protocol without faults.
+    """Behaviour of a protocol in a run without faults.
 
-    It holds the message kinds and the signed ones among them (in order of appearance), the longest timeout, and the
-    work of a block. On the kit, both lists end with the declared `words` that only faults cause.
+    `kinds` are the kinds of all messages and `phases` the signed ones with a round, in order of appearance. On the kit,
+    both end with the declared `words` that only faults cause; `fault_free_phases` lacks those. `patience_ms` is the
+    longest timeout, and `work` the expected number of hashes for a block (0 without mining).
     """
 
     kinds: Sequence[str]
@@ -99,9 +112,9 @@ class Profile(NamedTuple):
 @cache
 def profile_of(protocol: Protocol) -> Profile:
     """Measure a protocol in a short run, once per process."""
-    plain = Plain(protocol.name)
+    adapter = Plain(protocol.name)
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
-    world = EngineWorld(plain.factory(), plain.parameters({}, ids), ids)
+    world = EngineWorld(adapter.factory(), adapter.parameters({}, ids), ids)
     world.wire, world.trace = False, []
     slots = slots_of(protocol.name)
     unit_ms = slots.unit_ms if slots else 0
@@ -114,16 +127,16 @@ def profile_of(protocol: Protocol) -> Profile:
         # Declared messages suffice to draw runs, which meet the same error and report it as a finding.
         if not isinstance(world[0].engine, Speaker):
             raise
-    effects = [effect for _, _, done in world.trace for effect in done]
-    said = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
-    signed = [message for message in said if plain.round_of(message) is not None and message.claims()]
-    waits = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
+    effects = [effect for _, _, of_event in world.trace for effect in of_event]
+    sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
+    signed = [message for message in sent if adapter.round_of(message) is not None and message.claims()]
+    delays = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
-    patience_ms = max(UNIT_MS_LEAST, unit_ms, max(waits, default=SECOND) // MILLISECOND)
+    patience_ms = max(UNIT_MS_LEAST, unit_ms, max(delays, default=SECOND) // MILLISECOND)
     engine = world[0].engine
     declared = engine.messages if isinstance(engine, Speaker) else ()
     words = {kind.kind: kind for kind in declared if issubclass(kind, Word)}
-    kinds, phases = _kinds([*said, *words.values()]), _kinds([*signed, *words.values()])
+    kinds, phases = _kinds([*sent, *words.values()]), _kinds([*signed, *words.values()])
     timers = sorted({effect.name for effect in effects if isinstance(effect, SetTimer)})
     messages = {kind.kind: kind for kind in declared if issubclass(kind, Word | Note)}
     return Profile(kinds, phases, patience_ms, work, _kinds(signed), words, messages, timers)
@@ -144,6 +157,7 @@ class Plain(Adapter):
         self.seals = self._entry.seals
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
+        # If the protocol has a validator registry, each replica gets a stake of one coin in it.
         self._roll = tuple(sorted(Member(node, node[:20], 10**18) for node in ids)) if self._entry.enrolls else ()
         return super().parameters(drawn, ids)
 
@@ -165,12 +179,16 @@ class Plain(Adapter):
         return [max(1, (profile_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
 
     def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
+        # The fault tolerance that the protocol declares must allow one Byzantine replica among equal weights.
         claim = self._entry.declared.claim
         is_excessive = claim is not None and claim.check((0,), nodes, [1] * nodes, parameters)
         return None if is_excessive else super().with_one_liar(parameters, nodes)
 
     def lies_for(self, message: Message) -> list[str]:
-        """Judge the message itself, since the fault-free run needs default parameters and may miss its kind."""
+        """Return the names of the adversary's lies that can replace this message.
+
+        It does not use `phases`, since the fault-free run needs default parameters and may miss the message's kind.
+        """
         is_phase = self.round_of(message) is not None if message.claims() else carries_block(message)
         return [name for name, kinds in self.adversary.LIES.items() if (message.kind in kinds if kinds else is_phase)]
 
@@ -187,8 +205,8 @@ class Plain(Adapter):
 
     def greeting(self, replica: Replica) -> Message | None:
         """Return the last message that carried the replica's head."""
-        words = next((checker for checker in replica.world.checkers if isinstance(checker, OneWord)), None)
-        return words.blocks.get(replica.chain.head.hash) if words is not None else None
+        recorder = next((checker for checker in replica.world.checkers if isinstance(checker, OneWord)), None)
+        return recorder.blocks.get(replica.chain.head.hash) if recorder is not None else None
 
     def unsettled(self, world: EngineWorld) -> str:
         voters = world.voters

@@ -1,4 +1,9 @@
-"""Protocol-independent invariants around an engine. They apply to honest replicas only."""
+"""Protocol-independent invariants around an engine. They apply to honest replicas only.
+
+A protocol's adapter lists those that apply to it, and the simulation calls their hooks (see `Checker`). A replica's
+`number` identifies its key, and its `place` is its index in the simulation. A *claim* is a signature with its author
+and the signed digest. A *seat* is a unit of voting weight. `world.liars` are the numbers of the Byzantine replicas.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Set
 from types import MappingProxyType
@@ -48,18 +53,18 @@ class Agreement(Checker):
     """Invariant: honest replicas finalise the same block at each height, and it extends the final one below."""
 
     def __init__(self) -> None:
-        self.decided: dict[int, bytes] = {}
+        self.decided: dict[int, bytes] = {}  # height -> hash of the first block finalised there
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        first = self.decided.setdefault(block.number, block.hash)
-        if first != block.hash:
-            here, there = block.hash.hex()[:12], first.hex()[:12]
+        first_hash = self.decided.setdefault(block.number, block.hash)
+        if first_hash != block.hash:
+            here, there = block.hash.hex()[:12], first_hash.hex()[:12]
             detail = f"height {block.number}: {replica.name} finalised {here}, another replica {there}"
             raise Violation("agreement", detail, replica.number)
-        first_of_all = replica.chain.genesis
-        above = block.number > first_of_all.number + 1
-        below = self.decided.get(block.number - 1) if above else first_of_all.hash
-        if below != block.parent_hash:
+        genesis = replica.chain.genesis
+        parent_is_above_genesis = block.number > genesis.number + 1
+        final_parent = self.decided.get(block.number - 1) if parent_is_above_genesis else genesis.hash
+        if final_parent != block.parent_hash:
             detail = f"{replica.name} finalised block {block.number}, which does not stand on the final block below"
             raise Violation("agreement", detail, replica.number)
 
@@ -68,6 +73,7 @@ class FinalityKept(Checker):
     """Invariant: a finalised block stays on the replica's canonical chain, also across a crash."""
 
     def __init__(self) -> None:
+        # Replica's place -> (height, hash) of its highest final block.
         self.last: dict[int, tuple[int, bytes]] = {}
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -91,7 +97,7 @@ class Validity(Checker):
     """A final block holds only transactions that a client sent, and none for the second time."""
 
     def __init__(self) -> None:
-        self.executed: dict[bytes, int] = {}
+        self.executed: dict[bytes, int] = {}  # transaction -> height of its block
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         for transaction in block.transactions:
@@ -110,7 +116,7 @@ class Certificates(Checker):
     shared = True
 
     def __init__(self, *, lies: bool = True) -> None:
-        """Require a Byzantine quorum, or without `lies` a majority."""
+        """Require a Byzantine quorum; if `lies` is False, the protocol tolerates only crashes and needs a majority."""
         self._lies = lies
         # (block hash, certificate) of the checks that passed.
         self.right: set[tuple[bytes, bytes]] = set()
@@ -157,13 +163,15 @@ class SignedBlock(Checker):
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not certificate:
-            return  # far below its proof: the certificates of its descendants prove it
-        voted = [self._signed.get(one.digest) for one in replica.engine.check_certificate(block.header, certificate)]
-        if not all(_is_above(replica, other, block) for other in voted if other):
+            return  # a descendant's certificate covers the block
+        voted = [
+            self._signed.get(claim.digest) for claim in replica.engine.check_certificate(block.header, certificate)
+        ]
+        if not all(_is_or_extends(replica, block_hash, block) for block_hash in voted if block_hash):
             raise Violation("certificates", f"block {block.number} is final by votes for another block", replica.number)
 
 
-def _is_above(replica: Replica, block_hash: bytes, block: Block) -> bool:
+def _is_or_extends(replica: Replica, block_hash: bytes, block: Block) -> bool:
     """Return whether the hash names `block` or one of its descendants."""
     while block_hash != block.hash:
         header = replica.world.find_header(replica, block_hash)
@@ -226,9 +234,9 @@ class Memory(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        for what, held, limit in self._sizes(replica.engine):
-            if held > limit:
-                raise Violation("memory", f"{replica.name} keeps {held} of {what}, at most {limit}", replica.number)
+        for name, size, limit in self._sizes(replica.engine):
+            if size > limit:
+                raise Violation("memory", f"{replica.name} keeps {size} of {name}, at most {limit}", replica.number)
 
 
 class VoteLog(NamedTuple):
@@ -243,17 +251,18 @@ class VoteLog(NamedTuple):
 
 
 class OnNodes(NamedTuple):
-    """The part of a protocol's invariants that whole nodes check by default: `ON_NODES` in its `lab.invariants`.
+    """The part of a protocol's invariants that runs of whole nodes check by default.
 
-    `watched` holds invariants by the name of their checker; they may have the hooks `after` and `sample`. The other
-    fields serve the general checkers `certificates` (default: the genesis committee's quorum), `memory`,
-    `bounded-views` and `evidence`. `views_max` takes the parsed parameters, the committee's seats and the ns that a
-    network needs to recover. With `batches`, nodes delay blocks under load (checker `batching`).
+    A protocol exports it as `ON_NODES` in its `lab.invariants`. The checkers named below are in `sim.checkers`.
     """
 
+    # Invariants by the name under which they report. They may have only the hooks `after` and `sample`.
     watched: Mapping[str, Callable[[], Checker]] = MappingProxyType({})
+    # The rule of the checker `certificates`; by default a quorum of the genesis committee.
     certificates: Callable[[], Certificates] | None = None
-    sizes: Sizes | None = None
+    sizes: Sizes | None = None  # for the checker `memory`
+    # Returns the limit of `bounded-views` for (parsed parameters, committee's seats, ns that a network needs to
+    # recover).
     views_max: Callable[[Any, int, int], int] | None = None
-    vote_log: VoteLog | None = None
-    batches: bool = False
+    vote_log: VoteLog | None = None  # for the checker `evidence`
+    batches: bool = False  # True if nodes delay blocks under load; for the checker `batching`

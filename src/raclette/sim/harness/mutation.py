@@ -1,8 +1,8 @@
-"""Mutation of one field of a message by a small step.
+"""Mutation of one field of a message by a small step, for simulated Byzantine replicas.
 
 Source: Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms" (ByzzFuzz), OOPSLA 2023, section 4:
 mutations of small scope (a number by one, a value by another that was seen before) find what random bytes never find,
-because they pass the checks of form and authorship and meet the protocol's own.
+because they pass the checks of format and signature, and reach the protocol's own checks.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,13 +24,13 @@ def step(value: Any, random: Random, known: Sequence[Any]) -> Any:
     if isinstance(value, bool):
         return not value
     if isinstance(value, int):
-        width = known[0] if known else 1
-        return min(_U64_MAX, value + width) if value < width or random.chance(1, 2) else value - width
+        delta = known[0] if known else 1
+        return min(_U64_MAX, value + delta) if value < delta or random.chance(1, 2) else value - delta
     if isinstance(value, tuple) and not hasattr(value, "_fields"):
         if not value:
             return value
-        place = random.below(len(value))
-        return value[:place] + value[place + 1 :] if random.chance(2, 3) else (*value, value[place])
+        index = random.below(len(value))
+        return value[:index] + value[index + 1 :] if random.chance(2, 3) else (*value, value[index])
     others = [other for other in known if other != value]
     return random.choice(others) if others else value
 

@@ -1,6 +1,8 @@
-"""Reference implementation of quorums, leader rotation and timeouts, for checkers.
+"""Reference implementation of quorums, leader rotation and timeouts, against which invariants check an engine.
 
-A replica may own several seats; the rules then count seats.
+A *seat* is a unit of voting weight. A replica may own several, and all rules count seats. A *turn* is one leader's view
+or round. A *claim* is a signature with its author and the signed digest. The argument `lies` is True for a protocol
+that tolerates Byzantine replicas, and False for one that tolerates only crashes.
 """
 
 from abc import ABC, abstractmethod
@@ -20,7 +22,10 @@ if TYPE_CHECKING:
 
 
 def committee_parameters(drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-    """Add the validators, and truncate the weights in case shrinking removed some."""
+    """Return the randomly `drawn` protocol parameters with `ids` as the validators.
+
+    Surplus weights are cut off, since the minimisation of a failing run may have removed replicas.
+    """
     weights = {"weights": drawn["weights"][: len(ids)]} if "weights" in drawn else {}
     return {**drawn, **weights, "validators": ["0x" + node_id.hex() for node_id in ids]}
 
@@ -75,7 +80,10 @@ def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, li
 
 
 def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
-    """Return the leader of each turn of a rotation: consecutive, or interleaved by points."""
+    """Return the leader of each turn of a rotation, which has one turn for each seat.
+
+    A replica's turns are consecutive, or with `alternate` spread out by smooth weighted round-robin.
+    """
     if not alternate:
         return [number for number, seats in enumerate(weights) for _ in range(seats)]
     points, turns = [0] * len(weights), list[int]()
@@ -98,20 +106,22 @@ def require_turn(replica: "Replica", leader: int, turn: int) -> None:
 
 
 class Patience(Checker, ABC):
-    """Invariant of leader timeouts.
+    """Invariant: a replica waits for a leader exactly as long as exponential back-off prescribes.
 
     The timeout is the base, doubled for each failed leader, up to the cap; each finalisation may undo one doubling. The
     cap doubles at most once per f+1 lost turns. Undoing depends on measured times, so the checker keeps a range of
     doublings that each observed timer narrows.
     """
 
-    # The timer, which lasts so many turns; and the parameter of a turn, without "_ms" or, for its cap, "_cap_ms".
+    # Name of the engine's timer that waits for a leader.
     timer: ClassVar[str]
+    # Prefix of the parameters `<unit>_ms` (the base timeout) and `<unit>_cap_ms` (its cap).
     unit: ClassVar[str]
+    # The multiples of the timeout to which the timer may be set.
     spans: ClassVar[Sequence[int]] = (1,)
 
     def __init__(self) -> None:
-        # place -> (boots, least doublings, most doublings, turns lost since the timeout was below the cap).
+        # Replica's index -> (its starts, fewest and most doublings, turns lost since the timeout was below the cap).
         self._known: dict[int, tuple[int, int, int, int]] = {}
 
     @abstractmethod
@@ -132,37 +142,44 @@ class Patience(Checker, ABC):
             self._follow(replica, delay, finalizes=finalizes, gave_up=gave_up)
 
     def _follow(self, replica: "Replica", delay: int | None, *, finalizes: bool, gave_up: bool) -> None:
-        """Update the range of doublings after an event, and check the `delay` to which it set the timer."""
+        """Update the range of doublings after an event, and check the `delay` to which it set the timer.
+
+        The timeout has been doubled between `low` and `high` times. `delay` is in ns; None if the timer was not set.
+        """
         parameters, weights = replica.world.parameters, weights_of(replica.world)
         base, cap = parameters[f"{self.unit}_ms"], parameters[f"{self.unit}_cap_ms"]
-        boots, least, most, lost = self._known.get(replica.place, (0, 0, 0, 0))
+        boots, low, high, lost_turns = self._known.get(replica.place, (0, 0, 0, 0))
+        # A restart resets the back-off.
         if boots != replica.boots:
-            least = most = lost = 0
+            low = high = lost_turns = 0
         if finalizes:
-            least = max(0, least - 1)
-            lost = 0 if base << most <= cap else lost
-        lost += gave_up
-        # A leader may own several seats, which count at once.
-        caps = [cap << raised for raised in range(lost * max(weights) // (faults_of(sum(weights)) + 1) + 1)]
+            low = max(0, low - 1)
+            lost_turns = 0 if base << high <= cap else lost_turns
+        lost_turns += gave_up
+        # The values that the cap may have by now. A failed leader may own several seats, which count at once.
+        caps = [cap << raised for raised in range(lost_turns * max(weights) // (faults_of(sum(weights)) + 1) + 1)]
         if gave_up:
-            least, most = least + (base << least < cap), most + (base << most < caps[-1])
+            low, high = low + (base << low < cap), high + (base << high < caps[-1])
         if delay is not None:
             # The timeouts that can give this delay. One fits if it is the doubled base, or a cap below that.
-            turns = [delay // (span * MILLISECOND) for span in self.spans if not delay % (span * MILLISECOND)]
+            timeouts_ms = [delay // (span * MILLISECOND) for span in self.spans if not delay % (span * MILLISECOND)]
             fitting = [
                 doublings
-                for doublings in range(least, most + 1)
-                for turn in turns
-                if (turn == base << doublings and turn <= caps[-1]) or (turn < base << doublings and turn in caps)
+                for doublings in range(low, high + 1)
+                for timeout in timeouts_ms
+                if (timeout == base << doublings and timeout <= caps[-1])
+                or (timeout < base << doublings and timeout in caps)
             ]
             if not fitting:
-                waits, known = (
+                delay_ms, expected = (
                     delay // MILLISECOND,
-                    f"{least} to {most} doublings of {base} ms, at most {caps[-1]}",
+                    f"{low} to {high} doublings of {base} ms, at most {caps[-1]}",
                 )
-                raise Violation("patience", f"{replica.name} waits {waits} ms for a leader: {known}", replica.number)
-            least, most = fitting[0], fitting[-1]
-        self._known[replica.place] = replica.boots, least, most, lost
+                raise Violation(
+                    "patience", f"{replica.name} waits {delay_ms} ms for a leader: {expected}", replica.number
+                )
+            low, high = fitting[0], fitting[-1]
+        self._known[replica.place] = replica.boots, low, high, lost_turns
 
 
 __all__ = [

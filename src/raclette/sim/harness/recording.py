@@ -1,4 +1,4 @@
-"""The last events of all engines in an exam, for the transcript of a failed check."""
+"""Buffer of the last events of all engines in an exam (a conformance test), for the transcript of a failed check."""
 
 from collections import deque
 from collections.abc import Iterator

@@ -1,6 +1,8 @@
-"""One engine instance of a world, with its disk, clock, timers and execution of effects.
+"""One consensus engine in an `EngineWorld`, with its simulated disk, clock and timers.
 
-A crash may fall between two effects of one event, and loses part of the unsynced writes.
+An engine takes an event and returns effects; `Replica` executes them as a node would. A crash may fall between two
+effects of one event, and loses part of the unsynced writes. *Records* are the key-value pairs that an engine persists,
+such as its votes. To *seal* a header is to search for its proof of work.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -36,7 +38,8 @@ if TYPE_CHECKING:
     from raclette.sim.harness.world import EngineWorld
 
 CHAIN_ID = 7
-# Critical crash points: after a send or a finalisation, with writes of the same event still pending.
+# Kinds of critical crash points: just after a send (WORD) or a finalisation (FINAL), while writes of the same event are
+# still to come.
 WORD, FINAL = "word", "final"
 _OF_CHAIN = (Adopt, Finalize, Certify)
 _SENDING = (Broadcast, Publish, Send)
@@ -48,6 +51,8 @@ class Disk:
 
     records: dict[bytes, bytes] = field(default_factory=dict)
     finals: list[tuple[Block, bytes]] = field(default_factory=list)
+    # With `world.keeps_all_blocks`: adopted blocks and certificates by hash, and the head's hash. They bypass the
+    # journal.
     blocks: dict[bytes, Block] = field(default_factory=dict)
     certificates: dict[bytes, bytes] = field(default_factory=dict)
     head: bytes = b""
@@ -79,9 +84,9 @@ class Disk:
 
 
 def is_boundary(kind: str, effects: Sequence[Effect], place: int) -> bool:
-    """Return whether a crash point of this kind follows the effect at `place`."""
-    said = isinstance(effects[place], Finalize if kind == FINAL else _SENDING)
-    return said and any(isinstance(effect, Persist | Finalize) for effect in effects[place + 1 :])
+    """Return whether a crash point of this kind (WORD or FINAL) follows the effect with index `place`."""
+    is_of_kind = isinstance(effects[place], Finalize if kind == FINAL else _SENDING)
+    return is_of_kind and any(isinstance(effect, Persist | Finalize) for effect in effects[place + 1 :])
 
 
 def apply_to_chain(chain: LightChain, effect: Effect) -> None:
@@ -125,7 +130,10 @@ def replica_name(place: int, number: int | None = None) -> str:
 
 
 class Replica:
-    """One running instance. Twins are two instances with the same `number`; `place` tells them apart."""
+    """One running engine instance. `place` is its index in the world, and `number` the index of its key.
+
+    The two differ only for the second of two *twins*: instances that share a key, and therefore equivocate.
+    """
 
     def __init__(self, world: "EngineWorld", place: int, number: int, node_id: bytes) -> None:
         self.world = world
@@ -136,21 +144,24 @@ class Replica:
         self.up = False
         # Due time of each timer.
         self.timers: dict[str, int] = {}
-        self.finalized: list[bytes] = []
+        self.finalized: list[bytes] = []  # hashes of the final blocks from height 1 on, without gaps
         self.sent: list[Message] = []
         self.boots = 0
-        self.skew = 0
-        self.power = 0
+        self.skew = 0  # ns by which the local clock is ahead
+        self.power = 0  # hashes per second
         # Effects that are still carried out before a crash that is due; -1: none is due.
         self.dies_after = -1
-        # The next such boundary after which it crashes: WORD or FINAL; empty: none.
+        # The kind of crash point at which it crashes next: WORD or FINAL; empty: none.
         self.dies_when = ""
+        # Called when such a crash is due; the callback must crash the replica.
         self.on_death: Callable[[Replica], None] = lambda replica: None
         self.chain = LightChain(CHAIN_ID)
         self.engine: Any = None
         # The proof of work that is being searched.
         self.search: Seal | None = None
+        # Counts the changes of `search`, so that the result of a replaced search is ignored.
         self._searches = 0
+        # The latest time (ns) that `clock` has returned.
         self._shown = 0
 
     @property
@@ -228,16 +239,16 @@ class Replica:
         if world.trace is not None:
             world.trace.append((self.place, event, effects))
         adopted = False
-        for place, effect in enumerate(effects):
+        for index, effect in enumerate(effects):
             if self.dies_after >= 0:
                 if not self.dies_after:
-                    self._die_during(event, effects[:place])
+                    self._die_during(event, effects[:index])
                     return effects
                 self.dies_after -= 1
             adopted = adopted or isinstance(effect, Adopt)
             self.carry_out(effect)
-            if self.dies_when and is_boundary(self.dies_when, effects, place):
-                self._die_during(event, effects[: place + 1])
+            if self.dies_when and is_boundary(self.dies_when, effects, index):
+                self._die_during(event, effects[: index + 1])
                 return effects
         for checker in world.checkers:
             try:
@@ -307,11 +318,11 @@ class Replica:
         if world.keeps_all_blocks:
             # The chain of a node keeps every checked block; only the head's own path matters after a restart.
             self.disk.head = block_hash
-            step = self.chain.block(block_hash)
+            ancestor = self.chain.block(block_hash)
             path = []
-            while step is not None and step.number and step.hash not in self.disk.blocks:
-                path.append(step)
-                step = self.chain.block(step.parent_hash)
+            while ancestor is not None and ancestor.number and ancestor.hash not in self.disk.blocks:
+                path.append(ancestor)
+                ancestor = self.chain.block(ancestor.parent_hash)
             self.disk.blocks.update((block.hash, block) for block in reversed(path))
         head = self.chain.head
         world.note(self, "head", {"height": head.number, "block": head.hash.hex()[:12]}, (head,))
@@ -321,12 +332,12 @@ class Replica:
         block = self.chain.block(block_hash)
         if block is None:
             raise Violation("finality", f"{self.name} finalised a block that it does not have", self.number)
-        before = self.height
+        previous_height = self.height
         apply_to_chain(self.chain, effect)
         if self.world.keeps_all_blocks:
             self.disk.finals = [(block, certificate)]
         else:
-            for ancestor in blocks_between(self.chain, before, block.number):
+            for ancestor in blocks_between(self.chain, previous_height, block.number):
                 self.disk.write((ancestor, self.chain.certificate(ancestor.hash)))
             self.disk.write((block, certificate))
         self.world.note(self, "final", {"height": block.number, "block": block_hash.hex()[:12]}, (block.header,))
@@ -339,10 +350,10 @@ class Replica:
     def _seal(self, effect: Seal) -> None:
         """Replace the running search by one for this header."""
         self._set_search(effect)
-        world, number = self.world, self._searches
+        world, search_number = self.world, self._searches
 
         def find() -> None:
-            header = world.sealed(effect) if self._searches == number else None
+            header = world.sealed(effect) if self._searches == search_number else None
             if header is not None:
                 self._set_search(None)
                 world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))

@@ -1,7 +1,8 @@
-"""Seats of a committee, counted here and not asked of the engine, so that a wrong one cannot vouch for itself.
+"""Quorum arithmetic for checkers, independent of the engines, so that a faulty engine cannot confirm itself.
 
-A replica owns one seat as a rule; where it owns several its word weighs as many (`protocols.committee`). Of n seats
-f = floor((n - 1) / 3) may be liars'; a quorum has ceil((n + f + 1) / 2), so that two of them share f + 1.
+A *seat* is a unit of voting weight. A replica usually owns one, but may own several (`protocols.committee`). Of n
+seats, f = floor((n - 1) / 3) may be Byzantine; a quorum has ceil((n + f + 1) / 2), so that two quorums share f + 1. The
+flags `lies` and `bears_liars` are False for a protocol that tolerates only crashes.
 """
 
 from collections.abc import Iterable, Mapping
@@ -21,13 +22,13 @@ def quorum_of(seats: int, *, lies: bool = True) -> int:
 
 
 def faults_under(model: type[ProtocolParameters], seats: int) -> int:
-    """Return f for a protocol with these parameters: as it states, or else the usual one."""
+    """Return f as the protocol's parameter class `model` declares it, or else by the usual formula."""
     stated = model.faults_and_quorum(seats)
     return faults_of(seats, lies=model.bears_liars) if stated is None else stated[0]
 
 
 def quorum_under(model: type[ProtocolParameters], seats: int) -> int:
-    """Return the quorum of a protocol with these parameters: as it states, or else the usual one."""
+    """Return the quorum as the protocol's parameter class `model` declares it, or else by the usual formula."""
     stated = model.faults_and_quorum(seats)
     return quorum_of(seats, lies=model.bears_liars) if stated is None else stated[1]
 
@@ -43,7 +44,10 @@ def weigh(seats: Mapping[bytes, int], nodes: Iterable[bytes]) -> int:
 
 
 def too_few(committee: Committee, guilty: Iterable[bytes]) -> str:
-    """Return the expected culprits ("against 2"); empty if the guilty own more than f seats."""
+    """Check that the nodes which are proved `guilty` of a fork own more than f seats.
+
+    Return "" if they do. Otherwise return the end of the message "expected proof ...", such as "against 2".
+    """
     seats = seats_of(committee)
     faults = faults_of(sum(seats.values()))
     if weigh(seats, guilty) > faults:

@@ -1,7 +1,8 @@
 """Detection of clocked protocols, whose rounds (slots, epochs) follow the clock and not the messages.
 
 A protocol is clocked if, under load, its rounds advance as fast when every message is lost as when none is. Such a
-protocol makes progress only while messages fit into a slot and clocks agree; tactics judge liveness accordingly.
+protocol makes progress only while messages fit into a slot and clocks agree, so the randomised tests (the *hunt*)
+require liveness only then. A *unit* is the time by which those tests scale their waits (`Slots.unit_ms`).
 """
 
 from collections.abc import Callable
@@ -52,7 +53,7 @@ class Slots(NamedTuple):
 
 
 class SignedRounds(Checker):
-    """Rounds in which honest replicas send a message that they signed; `first` maps each to a time (ns)."""
+    """Recorder of the rounds in which honest replicas sign; `first` maps each to its first message's time (ns)."""
 
     def __init__(self, round_of: Callable[[Message], int | None]) -> None:
         self._round_of = round_of
@@ -80,42 +81,45 @@ def _measured(protocol: Protocol) -> Slots | None:
 
 
 def _measure(adapter: Adapter) -> Slots | None:
-    isolated, alone = _start(adapter)
+    """Measure the slot among isolated replicas; return None unless connected ones advance at the same rate."""
+    isolated, signed_isolated = _start(adapter)
     isolated.drops = lambda sender, receiver, message: True
     isolated.submit(b"load")
-    isolated.run_until(lambda: len(alone.first) >= ROUNDS_WATCHED, WATCH_MS_MAX)
+    isolated.run_until(lambda: len(signed_isolated.first) >= ROUNDS_WATCHED, WATCH_MS_MAX)
     # The first round may have begun before the replicas started.
-    rounds = sorted(alone.first)[1:]
+    rounds = sorted(signed_isolated.first)[1:]
     if len(rounds) < 2:
         return None
-    span = (rounds[-1] - rounds[0]) * MILLISECOND
-    slot_ms = (alone.first[rounds[-1]] - alone.first[rounds[0]] + span // 2) // span
+    # The mean time per round, rounded to the nearest millisecond.
+    divisor = (rounds[-1] - rounds[0]) * MILLISECOND
+    slot_ms = (signed_isolated.first[rounds[-1]] - signed_isolated.first[rounds[0]] + divisor // 2) // divisor
     if slot_ms <= 0:
         return None
-    world, together = _start(adapter)
-    while world.now <= isolated.now:
-        world.submit(b"load %d" % len(world.submitted))
-        world.run_for(max(1, slot_ms // 2))
-    if abs(max(together.first, default=0) - rounds[-1]) > ROUNDS_APART:
+    connected, signed_connected = _start(adapter)
+    while connected.now <= isolated.now:
+        connected.submit(b"load %d" % len(connected.submitted))
+        connected.run_for(max(1, slot_ms // 2))
+    if abs(max(signed_connected.first, default=0) - rounds[-1]) > ROUNDS_APART:
         return None
-    return _measure_idle(world, together, slot_ms)
+    return _measure_idle(connected, signed_connected, slot_ms)
 
 
 def _measure_idle(world: EngineWorld, signed: SignedRounds, slot_ms: int) -> Slots:
     """Measure the latency of one more transaction, then watch the idle network."""
-    sent = world.elapsed_ms
+    sent_ms = world.elapsed_ms
     world.submit(b"last")
     executed = world.run_until(lambda: world.have_all(world.alive), LATENCY_SLOTS_MAX * slot_ms)
-    unit_ms = max(slot_ms, (world.elapsed_ms - sent) // UNITS_OF_LATENCY) if executed else slot_ms
-    rounds = len(signed.first)
+    unit_ms = max(slot_ms, (world.elapsed_ms - sent_ms) // UNITS_OF_LATENCY) if executed else slot_ms
+    rounds_before = len(signed.first)
     world.run_for(IDLE_UNITS // 2 * unit_ms)
     height = world[0].height
     world.run_for(IDLE_UNITS // 2 * unit_ms)
-    quiet = Slots(slot_ms, unit_ms, signs_idle=False, finalizes_idle=world[0].height > height)
-    return quiet._replace(signs_idle=quiet.finalizes_idle or quiet.keeps_signing(len(signed.first) - rounds))
+    slots = Slots(slot_ms, unit_ms, signs_idle=False, finalizes_idle=world[0].height > height)
+    return slots._replace(signs_idle=slots.finalizes_idle or slots.keeps_signing(len(signed.first) - rounds_before))
 
 
 def _start(adapter: Adapter) -> tuple[EngineWorld, SignedRounds]:
+    """Start a network with default parameters and delays of 1 ms; return it with its recorder."""
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
     parameters, signed = adapter.parameters({}, ids), SignedRounds(adapter.round_of)
     world = EngineWorld(adapter.factory(), parameters, ids, checkers=[signed])

@@ -1,7 +1,11 @@
-"""A world of engines whose validators change: each replica runs the outer engine of spec/terms.md.
+"""A simulated network of engines (`EngineWorld`) whose validators change.
 
-It emulates what a node adds to that engine. The receiver decodes and verifies each message, since its term selects the
-codec. Replicas poll each other in turn, to pass on approvals and final blocks.
+A *term* is the period of one validator set, and its last block is its *border*. Each replica runs the *outer* engine,
+`TermsEngine`, which creates one *instance* of the protocol's own (*bare*) engine per term. *Approvals* are validators'
+signatures for the next set. TERM-n are rules of spec/terms.md.
+
+This world emulates what a node adds to the outer engine. The receiver decodes and verifies each message (a node's
+*gate*), since its term selects the codec. Replicas poll each other in turn, to pass on approvals and final blocks.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -66,7 +70,7 @@ class TermReplica(Replica):
 
 
 class _Tapped:
-    """A replica's protocol, whose instances record their events and effects."""
+    """Proxy of a replica's protocol, whose instances record their events and effects."""
 
     def __init__(self, protocol: Protocol, replica: TermReplica) -> None:
         self._protocol, self._replica = protocol, replica
@@ -76,7 +80,7 @@ class _Tapped:
 
     def make(self, setup: EngineSetup) -> Engine:
         replica, world = self._replica, self._replica.world
-        if not setup.active:  # a term's judge, which gets no events
+        if not setup.active:  # an engine that only decodes and verifies, and gets no events
             return world.factory(setup)
         engine = world.factory(setup if replica.honest else world.corrupt(replica, setup))
         running, handle = Running(setup, engine), engine.handle
@@ -91,7 +95,10 @@ class _Tapped:
 
 
 class TermWorld(EngineWorld):
-    """`ids` are all nodes, and `parameters` name the founders. Set `protocol` and the hooks before the start."""
+    """World in which `ids` are all nodes, and `parameters` name the first validators.
+
+    Set `protocol` and the hooks below before the start.
+    """
 
     replica_type = TermReplica
     protocol: Protocol
@@ -119,35 +126,44 @@ class TermWorld(EngineWorld):
         return cast(TermsEngine, sender.engine).validators()
 
     def gate(self, sender: Replica, message: Message) -> Message:
+        """Pass the message unchecked: `arrival` decodes and verifies it for each receiver."""
         return message
 
     def tell(self, sender: Replica, receiver: Replica, message: Message) -> None:
+        """Deliver a Byzantine message like any other."""
         self.deliver(sender, receiver, message)
 
     def arrival(
         self, sender: Replica, receiver: Replica, message: Message, peer: bytes | None = None
     ) -> Callable[[], None]:
-        """Decode every other message when it is sent, so that a border can fall between decoding and handling."""
+        """Return the action that delivers the message, as the receiver decodes it.
+
+        About half of the messages are decoded when they are sent, so that a border can fall between decoding and
+        handling.
+        """
         if message is SYNC:
             return lambda: None
         if self._frame is None or self._frame[0] is not message:
             self._frame = message, sender.engine.encode(message), {}
-        (_, payload, decoded), sent, boots = self._frame, self.now, receiver.boots
+        (_, payload, by_term), sent_at, boots = self._frame, self.now, receiver.boots
 
         def read() -> Message | None:
             term = receiver.engine.terms.current.id
-            if term not in decoded:
-                decoded[term] = self.decode(
+            if term not in by_term:
+                by_term[term] = self.decode(
                     sender, receiver, payload, message.block if carries_block(message) else None
                 )
-            return decoded[term]
+            return by_term[term]
 
-        early = read() if receiver.up and (self.events + receiver.place) % 2 else None
+        predecoded = read() if receiver.up and (self.events + receiver.place) % 2 else None
 
         def arrive() -> None:
-            opened = early if early is not None and receiver.boots == boots else read() if receiver.up else None
-            if opened is not None:
-                self.receive(sender, receiver, opened, peer or sender.node_id, sent)
+            # A receiver that has restarted since must decode the message again.
+            received = (
+                predecoded if predecoded is not None and receiver.boots == boots else read() if receiver.up else None
+            )
+            if received is not None:
+                self.receive(sender, receiver, received, peer or sender.node_id, sent_at)
 
         return arrive
 
@@ -166,6 +182,7 @@ class TermWorld(EngineWorld):
             raise PeerFault("bad-signature")
 
     def _refuse(self, sender: Replica | None, receiver: Replica, what: str, fault: PeerFault) -> None:
+        """Count a refusal, and report it as a violation if both replicas are honest."""
         self.refused += 1
         if sender is not None and sender.honest and receiver.honest:
             detail = f"{receiver.name} penalises {sender.name} for {what}: {fault}"
@@ -174,6 +191,7 @@ class TermWorld(EngineWorld):
     # --- sync and relay -----------------------------------------------------------------------------------------------
 
     def _poll(self, replica: Replica, turn: int) -> None:
+        """Fetch missing final blocks and offered messages from the peer whose turn it is; schedule the next poll."""
         self.at(POLL_MS * MILLISECOND + replica.place, lambda: self._poll(replica, turn + 1))
         peer = self[turn % len(self.instances)]
         if peer is replica or not (peer.up and replica.up) or self.drops(peer, replica, SYNC):
@@ -197,7 +215,7 @@ class TermWorld(EngineWorld):
             super().transfer(source, replica, block_hash)
 
     def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:
-        return self.offer(next(one for one in self.instances if one.node_id == peer), replica, block, certificate)
+        return self.offer(next(other for other in self.instances if other.node_id == peer), replica, block, certificate)
 
     def offer(
         self,

@@ -5,6 +5,10 @@ emulated: requested blocks come whole from the named peer, and a proof-of-work h
 
 Messages pass as objects, or with `wire` as bytes. Byzantine messages are always decoded and verified. Draws on a link
 depend only on (seed, link, message number), so removing one message leaves the other links unchanged.
+
+An *instance* is one running engine (`Replica`). Its *place* is its index in `EngineWorld.instances`, and its *number*
+the index of its key. *Twins* are two instances with one key, which therefore equivocate. A *liar* is a Byzantine
+replica. A *claim* is a signature with its author and the signed digest. A *seal* is a proof of work.
 """
 
 from collections import Counter
@@ -32,10 +36,10 @@ from raclette.sim.harness.replica import CHAIN_ID, Replica
 from raclette.sim.log import Entry, Witness
 
 EPOCH_S = 1_700_000_000
-# Messages on one link within a schedule are far fewer; streams of the world's own draws lie above all links.
+# First numbers of the independent random streams: one for each directed link, and one for each instance's mining.
 _STREAM_LINKS = 1 << 20
 _STREAM_SEALING = 1 << 40
-# How often a proof-of-work node offers its head again, for the sync that is not here.
+# Interval at which a proof-of-work replica offers its head again, in place of a node's sync.
 GREETING_NS = SECOND
 # A non-voting peer that relays one in `NON_VALIDATOR_ONE_IN` Byzantine messages. It never responds.
 NON_VALIDATOR, NON_VALIDATOR_ONE_IN = bytes((0xB1, 0)) * 16, 4
@@ -59,7 +63,13 @@ Twist: TypeAlias = Callable[[Replica, Message], Mapping[int, Sequence[Message]] 
 
 
 class EngineWorld:
-    """Places 0..n-1 are the replicas, then come the second instances of `twins`, then observers without a vote."""
+    """A simulated network of engines, with its virtual clock and event queue.
+
+    Places 0..n-1 are the replicas with the node `ids`, then come the second instances of `twins`, then observers
+    without a vote. `twins` and `liars` are replica numbers. `factories` overrides `factory` by place, and `power` holds
+    hashes per second by number. With `keeps_all_blocks`, disks also keep adopted blocks that are not final. `sink`
+    receives the log.
+    """
 
     replica_type: ClassVar[type[Replica]] = Replica
     EVENTS_MAX = 400_000
@@ -93,28 +103,33 @@ class EngineWorld:
         self.checkers = list(checkers)
         self.keeps_all_blocks = keeps_all_blocks
         self.sink = sink
+        # If set to a list, it collects (place, event, effects) of every event.
         self.trace: list[tuple[int, Event, tuple[Effect, ...]]] | None = None
         self.events = 0
+        # Running hash of the times and places of all events, by which runs are compared.
         self.digest = mix64(seed)
         # False: messages are handed over as objects, which is twice as fast.
         self.wire = True
         self.crashed_mid_event = 0
+        # Shortest and longest delay of a message, in ms.
         self.delay = (1, 10)
         self.loss_percent = 0
         self.duplicate_percent = 0
-        # True: the message of this (sender, receiver) is lost.
+        # Returns True if the network loses this message from sender to receiver.
         self.drops: Callable[[Replica, Replica, Message], bool] = lambda sender, receiver, message: False
         self.twist: Twist | None = None
         # Called for each message that a liar's instance receives, before it is handled.
         self.overhear: Callable[[Replica, Message], None] | None = None
-        self.accusations: list[tuple[int, Accuse]] = []
+        self.accusations: list[tuple[int, Accuse]] = []  # (accuser's place, accusation)
         # Reasons for which a check of this run was skipped.
         self.excuses: set[str] = set()
         self.decided: dict[int, bytes] = {}
-        self.submitted: dict[bytes, None] = {}
+        self.submitted: dict[bytes, None] = {}  # all clients' transactions, as an ordered set
+        # Counts of messages: sent (by kind), lost on a link, and refused as malformed or falsely signed.
         self.messages: Counter[str] = Counter()
         self.lost = 0
         self.refused = 0
+        # Heap of (due time, sequence number, action); `_order` is the last sequence number.
         self._queue: list[tuple[int, int, Callable[[], object]]] = []
         self._order = 0
         # The action of each timer's latest setting, by (place, name).
@@ -324,28 +339,28 @@ class EngineWorld:
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
         """Send a message to the effect's receivers; a Byzantine sender's may be replaced for each receiver."""
         message = effect.message
-        twisted: Mapping[int, Sequence[Message]] | None = None
+        replacements: Mapping[int, Sequence[Message]] | None = None
         if sender.number in self.liars:
-            twisted = self.twist(sender, message) if self.twist is not None else None
+            replacements = self.twist(sender, message) if self.twist is not None else None
         else:
             for checker in self.checkers:
                 try:
                     checker.said(sender, message)
                 except Violation as violation:
                     violation.report()
-        passed = self.gate(sender, message)
+        verified = self.gate(sender, message)
         sender.sent.append(message)
         voters = self.audience(sender)
-        # None: all instances.
-        reached = (effect.peer,) if isinstance(effect, Send) else voters if isinstance(effect, Broadcast) else None
+        # The node ids of the receivers; None stands for all instances.
+        targets = (effect.peer,) if isinstance(effect, Send) else voters if isinstance(effect, Broadcast) else None
         for receiver in self.instances:
-            if receiver is sender or (reached is not None and receiver.node_id not in reached):
+            if receiver is sender or (targets is not None and receiver.node_id not in targets):
                 continue
-            if twisted is not None and receiver.place in twisted:
-                for lie in twisted[receiver.place]:
+            if replacements is not None and receiver.place in replacements:
+                for lie in replacements[receiver.place]:
                     self.tell(sender, receiver, lie)
-            elif passed is not None:
-                self.deliver(sender, receiver, passed)
+            elif verified is not None:
+                self.deliver(sender, receiver, verified)
 
     def audience(self, sender: Replica) -> Collection[bytes]:
         """Return the node ids that the sender's broadcasts reach."""
@@ -369,12 +384,13 @@ class EngineWorld:
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
         """Send one copy over one link, subject to the link's faults."""
         self.messages[message.kind] += 1
-        link = self._links.get((sender.place, receiver.place))
-        if link is None:
+        link_rng = self._links.get((sender.place, receiver.place))
+        if link_rng is None:
             stream = _STREAM_LINKS + 1024 * sender.place + receiver.place
-            link = self._links[sender.place, receiver.place] = Random(self.seed, stream)
-        luck, delay = link.next64(), link.next64()
-        if self.drops(sender, receiver, message) or luck % 100 < self.loss_percent:
+            link_rng = self._links[sender.place, receiver.place] = Random(self.seed, stream)
+        # Different bits of the first draw decide loss, relaying and duplication.
+        fault_draw, delay_draw = link_rng.next64(), link_rng.next64()
+        if self.drops(sender, receiver, message) or fault_draw % 100 < self.loss_percent:
             self.lost += 1
             if self.sink is not None:
                 detail = {"kind": message.kind, "to": receiver.place, "sent": self.now - self.start_time, "why": "lost"}
@@ -382,14 +398,15 @@ class EngineWorld:
             return
         low, high = self.delay
         # Any peer may relay a message that a Byzantine replica has signed.
-        is_relayed = sender.number in self.liars and (luck >> 40) % NON_VALIDATOR_ONE_IN == 0
+        is_relayed = sender.number in self.liars and (fault_draw >> 40) % NON_VALIDATOR_ONE_IN == 0
         arrive = self.arrival(sender, receiver, message, NON_VALIDATOR if is_relayed else sender.node_id)
-        self.at(self._stretch(low, high, delay), arrive)
-        if self.duplicate_percent and (luck >> 32) % 100 < self.duplicate_percent:
-            self.at(self._stretch(low, 2 * high, mix64(delay)), self.arrival(sender, receiver, message))
+        self.at(self._delay_ns(low, high, delay_draw), arrive)
+        if self.duplicate_percent and (fault_draw >> 32) % 100 < self.duplicate_percent:
+            self.at(self._delay_ns(low, 2 * high, mix64(delay_draw)), self.arrival(sender, receiver, message))
 
     @staticmethod
-    def _stretch(low: int, high: int, draw: int) -> int:
+    def _delay_ns(low: int, high: int, draw: int) -> int:
+        """Map a uniform 64-bit `draw` to a delay in ns between `low` and `high` ms."""
         return low * MILLISECOND + (draw * ((high - low) * MILLISECOND + 1) >> 64)
 
     def arrival(
@@ -438,7 +455,7 @@ class EngineWorld:
                     return
 
         low, high = self.delay
-        self.at(self._stretch(2 * low, 2 * high, self.rng.next64()), answer)
+        self.at(self._delay_ns(2 * low, 2 * high, self.rng.next64()), answer)
 
     def transfer(self, source: Replica, replica: Replica, block_hash: bytes) -> None:
         """Deliver a block of `source` and the ancestors that `replica` lacks, oldest first, with certificates.
@@ -481,13 +498,13 @@ class EngineWorld:
 def describe(message: Message) -> str:
     """Summarise a message by its view, height and hash, where it has them."""
     names = ("view", "round", "height", "final", "tip")
-    words = [f"{name}={value}" for name in names if isinstance(value := getattr(message, name, None), int)]
+    parts = [f"{name}={value}" for name in names if isinstance(value := getattr(message, name, None), int)]
     header = getattr(message, "header", None)
     if header is not None:
-        words.append(f"block={header.number}/{header.hash.hex()[:8]}")
+        parts.append(f"block={header.number}/{header.hash.hex()[:8]}")
     elif hasattr(message, "block_hash"):
-        words.append(f"block={message.block_hash.hex()[:8]}")
-    return ",".join(words) or "-"
+        parts.append(f"block={message.block_hash.hex()[:8]}")
+    return ",".join(parts) or "-"
 
 
 __all__ = ["EPOCH_S", "GREETING_NS", "Checker", "EngineWorld", "Replica", "Twist", "Violation", "describe"]
