@@ -1,4 +1,4 @@
-"""Scheduled faults of processes, links, disks and clocks; `contract` defines the interface."""
+"""Scheduled faults of a simulation's processes, links, disks and clocks; `contract` defines the interface."""
 
 from collections.abc import Sequence
 
@@ -24,7 +24,7 @@ from raclette.sim.world import World
 
 
 def plan_faults(world: World, faults: Sequence[Fault]) -> None:
-    """Schedule the start and end of each fault."""
+    """Schedule the start of each fault, and its end unless its duration `lasting` is 0 (permanent)."""
     for number, fault in enumerate(faults):
         world.plan(fault.at, Kind.FAULT, 0, number, lambda f: f.begin(world), fault)
         if fault.lasting:

@@ -1,4 +1,8 @@
-"""Clock faults: skew, drift, and time that passes without being simulated."""
+"""Clock faults: skew, drift, and time that passes without being simulated.
+
+Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns).
+`on_processes` says whether it can also be applied to real processes. Nodes are named by their index.
+"""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -78,7 +82,7 @@ class SkipTime:
 
     def begin(self, world: World) -> None:
         for node in self.nodes or range(len(world.hosts)):
-            world.crash(node, "clean")
+            world.crash(node, "clean")  # "clean" loses no writes
         for host in world.hosts:
             host.skew += self.by_ns
 

@@ -1,10 +1,11 @@
-"""Interface of a fault, which begins at `at` and ends after `lasting` (virtual ns).
+"""Interface of a simulated fault, which begins at `at` and ends after `lasting` (virtual ns).
 
-A fault adds its effect and takes it back, and never sets and resets state: random schedules mostly overlap, and the end
-of one fault must not end another. After the last fault the network is intact and liveness can be checked.
+`begin` adds the fault's effect and `end` removes only that effect; neither overwrites state. Random faults mostly
+overlap, and the end of one must not end another. After the last fault the network is intact and liveness can be
+checked.
 
-Every fault is a frozen dataclass of integers, strings and integer tuples, so it can be stored and shrunk
-(`json_format`).
+Every fault is a frozen dataclass of integers, strings and integer tuples, so a failing run's faults can be stored
+(`json_format`) and minimised.
 """
 
 from typing import Protocol

@@ -1,4 +1,8 @@
-"""Disk faults: slow fsync and full disk."""
+"""Disk faults: slow fsync and full disk.
+
+Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns).
+`on_processes` says whether it can also be applied to real processes. Nodes are named by their index.
+"""
 
 from dataclasses import dataclass
 from typing import ClassVar

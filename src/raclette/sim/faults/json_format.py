@@ -1,8 +1,8 @@
-"""Faults as JSON, for replays, and back.
+"""Conversion of simulated faults to and from JSON, so that a run can be stored and replayed.
 
     {"kind": "impair", "at": 1000000000, "lasting": 500000000, "loss_ppm": 100000}
 
-The keys are the fields of the class, times in nanoseconds; what stands at its default may be left out.
+The keys are the fields of the fault's class, and times are in nanoseconds. A field with a default may be left out.
 """
 
 from collections.abc import Mapping
@@ -61,12 +61,12 @@ def fault_to_json(fault: Fault) -> dict[str, Any]:
     for field in fields(fault):  # type: ignore[arg-type]
         value = getattr(fault, field.name)
         if field.default is MISSING or value != field.default:
-            out[field.name] = _plain(value)
+            out[field.name] = _tuples_to_lists(value)
     return out
 
 
-def _plain(value: Any) -> Any:
-    return [_plain(item) for item in value] if isinstance(value, tuple) else value
+def _tuples_to_lists(value: Any) -> Any:
+    return [_tuples_to_lists(item) for item in value] if isinstance(value, tuple) else value
 
 
 def fault_from_json(data: Any, path: str = "faults", nodes: int | None = None) -> Fault:
@@ -76,29 +76,30 @@ def fault_from_json(data: Any, path: str = "faults", nodes: int | None = None) -
     if cls is None:
         raise ConfigError(f"{path}.kind: {kind!r} is unknown; {accepted_are(str(kind), FAULTS)}")
     hints = get_type_hints(cls)
-    known = {field.name: field for field in fields(cls)}  # type: ignore[arg-type]
-    given: dict[str, Any] = {}
+    field_by_name = {field.name: field for field in fields(cls)}  # type: ignore[arg-type]
+    arguments: dict[str, Any] = {}
     for key, value in data.items():
         if key == "kind":
             continue
-        if key not in known:
-            raise ConfigError(f"{path}.{key}: unknown; {accepted_are(str(key), known)}")
-        given[key] = _read(value, hints[key], f"{path}.{key}", signed=key in _SIGNED)
-    for name, field in known.items():
-        if name not in given and field.default is MISSING:
+        if key not in field_by_name:
+            raise ConfigError(f"{path}.{key}: unknown; {accepted_are(str(key), field_by_name)}")
+        arguments[key] = _read(value, hints[key], f"{path}.{key}", signed=key in _SIGNED)
+    for name, field in field_by_name.items():
+        if name not in arguments and field.default is MISSING:
             raise ConfigError(f"{path}.{name}: missing")
-    fault = cls(**given)
+    fault = cls(**arguments)
     if nodes is not None and not all(0 <= node < nodes for node in fault.involved):
         raise ConfigError(f"{path}: names a node beyond {nodes - 1}; accepted are 0 to {nodes - 1}")
     return fault
 
 
 def _read(value: Any, hint: Any, path: str, *, signed: bool = False) -> Any:
+    """Convert a JSON value to the type `hint`, or raise ConfigError. Only a `signed` integer may be negative."""
     if get_origin(hint) is tuple:
         if not isinstance(value, list | tuple):
             raise ConfigError(f"{path}: {value!r}; accepted is a list")
-        inner = get_args(hint)[0]
-        return tuple(_read(item, inner, f"{path}[{place}]") for place, item in enumerate(value))
+        item_type = get_args(hint)[0]
+        return tuple(_read(item, item_type, f"{path}[{index}]") for index, item in enumerate(value))
     if get_origin(hint) is Literal:
         if value not in get_args(hint):
             raise ConfigError(f"{path}: {value!r}; accepted are {', '.join(get_args(hint))}")

@@ -1,4 +1,9 @@
-"""Network faults: partitions, cut links, loss, duplication, reordering and delay."""
+"""Network faults: partitions, cut links, loss, duplication, reordering and delay.
+
+Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns; 0 for
+never). `on_processes` says whether it can also be applied to real processes. Nodes are named by their index. A *term*
+is the period of one validator set, and its last block is its *border*.
+"""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -32,7 +37,11 @@ class Partition:
     def pairs(self) -> list[tuple[int, int]]:
         """Return the blocked (sender, receiver) pairs."""
         pairs = [
-            (a, b) for i, one in enumerate(self.groups) for other in self.groups[i + 1 :] for a in one for b in other
+            (a, b)
+            for i, group in enumerate(self.groups)
+            for later in self.groups[i + 1 :]
+            for a in group
+            for b in later
         ]
         return pairs if self.one_way else pairs + [(b, a) for a, b in pairs]
 
@@ -160,6 +169,7 @@ class LoseFrames:
             self._lose(world)
 
     def _lose(self, world: World) -> None:
+        """Make the network drop frames to the node until the fault's end; `end` need not undo that."""
         world.network.deafen(self.node, self.at + self.lasting if self.lasting else _NEVER)
 
     def end(self, world: World) -> None:

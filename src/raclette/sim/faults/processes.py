@@ -1,4 +1,12 @@
-"""Process faults: crashes, joins, restores, moves, old machines, pauses, slow processors and churn."""
+"""Process faults: crashes, joins, restores, moves, old machines, pauses, slow processors and churn.
+
+Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns).
+`on_processes` says whether it can also be applied to real processes. Nodes are named by their index.
+
+A validator's *voting record* is its stored votes, which keep it from contradicting itself. A node that knows it has
+lost them stops signing, until a validator change *renews* it or its operator *waives* that protection (spec/terms.md).
+A *machine* is one of the databases that a node has had; `host.machines` keeps them all.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -102,6 +110,7 @@ class Restore:
         host, store = world.hosts[self.node], MemoryStore(crash_model=True)
         if not self.wipe:
             rows = ((table, *row) for table in Table for row in world.hosts[self.source].store.scan(table))
+            # Rows are (table, key, value); `belongs` selects those that a backup contains.
             store.write(Batch(*(row for row in rows if belongs(*row[:2]))))
         mark_lost(store, self.random)
         store.sync()
@@ -137,7 +146,7 @@ class SignAgain:
         host = world.hosts[self.node]
         if isinstance(host.node, Node) and not host.store.full:
             stopped = Node(host.node.config, host.store)
-            if stopped.record.salt:
+            if stopped.record.salt:  # set only if the voting record is marked as lost
                 waive(host.store, stopped.view.terms())
                 world.note(self.node, "sign-again", {})
         world.restart(self.node)
@@ -196,6 +205,7 @@ class OldMachine:
         self._reboot(world, world.hosts[self.node].returned.remove)
 
     def _reboot(self, world: World, change: Callable[[tuple[int, int]], None]) -> None:
+        """Restart the node after `change` has added this fault to the host's returned machines, or removed it."""
         world.crash(self.node, "clean")
         with world.hosts[self.node].changing_machine():
             change((self.at, self.machine))
@@ -295,13 +305,14 @@ class Churn:
         self._leave(world, 0)
 
     def _leave(self, world: World, turn: int) -> None:
+        """Stop the node whose turn it is, and schedule its restart and the next turn."""
         nodes = self.nodes or tuple(range(len(world.hosts)))
         node, now, until = nodes[turn % len(nodes)], world.kernel.now, self.at + self.lasting
         world.crash(node, "clean")
-        back = min(until, now + max(1, self.away_ns))
-        world.plan(back, Kind.FAULT, node, turn, lambda _: world.restart(node), None)
-        if back < until:
-            world.plan(back, Kind.FAULT, node, turn + 1, lambda _: self._leave(world, turn + 1), None)
+        restart_at = min(until, now + max(1, self.away_ns))
+        world.plan(restart_at, Kind.FAULT, node, turn, lambda _: world.restart(node), None)
+        if restart_at < until:
+            world.plan(restart_at, Kind.FAULT, node, turn + 1, lambda _: self._leave(world, turn + 1), None)
 
     def end(self, world: World) -> None:
         """Do nothing: the last node has already restarted."""
