@@ -1,4 +1,11 @@
-"""Checkers of a simulated run, one property per file; `contract` defines their interface."""
+"""Checkers of a simulated run, one property per file; `contract` defines their interface.
+
+`make_checkers` selects those that apply to a run's configuration, and `watch` connects them to the simulated network,
+the *world*. They check *whole nodes*, with ledger, gossip and sync; `sim.harness` tests consensus engines alone.
+
+A *liar* is a Byzantine node. A *judge* finds the culprits of a fork (`forensics`). In a run with a *core*, only the
+faults of those nodes must end. `config.changes` are planned changes of the validator set.
+"""
 
 from collections.abc import Sequence
 
@@ -54,7 +61,7 @@ from raclette.sim.world import Listener, World
 def make_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
     audit, view_of = Audit(subject), subject.view_of
-    lies = {spec.name for spec in subject.config.liars.values()}
+    liar_names = {spec.name for spec in subject.config.liars.values()}
     judge, lemmas = judge_of(subject.genesis), lemmas_of(subject.config.protocol)
     parameters = [subject.genesis.protocol_parameters, *(change.parameters for change in subject.config.changes)]
     return [
@@ -71,12 +78,12 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         *([TermsKept(subject)] if subject.config.changes else []),
         *([OneVote(subject)] if ELECTIONS in traits_of(subject.config.ledger).capabilities else []),
         *([Market(subject)] if "market" in subject.genesis.ledger_parameters else []),
-        *([FairOrder(subject)] if front_run.NAME in lies else []),
+        *([FairOrder(subject)] if front_run.NAME in liar_names else []),
         *([Outcomes(subject)] if subject.config.workload.calls else []),
         *_of_usage(subject),
         # A banned node can neither follow nor vote, so bans are reported before their consequences.
         NoHonestBan(subject),
-        TrueSignaturesOfLiars(view_of) if lies else TrueSignatures(view_of),
+        TrueSignaturesOfLiars(view_of) if liar_names else TrueSignatures(view_of),
         Liveness(view_of, subject.missing),
         *([IdleBlocks(subject)] if any(each.get("idle_interval_ms") for each in parameters) else []),
         *([Pause(subject)] if must_alternate(subject.config) else []),
@@ -97,7 +104,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
 
 
 def _of_usage(subject: Subject) -> list[RunChecker]:
-    """Return the checkers of the run's clients beside the workload, and of the limits that its settings lower."""
+    """Return the checkers for the run's extra clients (`config.usage`), and for limits that its settings lower."""
     usage, settings = subject.config.usage, subject.config.settings
     return [
         *([PermissionRules(subject)] if usage.restricted else []),
@@ -108,7 +115,10 @@ def _of_usage(subject: Subject) -> list[RunChecker]:
 
 
 def _of_storage(subject: Subject) -> list[RunChecker]:
-    """Return the checkers for nodes that prune or join. Without peers, only the checkers' own nodes can join."""
+    """Return the checkers for runs in which nodes prune or join.
+
+    A single node has no peer to join from, so there only the nodes that the checkers create test joining.
+    """
     config = subject.config
     is_alone = config.nodes == 1 and config.rejoins
     prunes = any(setting.name == "keep_blocks" for setting in config.settings)
@@ -122,22 +132,23 @@ def _of_storage(subject: Subject) -> list[RunChecker]:
 def _of_protocol(subject: Subject, judge: Forensics | None) -> list[RunChecker]:
     """Return the checkers that depend on what the protocol's `lab` package declares."""
     protocol = subject.config.protocol
-    checks, views, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)
-    backbone, custom = find_protocol(protocol).lab("backbone"), declared(protocol, "checkers")
-    found: list[RunChecker] = [
+    checks, view_limit, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)
+    backbone, customise = find_protocol(protocol).lab("backbone"), declared(protocol, "checkers")
+    checkers: list[RunChecker] = [
         *(Invariant(subject, name, make()) for name, make in checks.watched.items()),
-        *([BoundedViews(subject, views)] if views else []),
+        *([BoundedViews(subject, view_limit)] if view_limit else []),
         *([] if judge is None else [Accountability(subject, judge)]),
         *([] if rule is None else [Certificates(subject, rule)]),
         *([] if checks.vote_log is None else [EvidenceKept(subject, checks.vote_log)]),
         *(make(subject) for make in getattr(backbone, "CHECKERS", ())),
     ]
-    return found if custom is None else custom(subject, found)
+    return checkers if customise is None else customise(subject, checkers)
 
 
 def watch(world: World, checkers: Sequence[RunChecker]) -> None:
     """Register the checkers with `world` as observers and listeners, where they have these hooks."""
-    world.observers += [one for one in checkers if getattr(one.observe, "__func__", None) is not Base.observe]
+    # Checkers that inherit the empty `observe` are left out.
+    world.observers += [each for each in checkers if getattr(each.observe, "__func__", None) is not Base.observe]
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
     world.on_boot += [checker.booted for checker in checkers if hasattr(checker, "booted")]
 

@@ -2,6 +2,10 @@
 
 A fork without culprits indicates a bug. Evidence is all that honest nodes received (see `forensics`), as if each kept a
 log; real nodes keep only what their protocol needs and do not exchange votes to look for equivocation.
+
+The protocol's *judge* logs those messages and names the nodes that they convict. An *attending* judge also inspects the
+honest engines. Each *term* (the period of one validator set, which ends with its *border* block) has its own judge. A
+*forgetful* node has lost its stored votes, and so may rightly be convicted.
 """
 
 from raclette.node.host import NewFinal, Notice, Parcel
@@ -33,7 +37,7 @@ class Accountability(Base):
         self._forgetful = subject.forgetful
         self._replayer = subject.replayer
         self._agreement = Agreement(subject.view_of)
-        # Heights of the forks, and what each honest node holds final there.
+        # Heights of the final blocks whose announcement revealed a fork.
         self._forks: set[int] = set()
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
@@ -41,6 +45,7 @@ class Accountability(Base):
         if host.honest:
             self._attend(host)
             content = parcel.content
+            # An envelope names the message's term. A message without one belongs to the first term.
             if isinstance(content, ConsensusMessage) and isinstance(message := content.message, Enveloped):
                 self._judges.of(message.term).hear(content._replace(message=message.inner))
             else:
@@ -51,12 +56,13 @@ class Accountability(Base):
         self._agreement.observe(world, host, notice)
         if isinstance(notice, NewFinal) and len(self._agreement.violations) > before:
             self._forks.add(notice.header.number)
-            self._look(world, forked=True)
+            self._attend_all(world, forked=True)
 
     def look(self, world: World) -> None:
-        self._look(world, forked=False)
+        self._attend_all(world, forked=False)
 
-    def _look(self, world: World, *, forked: bool) -> None:
+    def _attend_all(self, world: World, *, forked: bool) -> None:
+        """Show all running honest engines to an attending judge; `forked` if a fork has just appeared."""
         if self._attending is None:
             return
         for host in world.hosts:
@@ -72,19 +78,19 @@ class Accountability(Base):
             self._read_certificates(host)
         guilty = self._judges.culprits()
         hosts = {host.node_id: host for host in world.hosts}
-        for node_id, crime in guilty.items():
+        for node_id, offence in guilty.items():
             host = hosts[node_id]
-            if self._is_true(host):
-                self.report(world, host.index, f"an honest node is convicted: {crime}")
+            if self._is_blameless(host):
+                self.report(world, host.index, f"an honest node is convicted: {offence}")
         if self._forks:
             self._judge_fork(world, honest, {f"n{hosts[node_id].index:02d}": guilty[node_id] for node_id in guilty})
 
     def _judge_fork(self, world: World, honest: list[Host], guilty: dict[str, str]) -> None:
         """Set the verdict and report insufficient evidence; `guilty` maps node names to offences."""
-        fork = self._fork(honest, frozenset(host.node_id for host in world.hosts if self._is_true(host)))
-        crimes = ", ".join(f"{name} ({crime})" for name, crime in guilty.items()) or "no node"
+        fork = self._lowest_fork(honest, frozenset(host.node_id for host in world.hosts if self._is_blameless(host)))
+        offences = ", ".join(f"{name} ({offence})" for name, offence in guilty.items()) or "no node"
         remark = self._attending.remark(fork) if self._attending is not None else ""
-        self.verdict = f"the fork at height {fork.height} is proved against {crimes}"
+        self.verdict = f"the fork at height {fork.height} is proved against {offences}"
         if remark:
             self.verdict += f"; {remark}"
         terms = max((self.view_of(host) for host in honest), key=lambda view: view.finalized.number).terms()
@@ -95,28 +101,29 @@ class Accountability(Base):
                 world, -1, f"a fork at height {fork.height} is proved against {named}; expected proof {lacking}"
             )
 
-    def _is_true(self, host: Host) -> bool:
-        """Return whether the node is honest and never restarts with an empty disk."""
+    def _is_blameless(self, host: Host) -> bool:
+        """Return whether the node is honest and never signs without its stored votes."""
         return host.honest and host.index not in self._forgetful
 
     def _attend(self, host: Host) -> None:
         # The state of a wiped node says nothing about the protocol's assumptions.
-        if self._attending is not None and self._is_true(host) and isinstance(host.node, Node):
+        if self._attending is not None and self._is_blameless(host) and isinstance(host.node, Node):
             self._attending.attend(host.index, host.node.engine)
 
-    def _fork(self, hosts: list[Host], true: frozenset[bytes]) -> Fork:
-        """Return the lowest fork; blocks are announced final several at a time."""
+    def _lowest_fork(self, hosts: list[Host], blameless: frozenset[bytes]) -> Fork:
+        """Return the lowest fork. It may lie below those in `_forks`, since one notice can finalise several blocks."""
         views = [self.view_of(host) for host in hosts]
         for height in range(1, min(self._forks)):
             headers = [view.canonical(height) for view in views if view.finalized.number >= height]
             if len({header.hash for header in headers if header is not None}) > 1:
-                return self._at(height, views[0], true)
-        return self._at(min(self._forks), views[0], true)
+                return self._fork_at(height, views[0], blameless)
+        return self._fork_at(min(self._forks), views[0], blameless)
 
-    def _at(self, height: int, view: NodeView, true: frozenset[bytes]) -> Fork:
-        return Fork(height, lambda: self._replayer.members(view, height - 1), true)
+    def _fork_at(self, height: int, view: NodeView, blameless: frozenset[bytes]) -> Fork:
+        return Fork(height, lambda: self._replayer.members(view, height - 1), blameless)
 
     def _read_certificates(self, host: Host) -> None:
+        """Pass the certificates of the node's final blocks to their terms' judges, in the protocol's own format."""
         view = self.view_of(host)
         terms = view.terms()
         for number in range(max(1, view.first), view.finalized.number + 1):

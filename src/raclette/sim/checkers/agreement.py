@@ -14,20 +14,23 @@ class Agreement(Base):
 
     def __init__(self, view_of: ViewOf) -> None:
         super().__init__(view_of)
+        # Height -> (hash of the first block finalised there, index of the node that did so).
         self._final: dict[int, tuple[bytes, int]] = {}
-        self._reached: dict[tuple[int, int], int] = {}
+        # (node index, its crash count) -> the height up to which it is checked. After a crash, checking starts over.
+        self._checked_heights: dict[tuple[int, int], int] = {}
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if not isinstance(notice, NewFinal) or not host.honest:
             return
         view = self.view_of(host)
-        place = (host.index, host.crashes)
-        reached = self._reached.get(place, 0)
+        process = (host.index, host.crashes)
+        checked_height = self._checked_heights.get(process, 0)
+        # A notice also finalises the block's ancestors.
         header: Header | None = notice.header
-        while header is not None and header.number > reached:
+        while header is not None and header.number > checked_height:
             first = self._final.setdefault(header.number, (header.hash, host.index))
             if first[0] != header.hash:
                 here, there = header.hash.hex()[:12], first[0].hex()[:12]
                 self.report(world, host.index, f"height {header.number}: {here} final here, {there} at n{first[1]:02d}")
             header = view.header(header.parent_hash)
-        self._reached[place] = max(reached, notice.header.number)
+        self._checked_heights[process] = max(checked_height, notice.header.number)

@@ -1,4 +1,4 @@
-"""Base of checkers that see how each honest node answers its clients."""
+"""Base of the simulator's checkers that verify whether honest nodes rightly accept or refuse clients' transactions."""
 
 from collections.abc import Callable
 
@@ -10,15 +10,16 @@ from raclette.sim.checkers.contract import Base
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-# Takes the reason of a refusal, or "" if the node has accepted; returns what is wrong with that, or "".
+# Check of one answer. It takes the reason of the refusal ("" if the node accepted), and returns a description of the
+# violation ("" if the answer is right).
 Judge = Callable[[str], str]
 
 
 class OnAnswers(Base):
-    """A checker around `Node.submit`."""
+    """Checker that wraps `Node.submit`. A subclass implements `expect`."""
 
     def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
-        """Return the judge of the answer to a transaction, which the node has not seen yet."""
+        """Return the function that will check the node's answer. Called before the node sees the transaction."""
         raise NotImplementedError
 
     def booted(self, world: World, host: Host) -> None:
@@ -40,6 +41,6 @@ class OnAnswers(Base):
 
         node.submit = watched  # type: ignore[method-assign]
 
-    def _report_answer(self, world: World, host: Host, transaction: Transaction, wrong: str) -> None:
-        if wrong:
-            self.report(world, host.index, f"transaction {transaction.hash.hex()[:12]}: {wrong}")
+    def _report_answer(self, world: World, host: Host, transaction: Transaction, problem: str) -> None:
+        if problem:
+            self.report(world, host.index, f"transaction {transaction.hash.hex()[:12]}: {problem}")

@@ -15,21 +15,22 @@ class Audit:
 
     def __init__(self, subject: Subject) -> None:
         self.subject = subject
-        self._found: dict[bytes, ReplayFailed | None] = {}
+        # Hash of a head -> the first fault of its chain, or None if it has none.
+        self._fault_by_head: dict[bytes, ReplayFailed | None] = {}
 
     def fault(self, view: NodeView, head: Header) -> ReplayFailed | None:
         """Return the first fault from genesis to `head`, or None."""
-        if head.hash not in self._found:
+        if head.hash not in self._fault_by_head:
             try:
                 self.subject.replayer.check(view, head, self.subject.submitted)
-                self._found[head.hash] = None
+                self._fault_by_head[head.hash] = None
             except ReplayFailed as fault:
-                self._found[head.hash] = fault
-        return self._found[head.hash]
+                self._fault_by_head[head.hash] = fault
+        return self._fault_by_head[head.hash]
 
 
 class _Audited(Base):
-    """Base of checkers that report the audit's faults against one property, once per chain."""
+    """Base of checkers that report the audit's faults against the property named `broken`, once per chain."""
 
     broken: Property
 
@@ -38,15 +39,15 @@ class _Audited(Base):
         self._audit = audit
 
     def finish(self, world: World) -> None:
-        seen: set[bytes] = set()
+        audited_heads: set[bytes] = set()
         for host in world.hosts:
             if not (host.honest and host.alive):
                 continue
             view = self.view_of(host)
             head = view.head
-            if head.hash in seen:
+            if head.hash in audited_heads:
                 continue
-            seen.add(head.hash)
+            audited_heads.add(head.hash)
             fault = self._audit.fault(view, head)
             if fault is not None and fault.broken == self.broken:
                 self.report(world, host.index, str(fault))

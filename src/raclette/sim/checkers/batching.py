@@ -1,6 +1,8 @@
-"""Checker `batching`: no block waits after a small parent, and no wait lasts longer than twice `gather`.
+"""Checker `batching`: a node delays a proposal only after a large block, and only for a bounded time.
 
-The checker stands in for `Node.batching` to see its answers, and passes each call on to it.
+Under load, a node's batching policy holds its next block back to collect more transactions. It must not do so after a
+small parent, nor for longer than twice the setting `gather` (ns). The checker replaces `Node.batching` with a proxy
+that sees each decision.
 """
 
 from collections.abc import Callable
@@ -18,14 +20,15 @@ from raclette.sim.world import World
 
 
 class WaitBounds:
-    """The two properties, for the answers of one node. A parent with fewer than `many` transactions is small."""
+    """Check of both rules for one node. A parent with fewer than `many` transactions is small."""
 
     def __init__(self, gather: int, many: int) -> None:
         self.longest, self._many = 2 * gather, many
+        # Parent's hash -> the time (ns) of the first decision about a block on it.
         self._first_asked: dict[bytes, int] = {}
 
     def judge(self, now: int, parent: Header, size: int, *, waits: bool) -> str:
-        """Return what is wrong with the answer for a parent with `size` transactions; empty if nothing."""
+        """Describe how the decision `waits` breaks a rule on a parent with `size` transactions; "" if it does not."""
         waited = now - self._first_asked.setdefault(parent.hash, now)
         if waits and size < self._many:
             return f"the block on {parent.number} waits, although that has only {size} transactions"
@@ -35,18 +38,18 @@ class WaitBounds:
 
 
 class _WatchedPolicy:
-    """The policy of one node since its start."""
+    """Proxy of one node's `BlockBatching`, which reports wrong decisions."""
 
     def __init__(self, node: Node, report: Callable[[str], None]) -> None:
         self._out, self._policy, self._report = node.out, node.batching, report
         self._bounds = WaitBounds(node.config.gather, node.config.batching.many)
-        self.fired = self._policy.fired
+        self.fired = self._policy.fired  # timers go straight to the policy
 
     def holds(self, chain: ChainReads, parent: Header) -> bool:
-        """Check and return the policy's answer."""
+        """Return whether the policy delays the block on `parent`, and check that decision."""
         waits, block = self._policy.holds(chain, parent), chain.block(parent.hash)
-        if wrong := self._bounds.judge(self._out.now, parent, len(block.transactions) if block else 0, waits=waits):
-            self._report(wrong)
+        if problem := self._bounds.judge(self._out.now, parent, len(block.transactions) if block else 0, waits=waits):
+            self._report(problem)
         return waits
 
 

@@ -1,6 +1,7 @@
 """Checker `block-limits`: no honest node adopts a block with too many transactions or bytes, or too much gas.
 
-A Byzantine proposer seldom leads while a block is full, so a node is also offered bodies at its limits and above.
+A Byzantine proposer seldom leads while a block is full, so once per run the checker also passes bodies at and just
+above the limits to a node's validation.
 """
 
 from collections.abc import Iterator
@@ -14,12 +15,15 @@ from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-# Larger bodies are too costly to hash.
+# Most transactions, or bytes, of a test body. Larger bodies are too costly to hash.
 _TRIED_MAX = 1_000
 
 
 def _wrong_verdicts(node: Node, header: Header, parent: Header) -> Iterator[str]:
-    """Offer false bodies for a valid header; yield each verdict that names the wrong fault."""
+    """Validate made-up bodies under a valid header, and describe each result that is not the expected refusal.
+
+    A body exactly at a limit must pass that limit, and fail only because it does not match the header's root.
+    """
     count, size = node.config.limits.transactions_max, node.config.limits.bytes_max
     for body, expected in (
         ((b"\x01",) * count, "transactions-root"),
@@ -46,21 +50,25 @@ class BlockLimits(Base):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         self._archive, self._gas_limit = subject.archive, subject.genesis.gas_limit
-        self._has_tried = False
+        self._has_tested_bodies = False
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if not (isinstance(notice, NewHead) and host.honest and isinstance(host.node, Node)):
             return
         limits = host.node.config.limits
-        if notice.added and not self._has_tried and (parent := self._archive.header(notice.added[0].parent_hash)):
-            self._has_tried = True
-            for wrong in _wrong_verdicts(host.node, notice.added[0], parent):
-                self.report(world, host.index, wrong)
+        if (
+            notice.added
+            and not self._has_tested_bodies
+            and (parent := self._archive.header(notice.added[0].parent_hash))
+        ):
+            self._has_tested_bodies = True
+            for problem in _wrong_verdicts(host.node, notice.added[0], parent):
+                self.report(world, host.index, problem)
         for block in filter(None, (self._archive.blocks.get(header.hash) for header in notice.added)):
-            for what, used, limit in (
+            for resource, used, limit in (
                 ("transactions", len(block.transactions), limits.transactions_max),
                 ("bytes", sum(map(len, block.transactions)), limits.bytes_max),
                 ("gas", block.header.gas_used, self._gas_limit),
             ):
                 if used > limit:
-                    self.report(world, host.index, f"block {block.number} has {used} {what}; the limit is {limit}")
+                    self.report(world, host.index, f"block {block.number} has {used} {resource}; the limit is {limit}")

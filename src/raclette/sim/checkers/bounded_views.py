@@ -7,7 +7,8 @@ Time alone cannot tell a stuck protocol from one that backs off. The bound is D 
 - at most f of f+1 consecutive views have Byzantine primaries;
 - one view was under way, and one more may be lost because replicas enter it at different times.
 
-Views restart at each border, and the bound is that of the latest term.
+Each protocol computes its bound in `OnNodes.views_max`. Views restart with each *term*, the period of one validator
+set, and the bound is that of the latest term. The simulator calls `look` periodically.
 """
 
 from typing import Any
@@ -45,28 +46,29 @@ class BoundedViews(Base):
         super().__init__(subject.view_of)
         self.bound = views_max
         self.most = 0
-        self._quiet = quiet_from(subject.config.faults)
-        self._height = 0
-        self._since = -1
+        self._faults_end = quiet_from(subject.config.faults)
+        self._height = 0  # the highest final block so far
+        # The view from which undecided views are counted; -1 makes `look` take the current one.
+        self._start_view = -1
         self._genesis, self._term = subject.genesis, 0
 
     def look(self, world: World) -> None:
-        if world.kernel.now < self._quiet:
+        if world.kernel.now < self._faults_end:
             return
         terms = latest_terms(world)
         if terms is not None and terms.current.number > self._term:
-            self._term, self._since = terms.current.number, -1
+            self._term, self._start_view = terms.current.number, -1
             self.bound = views_max(genesis_of(self._genesis, terms.current))
         nodes = [self.view_of(host) for host in world.hosts if host.honest and host.alive]
         # Height and view are read together: the notice of a final block waits for the disk, and the view does not.
         if (height := max((node.finalized.number for node in nodes), default=0)) > self._height:
-            self._height, self._since = height, -1
+            self._height, self._start_view = height, -1
         states = [node.consensus() for node in nodes]
         states = [state for state in states if "stopped" not in state]
-        highest = max((int(state["view"]) for state in states if state.get("term", 0) == self._term), default=0)
-        if self._since < 0:
-            self._since = highest
-        spent = highest - self._since
-        if spent > self.bound >= self.most:
+        view = max((int(state["view"]) for state in states if state.get("term", 0) == self._term), default=0)
+        if self._start_view < 0:
+            self._start_view = view
+        spent = view - self._start_view
+        if spent > self.bound >= self.most:  # only the first excess is reported
             self.report(world, -1, f"{spent} undecided views since height {self._height}; the limit is {self.bound}")
         self.most = max(self.most, spent)

@@ -1,12 +1,18 @@
 """Checker `certificates`: an honest node stores a valid certificate for each block that it finalises.
 
 The protocol's invariant decides what is valid. Of blocks announced together only the newest is checked, since it
-commits to the others. A certificate may follow its block by `MOMENT`. The validators of the block's term must have
-signed it; that of a border also needs the approvals of the next term's record. Terms are those of
-`term_archive`, and no node's engine decodes their certificates.
+commits to the others. A certificate may follow its block by `MOMENT`.
 
-A block may lack a certificate only if it lies more than `descendants_max` blocks below its proof (TERM-36), below a
-border that a filler proves, or above the last certified block of a term that a reset ends (TERM-42).
+A *term* is the period of one validator set, and its last block is its *border*. The validators of a block's term must
+have signed its certificate. That of a border also needs *approvals*: validators' signatures of the *record* that
+defines the next term. The checker derives the terms itself (`term_archive`), and decodes their certificates with an
+engine of its own, `term.judge`. TERM-n are rules of spec/terms.md.
+
+A final block may lack a certificate only if it lies:
+
+- more than `descendants_max` blocks below the block whose votes prove it (TERM-36);
+- below a border that is proved by the votes for a *filler*, an empty block above that border; or
+- above the last certified block of a term that a *reset* ends, in which operators replace the validators (TERM-42).
 """
 
 from copy import copy
@@ -34,12 +40,12 @@ from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-# How long a certificate may take to follow its block: hops and repetitions, round the world.
+# How long a certificate may take to follow its block. It allows for relays and repetitions in a global network.
 MOMENT = 5 * SECOND
 
 
 class _Owed(NamedTuple):
-    """A block that became final without a certificate at time `since`, when the host had blocks up to `stored`."""
+    """A block that became final without a certificate at time `since`; `stored` was the host's greatest height then."""
 
     host: Host
     header: Header
@@ -66,7 +72,7 @@ class Certificates(OnReplicas):
         self._archive = TermArchive(subject)
         lowered = (setting.value for setting in subject.config.settings if setting.name == "sync.descendants_max")
         self._descendants_max = min(lowered, default=DESCENDANTS_MAX)
-        self._owed: dict[tuple[int, bytes], _Owed] = {}
+        self._owed: dict[tuple[int, bytes], _Owed] = {}  # by (node index, block hash)
 
     @property
     def counted(self) -> int:
@@ -79,7 +85,8 @@ class Certificates(OnReplicas):
         certificate = self.view_of(host).certificate(notice.header.hash)
         if certificate:
             self._check(world, host, notice.header, certificate)
-        elif not self._core or host.index in self._core:  # the others may never hear a quorum again
+        # With a core, only its nodes' faults must end. The others may never hear a quorum again.
+        elif not self._core or host.index in self._core:
             chain = cast(Node, host.node).chain
             stored = max(header.number for header in (chain.head, *chain.headers_beside()))
             self._owed[host.index, notice.header.hash] = _Owed(host, notice.header, world.kernel.now, stored)
@@ -98,7 +105,7 @@ class Certificates(OnReplicas):
             self._archive.follow(view, [each.node_id for each in world.hosts])
             term = self._archive.at(header.number)
             above = filter(None, map(view.canonical, range(header.number + 1, view.finalized.number + 1)))
-            proven = next((one for one in above if view.certificate(one.hash)), None)
+            proven = next((descendant for descendant in above if view.certificate(descendant.hash)), None)
             if proven is None or self._archive.at(proven.number) is not term:
                 if self._archive.is_ended_by_reset(term):
                     return
@@ -109,11 +116,12 @@ class Certificates(OnReplicas):
     def _is_too_deep(self, owed: _Owed, term: Term, top: Header) -> bool:
         """Return whether a certificate with the headers up to `top` would be too long; `pbft` allows its `window`."""
         parameters = parse_parameters(term.protocol.parameters, term.record.parameters)
-        most = min(self._descendants_max, getattr(parameters, "window", DESCENDANTS_MAX))
+        depth_limit = min(self._descendants_max, getattr(parameters, "window", DESCENDANTS_MAX))
         # Sync imports ancestors before their proof. After a crash, the blocks above may get other certificates.
-        return max(top.number, owed.stored + 1) - owed.header.number > most
+        return max(top.number, owed.stored + 1) - owed.header.number > depth_limit
 
     def _check(self, world: World, host: Host, header: Header, certificate: bytes) -> None:
+        """Report the certificate unless it proves the block final under the validators of the block's term."""
         replica, view = self.replicas[host.index], self.view_of(host)
         try:
             if view.terms() is not None:
@@ -121,16 +129,18 @@ class Certificates(OnReplicas):
                 term = self._archive.at(header.number)
                 if certificate and label_of(certificate) != (term.number, term.base.number):
                     raise Violation(self.name, f"the certificate of block {header.number} names another term")
+                # The invariant reads the validators and the decoder from the replica, which may be in a later term.
                 replica = copy(replica)
                 replica.world, replica.engine = self._world_of(world, term), term.judge
                 if header.nonce == BORDER:
                     proof = read_border(header, certificate)
                     _check_approvals(world, term, header, proof.approvals)
+                    # The witness is the block that the votes name: the border itself, or a filler.
                     header, certificate = proof.witness, proof.inner
                 certificate = unlabelled(certificate)
             self._rule.check(replica, header, certificate)
-        except (Violation, InvalidCertificate) as broken:
-            self.report(world, host.index, broken.detail)
+        except (Violation, InvalidCertificate) as error:
+            self.report(world, host.index, error.detail)
 
 
 def _top_of(view: NodeView, header: Header) -> Header:

@@ -1,7 +1,10 @@
-"""Interface of a checker, which observes all honest nodes and checks one property.
+"""Interface of a checker, which observes all honest nodes of a simulated run and checks one property.
 
-A property must hold *always*, or happen *sometimes* (a run without it proves nothing). Liars are not checked. Expected
-values are computed without the engine where possible, so that a faulty engine cannot confirm itself.
+A property must hold *always*, or happen *sometimes* (a run without it proves nothing). Byzantine nodes are not checked.
+Expected values are computed without the consensus engine where possible, so that a faulty engine cannot confirm itself.
+
+The *world* is the simulated network, a *host* the simulated machine of one node, and a *notice* a node's report of an
+event such as a new head. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Callable
@@ -41,6 +44,9 @@ class Subject:
 
     `view_of` reads an honest node, but takes its blocks from `archive`, so none is pruned. `replayer` audits a chain.
     `submitted` tells whether a client made a transaction; `missing` returns why the run has not settled, or "".
+
+    Each call of `view_of` also copies the node's current branch into `archive`. `resets` records the operators'
+    replacements of validators, and `upkeep` the snapshots that nodes have installed.
     """
 
     config: SimConfig
@@ -55,10 +61,11 @@ class Subject:
 
     @property
     def forgetful(self) -> frozenset[int]:
-        """The nodes that sign without their whole voting record, and so may contradict their own votes.
+        """The nodes that sign without all their stored votes, and so may contradict them.
 
-        They restart with an empty disk, with a waiver, or from the folder that a move left behind. Such a folder signs
-        until it meets a vote of its successor (TERM-58).
+        Such a node restarts with an empty disk, is told by its operator to sign despite a loss (`SignAgain`), or runs
+        from the outdated copy that a `Move` left behind. That copy signs until it meets a vote of its successor
+        (TERM-58).
         """
         waived, moved, rebooted = (
             {fault.node for fault in self.config.faults if isinstance(fault, kind)}
@@ -68,7 +75,11 @@ class Subject:
 
 
 class RunChecker(Protocol):
-    """Checker of the property `name`. It must not affect the run."""
+    """Checker of the property `name`. It must not affect the run.
+
+    Two further hooks are optional: `booted(world, host)` when a node is about to start, and `heard(world, host, peer,
+    parcel)` for each decoded frame that a node receives.
+    """
 
     name: str
     mode: Mode
@@ -95,7 +106,7 @@ class Base:
         self.violations: list[RunViolation] = []
 
     def report(self, world: World, node: int, detail: str) -> None:
-        """Record a violation."""
+        """Record a violation at the node with this index; -1 stands for the whole network."""
         self.violations.append(RunViolation(self.name, world.kernel.now, node, detail))
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
@@ -116,6 +127,7 @@ def on_nodes(protocol: str) -> OnNodes:
 def declared(protocol: str, name: str) -> Any:
     """Return the function `name` of a custom protocol's `lab.node_invariants`, or None if it has none.
 
-    The module may define `checkers(subject, shared)` and `sizes(engine)`.
+    The module may define `checkers(subject, shared)`, which returns the checkers to use in place of the protocol's
+    default ones `shared`, and `sizes(engine)` for the checker `memory`.
     """
     return getattr(find_protocol(protocol).lab("node_invariants"), name, None)

@@ -1,4 +1,4 @@
-"""Checker `no-engine-error`: no engine raises an exception that the hunt has not injected.
+"""Checker `no-engine-error`: no consensus engine raises an exception, other than those that a test injects.
 
 A node survives such an error by restarting its engine, which would hide the bug from all other checkers.
 """
@@ -10,11 +10,11 @@ from raclette.sim.world import World
 
 
 class InjectedError(ArithmeticError):
-    """The error that the hunt raises in an engine."""
+    """The error that the randomised tests deliberately raise in an engine."""
 
 
 class NoEngineError(Base):
-    """Report each node's first restart of its engine, with the traceback. Liars count: they run the same engine."""
+    """Reporter of each node's first engine error. Byzantine nodes count too, since they run the same engine."""
 
     name = "no-engine-error"
 
@@ -22,6 +22,6 @@ class NoEngineError(Base):
         if not isinstance(notice, Noted) or notice.what != "engine-restarted":
             return
         error, kind, traceback = (notice.detail[key] for key in ("error", "kind", "traceback"))
-        is_known = any(violation.node == host.index for violation in self.violations)
-        if not is_known and not error.startswith(f"{InjectedError.__name__}:"):
+        is_reported = any(violation.node == host.index for violation in self.violations)
+        if not is_reported and not error.startswith(f"{InjectedError.__name__}:"):
             self.report(world, host.index, f"{error} (handling {kind}; traceback: {traceback})")

@@ -2,6 +2,10 @@
 
 `Invariant` runs one of those that the protocol declares in `ON_NODES`, in every run. `EngineInvariants` runs all, but
 only where a run names the checker `invariants`, because they inspect every event of every engine.
+
+Invariants are written for `sim.harness`, which runs engines without nodes, so `_Replica` and `_World` present a node in
+that form; a replica's `place` is the node's index. A node runs one *bare* engine, the protocol's own, for each *term*
+(period of one validator set), and each term is a `_World` of its own. *Records* are what an engine persists.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -31,9 +35,11 @@ _CHECKED_ON_NODES = (Agreement, FinalityKept, Validity, Lemmas)
 
 @dataclass
 class _Disk(Disk):
-    """An engine's records, and the host's count of syncs at the last write and at the last message after one."""
+    """Copy of an engine's records, which also shows whether a message still waits for them to be synced."""
 
+    # The host's count of disk syncs at the engine's last write.
     written_at: int = -1
+    # The value of `written_at` at the last send. While the host's count equals it, that message has not left the node.
     held_at: int = -1
 
 
@@ -78,12 +84,12 @@ class OnReplicas(Base):
     """Base class of checkers that run invariants. `replicas` holds each watched node's last engine, by index."""
 
     def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
-        """Watch all whole nodes except liars and the `excused` ones."""
+        """Watch all nodes except the Byzantine ones and the `excused` ones."""
         super().__init__(subject.view_of)
         self.replicas: dict[int, Any] = {}
         self._subject = subject
         self._excused = {*excused, *subject.config.liars}
-        self._worlds: dict[bytes, _World] = {}
+        self._worlds: dict[bytes, _World] = {}  # by the term's label
 
     def booted(self, world: World, host: Host) -> None:
         """Begin to watch a node that is about to start."""
@@ -111,8 +117,8 @@ class _AroundEngines(OnReplicas):
 
     def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
         super().__init__(subject, excused)
-        self._invariants: dict[int, Sequence[Checker]] = {}
-        self._known: set[tuple[int, str]] = set()
+        self._invariants: dict[int, Sequence[Checker]] = {}  # by node index
+        self._reported: set[tuple[int, str]] = set()  # (node index, invariant's name)
         self._sampled_at = 0
 
     def look(self, world: World) -> None:
@@ -120,6 +126,7 @@ class _AroundEngines(OnReplicas):
             self.finish(world)
 
     def finish(self, world: World) -> None:
+        """Call the hook `sample` for each running node."""
         self._sampled_at = world.kernel.now
         for index, replica in self.replicas.items():
             if replica.up:
@@ -130,11 +137,11 @@ class _AroundEngines(OnReplicas):
             try:
                 hook(replica, *arguments)
             except Violation as broken:
-                self._note(world, replica, broken)
+                self._report_once(world, replica, broken)
 
-    def _note(self, world: World, replica: _Replica, broken: Violation) -> None:
-        if replica.host.honest and (replica.place, broken.checker) not in self._known:
-            self._known.add((replica.place, broken.checker))
+    def _report_once(self, world: World, replica: _Replica, broken: Violation) -> None:
+        if replica.host.honest and (replica.place, broken.checker) not in self._reported:
+            self._reported.add((replica.place, broken.checker))
             self.report(world, replica.place, str(broken) if self.name == EngineInvariants.name else broken.detail)
 
 
@@ -163,7 +170,7 @@ class Invariant(_AroundEngines):
             try:
                 after(replica, event, effects)
             except Violation as broken:
-                self._note(world, replica, broken)
+                self._report_once(world, replica, broken)
             return effects
 
         replica.bare.wrap(watch)
@@ -182,29 +189,32 @@ class EngineInvariants(_AroundEngines):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject, subject.forgetful)
         self.events = 0
+        # Term -> the first invariants made for it, from which the shared ones are taken.
         self._first: dict[NodeWorld, list[Checker]] = {}
+        # (term, node index) -> the disk and the invariants of the node's latest start.
         self._last: dict[tuple[NodeWorld, int], tuple[_Disk, list[Checker]]] = {}
 
     def _make_invariants(self, term: NodeWorld) -> list[Checker]:
-        """Return new instances of the invariants, but the same ones where they are `shared`, also in attributes."""
-        # Imported here, since an adapter loads much of the hunt.
+        """Create the invariants for one node, reusing the term's first instance of each `shared` one."""
+        # Imported here, since an adapter loads much of the randomised tests' code.
         from raclette.sim.harness.adapter import find_adapter
 
-        found = find_adapter(self._subject.config.protocol).checkers()
-        made = [invariant for invariant in found if not isinstance(invariant, _CHECKED_ON_NODES)]
-        firsts = self._first.setdefault(term, made)
-        shared = {id(new): first for new, first in zip(made, firsts, strict=True) if first.shared}
-        for invariant in made:
+        declared = find_adapter(self._subject.config.protocol).checkers()
+        created = [invariant for invariant in declared if not isinstance(invariant, _CHECKED_ON_NODES)]
+        firsts = self._first.setdefault(term, created)
+        shared = {id(new): first for new, first in zip(created, firsts, strict=True) if first.shared}
+        for invariant in created:
             invariant.sampled = True
+            # An invariant may refer to a shared one in an attribute; redirect that too.
             vars(invariant).update({name: shared.get(id(value), value) for name, value in vars(invariant).items()})
-        return [shared.get(id(invariant), invariant) for invariant in made]
+        return [shared.get(id(invariant), invariant) for invariant in created]
 
     def _watch(self, world: World, replica: _Replica, node: Node) -> None:
         host, disk, key = replica.host, replica.disk, (replica.world, replica.place)
-        before, kept = self._last.get(key, (None, []))
-        if before is None or before.held_at == host.syncs:
-            kept = self._make_invariants(replica.world)
-        self._invariants[host.index], self._last[key] = kept, (disk, kept)
+        previous_disk, invariants = self._last.get(key, (None, []))
+        if previous_disk is None or previous_disk.held_at == host.syncs:
+            invariants = self._make_invariants(replica.world)
+        self._invariants[host.index], self._last[key] = invariants, (disk, invariants)
         after, said, finalized = (_hooks(self._invariants[host.index], name) for name in ("after", "said", "finalized"))
         disk.records.update(records_of(node))
 

@@ -3,6 +3,9 @@
 It tracks each replica's last vote per kind and height, from the messages that pass the node's gate and not from the
 engine's log. A second vote in the same view for another block must be in the store at the next check, unless the node
 has crashed since. `accountability` covers equivocations that only two nodes together can see.
+
+A node's *gate* decodes and verifies its peers' frames. A node runs one *bare* engine, the protocol's own, for each
+*term* (period of one validator set). A vote's *position* is (kind, view, height, voter).
 """
 
 from raclette.engine.message import carries_block
@@ -27,12 +30,13 @@ class EvidenceKept(Base):
 
     def __init__(self, subject: Subject, log: VoteLog) -> None:
         super().__init__(subject.view_of)
-        self._vote_in, self._place_of = log
-        # (node, its crashes, term, kind, height, voter) -> (view, block).
-        self._last: dict[tuple[int, int, int, str, int, int], tuple[int, bytes]] = {}
-        # (node, its crashes, term) -> places of the evidence that it must hold.
+        self._vote_in, self._position_of = log
+        # (node, its crash count, term, kind, height, voter) -> (view, block hash) of the first vote in the highest
+        # view.
+        self._last_votes: dict[tuple[int, int, int, str, int, int], tuple[int, bytes]] = {}
+        # (node, its crash count, term) -> the positions for which it must hold evidence, as an ordered set.
         self._owed: dict[tuple[int, int, int], dict[tuple[str, int, int, int], None]] = {}
-        # Node -> what ran in it at the last message (a term's instance, or the engine), and its bare engine.
+        # Cache of `bare_engine`: node -> (its engine, or its current term's instance; the bare engine inside that).
         self._bare: dict[int, tuple[object, BareEngine | None]] = {}
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
@@ -45,24 +49,25 @@ class EvidenceKept(Base):
             running = running.instance
             if running is None or running.is_stopped:
                 return
-        known = self._bare.get(host.index)
-        if known is None or known[0] is not running:
-            known = self._bare[host.index] = running, bare_engine(node)
-        if (bare := known[1]) is None:
+        cached = self._bare.get(host.index)
+        if cached is None or cached[0] is not running:
+            cached = self._bare[host.index] = running, bare_engine(node)
+        if (bare := cached[1]) is None:
             return
         message = bare.opened(content.message)
         vote = None if message is None else self._vote_in(bare.engine, message)
         if vote is None or peer not in node.links:
             return
         key = (host.index, host.crashes, bare.number, vote.kind, vote.height, vote.sender)
-        view, block_hash = self._last.get(key, (-1, b""))
+        view, block_hash = self._last_votes.get(key, (-1, b""))
         if vote.view > view:
-            self._last[key] = (vote.view, vote.block_hash)
+            self._last_votes[key] = (vote.view, vote.block_hash)
         # The vote inside a proposal counts when the body is complete, which may be never.
         elif vote.view == view and vote.block_hash != block_hash and not carries_block(content.message):
             self._owed.setdefault(key[:3], {})[vote.kind, vote.view, vote.height, vote.sender] = None
 
     def look(self, world: World) -> None:
+        """Report each noted equivocation that is missing from the node's store, unless that store is full."""
         for index, crashes, term in list(self._owed):
             host = world.hosts[index]
             if host.crashes == crashes and host.ready_at > world.kernel.now:
@@ -70,12 +75,14 @@ class EvidenceKept(Base):
             owed, node = self._owed.pop((index, crashes, term)), host.node
             if host.crashes != crashes or not isinstance(node, Node):
                 continue
+            # The evidence follows the first zero byte of a row. Its label, a prefix, names its term.
             stored = [value.partition(b"\0")[2] for _, value in node.store.scan(Table.EVIDENCE)]
             if len(stored) >= EVIDENCE_COUNT_MAX:
                 continue
             terms = node.view.terms()
+            # A term's `judge` is an engine that only decodes and verifies.
             engine = terms.all[term].judge if terms is not None and terms.borders else node.engine
-            places = {self._place_of(engine, unlabelled(each)) for each in stored if label_of(each)[0] == term}
-            for kind, view, height, sender in (place for place in owed if place not in places):
+            covered = {self._position_of(engine, unlabelled(each)) for each in stored if label_of(each)[0] == term}
+            for kind, view, height, sender in (position for position in owed if position not in covered):
                 what = f"two {kind}s of replica {sender} for view {view}, height {height}"
                 self.report(world, index, f"heard {what} and keeps no evidence of it")

@@ -21,7 +21,8 @@ class FairOrder(Base):
         super().__init__(subject.view_of)
         genesis = subject.genesis
         self._ledger = Evm(genesis.chain_id, parameters=genesis.ledger_parameters)
-        self._owner = sample_key(genesis.ledger_parameters["market"] - 1).address
+        # The parameter "market" is the number of traders, of whom the attacker is the last.
+        self._attacker = sample_key(genesis.ledger_parameters["market"] - 1).address
 
     def finish(self, world: World) -> None:
         views = [self.view_of(host) for host in world.hosts if host.honest and host.alive]
@@ -29,6 +30,7 @@ class FairOrder(Base):
         if state is None:
             return
         machine = self._ledger.machine(BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
-        gain = purse(machine, self._owner) - len(TOKENS) * HOLDING
+        # Each trader starts with `HOLDING` of each token; `purse` sums the balances of all tokens.
+        gain = purse(machine, self._attacker) - len(TOKENS) * HOLDING
         if gain > 0:
             self.report(world, -1, f"a proposer earned {format_amount(gain)} tokens by reordering trades")

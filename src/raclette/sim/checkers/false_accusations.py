@@ -2,6 +2,9 @@
 
 Otherwise attackers could make honest nodes disconnect each other. A validator that restarts with an empty disk is
 exempt, because it may contradict the votes that it lost (`Subject.forgetful`).
+
+The protocol's *judge* (`forensics`) decodes evidence into *readings*: alternative sets of signatures (*claims*), each
+of which convicts its author if all are valid. Each *term*, the period of one validator set, has its own judge.
 """
 
 from raclette.node.host import Parcel
@@ -27,22 +30,23 @@ class NoFalseAccusation(Base):
         self._forgetful = subject.forgetful
 
     def finish(self, world: World) -> None:
-        index = {host.node_id: host.index for host in world.hosts}
+        index_of = {host.node_id: host.index for host in world.hosts}
         for host in world.hosts:
             if not (host.honest and host.alive):
                 continue
             for record in self.view_of(host).evidence():
                 accused = bytes.fromhex(record["accused"][2:])
-                at = index.get(accused, -1)
-                if at >= 0 and world.hosts[at].honest and at not in self._forgetful:
+                accused_index = index_of.get(accused, -1)
+                if accused_index >= 0 and world.hosts[accused_index].honest and accused_index not in self._forgetful:
                     detail = f"n{host.index:02d} holds evidence of {record['reason']} against an honest node"
-                    self.report(world, at, detail)
+                    self.report(world, accused_index, detail)
                 if self._judge is not None:
-                    self._look(world, host.index, accused, record["reason"], bytes.fromhex(record["proof"][2:]))
+                    self._check_proof(world, host.index, accused, record["reason"], bytes.fromhex(record["proof"][2:]))
 
-    def _look(self, world: World, holder: int, accused: bytes, reason: str, proof: bytes) -> None:
+    def _check_proof(self, world: World, holder: int, accused: bytes, reason: str, proof: bytes) -> None:
         """Report evidence unless one of its readings convicts the accused."""
         terms, term = self.view_of(world.hosts[holder]).terms(), None
+        # The proof's label, a prefix, has the number of its term.
         if terms is not None and label_of(proof)[0] < len(terms.all):
             term, proof = terms.all[label_of(proof)[0]], unlabelled(proof)
         try:
@@ -50,10 +54,10 @@ class NoFalseAccusation(Base):
         except DecodeError as fault:
             self.report(world, holder, f"evidence of {reason} is invalid: {fault}")
             return
-        holding = [claims for claims in readings if all(world.verifier.holds(claim) for claim in claims)]
-        if not holding:
+        valid = [claims for claims in readings if all(world.verifier.holds(claim) for claim in claims)]
+        if not valid:
             self.report(world, holder, f"evidence of {reason} has an invalid signature")
-        elif not any(all(claim.author == accused for claim in claims) for claims in holding):
+        elif not any(all(claim.author == accused for claim in claims) for claims in valid):
             self.report(world, holder, f"evidence of {reason} convicts a node other than the accused")
 
 
@@ -66,7 +70,7 @@ class NoFalseAccusationAttended(NoFalseAccusation):
         self._attending = self._judge if isinstance(self._judge, Attending) else None
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """Let the judge look before the committee changes."""
+        """Show the node's engine to the judge, before this message can change its committee."""
         if host.honest and self._attending is not None and isinstance(host.node, Node):
             self._attending.attend(host.index, host.node.engine)
 
@@ -79,21 +83,21 @@ class NoHonestBan(Base):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         self._forgetful = subject.forgetful
-        self._looked = -SECOND
-        self._known: set[tuple[int, int]] = set()
+        self._checked_at = -SECOND
+        self._reported: set[tuple[int, int]] = set()  # (banning node, banned node)
 
     def look(self, world: World) -> None:
-        if world.kernel.now < self._looked + SECOND:
+        if world.kernel.now < self._checked_at + SECOND:
             return
-        self._looked = world.kernel.now
+        self._checked_at = world.kernel.now
         honest = [host for host in world.hosts if host.honest and host.index not in self._forgetful]
         for host in honest:
             if not host.alive or not isinstance(host.node, Node):
                 continue
             penalties = host.node.penalties
             for other in honest:
-                ban = penalties.banned_for(other.node_id)
-                if ban and (host.index, other.index) not in self._known:
-                    self._known.add((host.index, other.index))
+                ban_ns = penalties.banned_for(other.node_id)
+                if ban_ns and (host.index, other.index) not in self._reported:
+                    self._reported.add((host.index, other.index))
                     reasons = ", ".join(f"{reason} {count}" for reason, count in penalties.counts().items())
-                    self.report(world, other.index, f"banned by n{host.index:02d} for {ban // SECOND} s ({reasons})")
+                    self.report(world, other.index, f"banned by n{host.index:02d} for {ban_ns // SECOND} s ({reasons})")

@@ -14,14 +14,14 @@ class FinalityKept(Base):
 
     def __init__(self, view_of: ViewOf) -> None:
         super().__init__(view_of)
-        self._last: dict[int, Header] = {}
+        self._last_final: dict[int, Header] = {}  # by node index
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if not host.honest:
             return
-        last = self._last.get(host.index)
+        last = self._last_final.get(host.index)
         if isinstance(notice, NewHead) and last is not None:
-            # By hash: a node that came back with an empty disk may walk down another branch first.
+            # Compare hashes, not heights: a node that restarted with an empty disk may follow and leave another branch.
             if any(header.hash == last.hash for header in notice.removed):
                 lowest = min(header.number for header in notice.removed)
                 self.report(world, host.index, f"height {lowest} was final and is reverted")
@@ -29,11 +29,11 @@ class FinalityKept(Base):
             if last is not None and notice.header.number == last.number and notice.header.hash != last.hash:
                 self.report(world, host.index, f"height {last.number} has two different final blocks")
             if last is None or notice.header.number > last.number:
-                self._last[host.index] = notice.header
+                self._last_final[host.index] = notice.header
 
     def finish(self, world: World) -> None:
-        for index, last in self._last.items():
+        for index, last in self._last_final.items():
             host = world.hosts[index]
-            found = self.view_of(host).canonical(last.number) if host.alive else last
-            if found is not None and found.hash != last.hash:
+            canonical = self.view_of(host).canonical(last.number) if host.alive else last
+            if canonical is not None and canonical.hash != last.hash:
                 self.report(world, index, f"height {last.number} was final and now has another block")

@@ -2,6 +2,10 @@
 
 Source: Sheng et al., "BFT Protocol Forensics", CCS 2021. Every recorded message has passed a gate, so its signatures
 are valid and any third party can check the proof.
+
+A node's *gate* decodes and verifies its peers' frames. A *reading* is one interpretation of a piece of evidence:
+signatures (*claims*) that convict their author if all are valid. A *term* is the period of one validator set. The *kit*
+is the set of base classes for users' own protocols.
 """
 
 from typing import Any, Protocol, cast, runtime_checkable
@@ -31,7 +35,10 @@ class Forensics(Protocol):
         """Return the offence of each node id that the recorded messages convict."""
 
     def lacking(self, fork: Fork) -> str:
-        """Return the expected culprits ("against 2"); empty if more than the tolerated weight is convicted."""
+        """Return "" if the convicted nodes have more than the tolerated weight.
+
+        Otherwise return the end of the message "expected proof ...", such as "against 2".
+        """
 
 
 @runtime_checkable
@@ -64,6 +71,7 @@ class Judges:
 
     def __init__(self, genesis: Genesis, first: Forensics) -> None:
         self._genesis, self.first = genesis, first
+        # Label (unique prefix) of a later term -> (its number, its judge).
         self._later: dict[bytes, tuple[int, Forensics]] = {}
 
     def of(self, term: Term | None) -> Forensics:

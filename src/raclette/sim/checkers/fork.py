@@ -1,4 +1,4 @@
-"""Types for a fork of final blocks and for readings of evidence."""
+"""Types for the search for a fork's culprits, shared by the checker `accountability` and the protocols' forensics."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from typing import TypeAlias
 from raclette.chain.validator_registry import Member
 from raclette.primitives.signing import Claim
 
-# One way to read a piece of evidence: claims of one author that convict it if all of them hold.
+# One interpretation of a piece of evidence: signatures (claims) of one author that convict it if all are valid.
 Reading: TypeAlias = tuple[Claim, ...]
 
 
@@ -15,8 +15,8 @@ Reading: TypeAlias = tuple[Claim, ...]
 class Fork:
     """The lowest `height` at which honest nodes finalised different blocks.
 
-    `members` reads the members and stakes after the common parent. `honest` has the ids of the nodes that follow the
-    protocol and never lose their disk.
+    `members` returns the validators and their stakes after the common parent. `honest` has the ids of the nodes that
+    follow the protocol and never lose their disk.
     """
 
     height: int

@@ -1,6 +1,7 @@
 """Checker `idle-blocks`: with `idle_interval_ms`, blocks are produced even without transactions.
 
-Runs with faults, liars, validator changes or proof of work get a longer allowance, so only long ones can fail.
+Runs with faults, Byzantine nodes (`liars`), validator changes or proof of work (`seals`) get a longer allowance, so
+only long ones can fail.
 """
 
 from raclette.node.host import NewHead, Notice
@@ -29,6 +30,7 @@ class IdleBlocks(Base):
         is_calm = not (config.faults or config.liars or config.changes or find_protocol(config.protocol).seals)
         self._genesis = subject.genesis
         self._allowance = CALM_NS if is_calm else TROUBLED_NS
+        # Start of the wait (ns): the latest of the last fault's end, the last new head and the last report.
         self._since = quiet_from(config.faults)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
@@ -37,6 +39,7 @@ class IdleBlocks(Base):
 
     def look(self, world: World) -> None:
         waited = world.kernel.now - self._since
+        # Each term (period of one validator set) may have its own interval.
         terms = latest_terms(world)
         parameters = genesis_of(self._genesis, terms.current if terms else None).protocol_parameters
         interval = int(parameters.get("idle_interval_ms", 0)) * MILLISECOND

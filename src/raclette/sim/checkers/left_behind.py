@@ -8,14 +8,14 @@ from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.faults import Fault, SlowProcessor
 from raclette.sim.world import World
 
-# Blocks: two seconds of a chain that makes one for each of five transfers a second.
+# A node has caught up (is *level*) when it is at most this many blocks behind: two seconds at five blocks a second.
 LEVEL_BLOCKS = 10
-# Time to catch up after a short outage; after a long one, half of its length.
+# The least time that a node gets to catch up.
 LEVEL_NS = 20 * SECOND
 
 
 def time_to_level(away: int) -> int:
-    """Return the ns that a node may take to catch up after `away` ns."""
+    """Return the ns that a node may take to catch up after an outage of `away` ns."""
     return max(LEVEL_NS, away // 2)
 
 
@@ -26,20 +26,22 @@ class LeftBehind(Base):
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
-        troubles = [fault for fault in subject.config.faults if not isinstance(fault, SlowProcessor)]
-        self._looked = max((_end_of(fault) for fault in troubles), default=0)
-        self._due = self._looked + time_to_level(max((fault.lasting for fault in troubles), default=0))
-        self._behind = set(subject.config.core or range(subject.config.nodes)) if troubles else set()
+        outages = [fault for fault in subject.config.faults if not isinstance(fault, SlowProcessor)]
+        # Starting at the end of the last fault postpones the first check until then.
+        self._checked_at = max((_end_of(fault) for fault in outages), default=0)
+        self._deadline = self._checked_at + time_to_level(max((fault.lasting for fault in outages), default=0))
+        # The nodes that have not caught up yet. With a `core`, only its nodes must: the others' faults may never end.
+        self._behind = set(subject.config.core or range(subject.config.nodes)) if outages else set()
 
     def look(self, world: World) -> None:
         now = world.kernel.now
-        if not self._behind or now < self._looked + SECOND:
+        if not self._behind or now < self._checked_at + SECOND:
             return
-        self._looked = now
+        self._checked_at = now
         heights = {host.index: self.view_of(host).head.number for host in world.hosts if host.honest and host.alive}
         highest = max(heights.values(), default=0)
         self._behind = {node for node in self._behind & heights.keys() if heights[node] < highest - LEVEL_BLOCKS}
-        if now >= self._due:
+        if now >= self._deadline:
             for node in sorted(self._behind):
                 self.report(world, node, f"at height {heights[node]} of {highest}; never caught up after the fault")
             self._behind = set()

@@ -1,4 +1,9 @@
-"""Checker of a kit protocol's lemmas on whole nodes."""
+"""Checker that evaluates a protocol's lemmas in a simulation of whole nodes.
+
+A *lemma* is a step of the safety proof of a protocol built on `protocols.kit`, written as a check of each message that
+an honest replica signs, or of each block that it finalises. `Lemmas` keeps the history that these checks read. Each
+*term* (period of one validator set) has its own `NodeWorld` and history.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -26,16 +31,17 @@ class LemmasOnNodes(OnReplicas):
 
     @property
     def excuses(self) -> set[str]:
-        """The reasons for which words were not checked."""
+        """The reasons for which some signed messages were not checked."""
         return {reason for term in self._of_term for reason in term.excuses}
 
     def _watch(self, world: World, replica: Any, node: Node) -> None:
+        """Give the lemmas the stored records of a starting engine, and from then on its events and effects."""
         lemmas = self._of_term.setdefault(replica.world, Lemmas(self._lemmas))
         lemmas.booted(replica, records_of(node))
 
         def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
             for broken in lemmas.violations(replica, event, effects):
-                if all(known.checker != broken.checker for known in self.violations):
+                if all(reported.checker != broken.checker for reported in self.violations):
                     self.violations.append(RunViolation(broken.checker, world.kernel.now, replica.place, broken.detail))
             return effects
 

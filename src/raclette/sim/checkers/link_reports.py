@@ -1,6 +1,9 @@
 """Checker `link-reports`: while a peer reports missing links, a validator's repeated status has its own report (REP-3).
 
 A lost report halts a chain only if no link changes afterwards, which few runs show. So the rule itself is checked.
+
+A node periodically sends its *status* to its peers. The *link report* in it (`neighbours`) names the validators to
+which the node is connected, so that peers can relay votes over the gaps. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Iterator, Sequence
@@ -16,12 +19,14 @@ from raclette.sim.world import World
 def _wrong_reports(node: Node, effects: Sequence[HostEffect]) -> Iterator[str]:
     """Yield what is wrong with the link report among the effects of one repetition."""
     terms = node.view.terms()
+    # The current term has the present validator set. `vote_relay.reports` holds the peers' reports.
     validators = set(() if terms is None else terms.current.record.validators)
     if node.node_id not in validators or not node.vote_relay.reports:
         return
     others = validators - {node.node_id}
     for sent in (effect for effect in effects if isinstance(effect, Transmit) and effect.kind == "status"):
         status = wire.parse(sent.frame).status
+        # With `all_but`, the report lists the missing links instead of the existing ones.
         linked = others - set(status.neighbours.ids) if status.neighbours.all_but else set(status.neighbours.ids)
         if not status.HasField("neighbours"):
             yield "a peer has reported missing links, but the repeated status has no link report"
@@ -42,9 +47,9 @@ class LinkReports(Base):
         repeat = node.sync._repeat
 
         def watched() -> None:
-            before = node.out.count
+            effects_before = node.out.count
             repeat()
-            for wrong in _wrong_reports(node, node.out.since(before)):
-                self.report(world, host.index, wrong)
+            for problem in _wrong_reports(node, node.out.since(effects_before)):
+                self.report(world, host.index, problem)
 
         node.sync._repeat = watched  # type: ignore[method-assign]

@@ -1,7 +1,7 @@
 """Checker `liveness`: every transaction that an honest node accepted is executed at every honest node.
 
-The simulation waits for this for up to `SimConfig.settle` after the last fault. In a run with a core, only its
-nodes are judged (`sim.core`).
+A run that reaches this state has *settled*. The simulation waits for that for up to `SimConfig.settle` after the last
+fault. If the faults end for only some nodes, the *core*, only those are checked (`sim.core`).
 """
 
 from collections.abc import Callable
@@ -23,4 +23,4 @@ class Liveness(Base):
     def finish(self, world: World) -> None:
         missing = self._missing(world)
         if missing:
-            self.report(world, -1, missing)
+            self.report(world, -1, missing)  # -1: the whole network

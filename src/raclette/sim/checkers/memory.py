@@ -19,12 +19,12 @@ from raclette.sim.checkers.contract import Base, Subject, declared, on_nodes
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-# Generations of the set of claims known to be true.
+# The gate, which verifies peers' frames, caches valid signatures (claims) in a young and an old generation.
 _CLAIM_GENERATIONS = 2
 
 
 class Size(NamedTuple):
-    """`what` a node keeps, how much of it is `held` (things or bytes), and the `limit`."""
+    """Measurement of the data structure named `what`: its size `held`, in entries or bytes, and its `limit`."""
 
     what: str
     held: int
@@ -46,9 +46,9 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)
     debts = node._service._debts
     yield Size("service.peers", len(debts), answer_rate_limit.PEERS_MAX)
-    # Bytes of answers that one peer was sent in a short time: the last one may go beyond the limit.
-    owed = max((debt for debt, _ in debts.values()), default=0)
-    yield Size("service.answers", owed, answer_rate_limit.SERVED_BYTES_BURST + FRAME_BYTES_MAX)
+    # A peer's debt is the bytes of sync answers recently sent to it. The last answer may exceed the limit by a frame.
+    largest_debt = max((debt for debt, _ in debts.values()), default=0)
+    yield Size("service.answers", largest_debt, answer_rate_limit.SERVED_BYTES_BURST + FRAME_BYTES_MAX)
     if isinstance(node.gate, NodeGate):
         claims = node.gate._claims
         yield Size("gate.claims", len(claims._young) + len(claims._old), _CLAIM_GENERATIONS * CLAIMS_REMEMBERED)
@@ -62,13 +62,13 @@ def node_sizes(node: Node) -> Iterable[Size]:
 def sync_sizes(node: Node) -> Iterable[Size]:
     """Yield the sizes of sync's tables."""
     sync = node.sync._sync
-    kept, limits = sync.stats(), sync.limits
+    stats, limits = sync.stats(), sync.limits
     held_max = limits.headers_max + limits.headers_per_request
-    yield Size("sync.headers", kept["wanted"], limits.headers_max + held_max)
-    yield Size("sync.held", kept["held"], held_max)
-    yield Size("sync.waiting", kept["waiting"], limits.waiting_max)
+    yield Size("sync.headers", stats["wanted"], limits.headers_max + held_max)
+    yield Size("sync.held", stats["held"], held_max)
+    yield Size("sync.waiting", stats["waiting"], limits.waiting_max)
     yield Size("sync.bodies", sync._queue._asked, limits.bodies_ahead_max)
-    yield Size("sync.fetches", kept["fetches"] + kept["put_off"], limits.fetches_max)
+    yield Size("sync.fetches", stats["fetches"] + stats["put_off"], limits.fetches_max)
 
 
 class MemoryBounds(Base):
@@ -82,28 +82,28 @@ class MemoryBounds(Base):
         self.most: dict[str, Size] = {}
         sizes = on_nodes(subject.config.protocol).sizes or declared(subject.config.protocol, "sizes") or (lambda _: ())
         self._instruments = tuple(instruments) or (node_sizes, lambda node: map(Size._make, sizes(node.engine)))
-        self._looked = -SECOND
-        self._known: set[tuple[int, str]] = set()
+        self._sampled_at = -SECOND
+        self._reported: set[tuple[int, str]] = set()  # (node index, structure's name)
 
     def look(self, world: World) -> None:
-        if world.kernel.now < self._looked + SECOND:
+        if world.kernel.now < self._sampled_at + SECOND:
             return
-        self._looked = world.kernel.now
+        self._sampled_at = world.kernel.now
         for host in world.hosts:
             if host.honest and host.alive and isinstance(host.node, Node):
                 self._measure(world, host.index, host.node, self._instruments)
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """Measure sync at each of its answers, since it is over within a second."""
+        """Measure sync's tables whenever an answer arrives, since a whole sync can fit between two samples."""
         if isinstance(parcel.content, Headers | Bodies) and host.honest and isinstance(host.node, Node):
             self._measure(world, host.index, host.node, (sync_sizes,))
 
     def _measure(self, world: World, index: int, node: Node, instruments: Iterable[Instrument]) -> None:
         for instrument in instruments:
             for size in instrument(node):
-                known = self.most.get(size.what)
-                if known is None or size.held > known.held:
+                largest = self.most.get(size.what)
+                if largest is None or size.held > largest.held:
                     self.most[size.what] = size
-                if size.held > size.limit and (index, size.what) not in self._known:
-                    self._known.add((index, size.what))
+                if size.held > size.limit and (index, size.what) not in self._reported:
+                    self._reported.add((index, size.what))
                     self.report(world, index, f"{size.what} is {size.held}, above the limit of {size.limit}")

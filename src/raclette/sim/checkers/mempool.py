@@ -1,7 +1,8 @@
 """Checker `mempool`: a pool stays within its limits, and refuses a valid payment only for a reason that holds.
 
-A transaction with its sender's first missing nonce takes the place of queued ones, also the sender's own. Otherwise
-nothing would ever leave a pool that later nonces have filled.
+A transaction in the pool is *pending* if no nonce of its sender is missing before it, and otherwise *queued*. A
+transaction with its sender's first missing nonce may evict queued ones, also the sender's own. Otherwise nothing would
+ever leave a pool that later nonces have filled.
 """
 
 from collections.abc import Sequence
@@ -19,34 +20,38 @@ ACCEPTED = ""
 
 
 def _exceeds(transactions: Sequence[Transaction], count_max: int, bytes_max: int) -> bool:
-    return len(transactions) > count_max or sum(len(one.raw) for one in transactions) > bytes_max
+    return len(transactions) > count_max or sum(len(tx.raw) for tx in transactions) > bytes_max
 
 
 def right_answers(
     payment: Transaction, next_nonce: int, pool: Sequence[tuple[Transaction, bool]], limits: MempoolLimits
 ) -> tuple[str, ...]:
-    """Return the possible answers to a payment; `pool` lists (transaction, whether no gap precedes it)."""
+    """Return the answers that a pool may give to a payment: reasons for a refusal, or `ACCEPTED`.
+
+    `next_nonce` is the sender's nonce at the head. `pool` lists (transaction, whether it is pending).
+    """
     nonce = payment.nonce or 0
-    own = {one.nonce: one for one, _ in pool if one.sender == payment.sender}
-    gap = next_nonce
-    while gap in own:
-        gap += 1
-    rival = own.get(nonce)
+    by_nonce = {tx.nonce: tx for tx, _ in pool if tx.sender == payment.sender}
+    first_gap = next_nonce
+    while first_gap in by_nonce:
+        first_gap += 1
+    rival = by_nonce.get(nonce)
     if rival is not None and rival.hash == payment.hash:
         return ("already-known",)
     if len(payment.raw) > limits.transaction_bytes_max:
         return ("oversized",)
     if nonce < next_nonce:
         return ("nonce-too-low",)
-    if nonce > gap + limits.gap_max:
+    if nonce > first_gap + limits.gap_max:
         return ("nonce-too-high",)
     if rival is not None and (payment.fee <= rival.fee or 100 * payment.fee < rival.fee * (100 + limits.price_bump)):
         return ("replacement-underpriced",)
-    staying = [payment, *(one for one, is_pending in pool if one is not rival and (is_pending or nonce != gap))]
-    lane = [one for one in staying if one.sender == payment.sender]
-    if _exceeds(lane, limits.sender_count_max, limits.sender_bytes_max):
+    # What must fit: the payment and the pool, without the replaced transaction and any queued ones that it may evict.
+    staying = [payment, *(tx for tx, is_pending in pool if tx is not rival and (is_pending or nonce != first_gap))]
+    of_sender = [tx for tx in staying if tx.sender == payment.sender]
+    if _exceeds(of_sender, limits.sender_count_max, limits.sender_bytes_max):
         return ("account-limit",)
-    # Which transaction a higher fee evicts is left to the tactic `ledger`.
+    # A full pool may evict for a higher fee. `raclette hunt` tests that choice separately, in its tactic `ledger`.
     return (ACCEPTED, "pool-full") if _exceeds(staying, limits.count_max, limits.bytes_max) else (ACCEPTED,)
 
 
@@ -57,26 +62,27 @@ class MempoolRules(OnAnswers):
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
+        # The test accounts that make payments. Answers are predicted only for them; limits are checked for all.
         self._payers = {payer_key(number).address for number in range(PAYERS)}
 
     def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
         before, limits = list(node.mempool.waiting()), node.config.mempool
-        right = None
+        allowed = None
         if transaction.sender in self._payers:
             next_nonce = node.ledger.query("nonce", [transaction.sender], node.chain.state(node.chain.head.hash))
-            right = right_answers(transaction, next_nonce, before, limits)
+            allowed = right_answers(transaction, next_nonce, before, limits)
 
         def judge(answer: str) -> str:
-            after = [one for one, _ in node.mempool.waiting()]
-            lane = [one for one in after if one.sender == transaction.sender and one.nonce is not None]
-            if right is not None and answer not in right:
-                return f"the answer is {answer or 'accepted'}; expected {right[-1] or 'accepted'}"
-            if right is not None and answer and after != [one for one, _ in before]:
+            after = [tx for tx, _ in node.mempool.waiting()]
+            of_sender = [tx for tx in after if tx.sender == transaction.sender and tx.nonce is not None]
+            if allowed is not None and answer not in allowed:
+                return f"the answer is {answer or 'accepted'}; expected {allowed[-1] or 'accepted'}"
+            if allowed is not None and answer and after != [tx for tx, _ in before]:
                 return f"the refusal {answer} has changed the pool"
             if _exceeds(after, limits.count_max, limits.bytes_max):
                 return f"the pool exceeds its limits with {len(after)} transactions"
-            if _exceeds(lane, limits.sender_count_max, limits.sender_bytes_max):
-                return f"the sender exceeds its share with {len(lane)} transactions"
+            if _exceeds(of_sender, limits.sender_count_max, limits.sender_bytes_max):
+                return f"the sender exceeds its share with {len(of_sender)} transactions"
             return ""
 
         return judge

@@ -1,6 +1,8 @@
-"""Checker `one-machine`: in each term, only one of a validator's machines votes (TERM-50, TERM-55).
+"""Checker `one-machine`: in each term, only one of a validator's machines votes (TERM-50, TERM-55 of spec/terms.md).
 
-Two that vote can fork the chain, but do so only if the other validators miss the right messages.
+A *term* is the period of one validator set. A validator gets another *machine*, a database with the same key, when it
+is restored or moved, and the old one may come back. Two machines that vote can fork the chain, but do so only if the
+other validators miss the right messages. So the rule itself is checked.
 """
 
 from collections.abc import Iterable
@@ -13,7 +15,10 @@ from raclette.sim.world import World
 
 
 class OneMachine(Base):
-    """Record of the machines that have voted. Votes between two looks count if process and term stay the same."""
+    """Record of the machines that have voted, from periodic samples (`look`) of each node's vote counter.
+
+    Votes between two samples are noticed only if the process and the term stay the same.
+    """
 
     name = "one-machine"
 
@@ -21,9 +26,9 @@ class OneMachine(Base):
         super().__init__(view_of)
         # The operators of these nodes let another machine continue within a term.
         self._exempt = {fault.node for fault in faults if isinstance(fault, Move | SignAgain)}
-        # By node, its crashes and its term: the votes of that process at the first look.
+        # (node, its crash count, term) -> the vote counter of that process at the first sample.
         self._votes: dict[tuple[int, int, int], int] = {}
-        # By node and term.
+        # (node, term) -> the numbers of its machines that have voted.
         self._voters: dict[tuple[int, int], set[int]] = {}
 
     def look(self, world: World) -> None:

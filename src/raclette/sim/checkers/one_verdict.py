@@ -16,19 +16,20 @@ class OneVerdict(Base):
 
     def __init__(self, view_of: ViewOf) -> None:
         super().__init__(view_of)
-        self._known: set[bytes] = set()
+        self._reported_blocks: set[bytes] = set()
 
     def look(self, world: World) -> None:
         chains = {h.index: h.node.chain for h in world.hosts if h.honest and h.alive and isinstance(h.node, Node)}
         for index, chain in chains.items():
             for block_hash in chain.invalid_blocks:
-                if block_hash in self._known:
+                if block_hash in self._reported_blocks:
                     continue
-                other = next((place for place in chains if chains[place].header(block_hash) is not None), None)
+                # A chain has a block's header only after it has executed the block.
+                other = next((node for node in chains if chains[node].header(block_hash) is not None), None)
                 if other is not None:
-                    self._known.add(block_hash)
-                    name = block_hash.hex()[:12]
-                    self.report(world, index, f"block {name} is invalid here and was executed at n{other:02d}")
+                    self._reported_blocks.add(block_hash)
+                    short_hash = block_hash.hex()[:12]
+                    self.report(world, index, f"block {short_hash} is invalid here and was executed at n{other:02d}")
 
     def finish(self, world: World) -> None:
         self.look(world)

@@ -16,17 +16,20 @@ from raclette.sim.world import World
 
 
 class Recount:
-    """Ballots in the order of a branch. `faults` are those of voters who had more than their vote."""
+    """Independent count of a branch's votes. `faults` describes each action that the ledger should have refused.
+
+    A vote is either open (`Vote`), or sealed: a `Commit` and later its `Reveal`.
+    """
 
     def __init__(self, genesis: Genesis) -> None:
         accounts = {address(text, "alloc") for text in genesis.alloc}
-        self.enrolled: set[tuple[bytes, bytes]] = set()
+        self.enrolled: set[tuple[bytes, bytes]] = set()  # (election's name, voter's address)
         for election in genesis.ledger_parameters.get("elections", ()):
-            given = election["voters"]
-            voters = accounts if given == "alloc" else {address(text, "voters") for text in given}
+            listed = election["voters"]  # "alloc" stands for all accounts of genesis
+            voters = accounts if listed == "alloc" else {address(text, "voters") for text in listed}
             self.enrolled |= {(election["id"].encode(), voter) for voter in voters}
-        self.votes: dict[bytes, dict[bytes, int]] = {}
-        self.committed: set[tuple[bytes, bytes]] = set()
+        self.votes: dict[bytes, dict[bytes, int]] = {}  # election's name -> voter -> choice
+        self.committed: set[tuple[bytes, bytes]] = set()  # as `enrolled`
         self.faults: list[str] = []
 
     def take(self, voter: bytes, action: Action) -> None:
@@ -36,17 +39,17 @@ class Recount:
             self.enrolled |= {(name, each) for each in action.voters}
         if not isinstance(action, Vote | Commit | Reveal):
             return
-        place = (action.name, voter)
+        key = (action.name, voter)
         who = f"0x{voter.hex()[:8]} in {action.name.decode()}"
         counted = self.votes.setdefault(action.name, {})
-        if place not in self.enrolled:
+        if key not in self.enrolled:
             self.faults.append(f"{who} voted without being enrolled")
         if isinstance(action, Commit):
-            if place in self.committed:
+            if key in self.committed:
                 self.faults.append(f"{who} has committed to two ballots")
-            self.committed.add(place)
+            self.committed.add(key)
             return
-        if isinstance(action, Reveal) and place not in self.committed:
+        if isinstance(action, Reveal) and key not in self.committed:
             self.faults.append(f"{who} revealed a vote without a commitment")
         if voter in counted:
             self.faults.append(f"{who} has voted twice")
@@ -69,26 +72,27 @@ class OneVote(Base):
         self._ledger = ledger_of(subject.genesis)
 
     def finish(self, world: World) -> None:
-        seen: set[bytes] = set()
+        checked_heads: set[bytes] = set()
         for host in world.hosts:
             if not (host.honest and host.alive):
                 continue
             view = self.view_of(host)
-            if view.head.hash not in seen:
-                seen.add(view.head.hash)
+            if view.head.hash not in checked_heads:
+                checked_heads.add(view.head.hash)
                 for fault in self._faults(view, view.head)[:1]:
                     self.report(world, host.index, fault)
 
     def _faults(self, view: NodeView, head: Header) -> Sequence[str]:
+        """Recount the branch up to `head`, and describe its forbidden actions and wrong tallies."""
         recount = Recount(self._genesis)
         for number in range(1, head.number + 1):
             header = view.canonical(number)
             block = view.block(header.hash) if header is not None else None
             receipts = view.receipts(header.hash) if header is not None else None
-            for place, raw in enumerate(block.transactions if block is not None else ()):
+            for index, raw in enumerate(block.transactions if block is not None else ()):
                 transaction = self._ledger.decode(raw)
                 detail: EthereumTransaction = transaction.detail
-                if detail.to == POLL_ADDRESS and (receipts is None or receipts[place].succeeded):
+                if detail.to == POLL_ADDRESS and (receipts is None or receipts[index].succeeded):
                     action = decode_action(detail.data, transaction.sender)
                     if isinstance(action, Action):
                         recount.take(transaction.sender, action)
@@ -96,11 +100,11 @@ class OneVote(Base):
 
     def _differences(self, view: NodeView, head: Header, recount: Recount) -> list[str]:
         """Describe each tally that differs from the recount."""
-        state, found = view.state(head.hash), []
+        state, differences = view.state(head.hash), []
         for name in recount.votes if state is not None else ():
             tally = self._ledger.query("tally", [name], state) if state is not None else None
             counts = list(tally["counts"].values()) if tally is not None else []
             recounted = recount.counts(name, len(counts))
             if counts != recounted:
-                found.append(f"the tally of {name.decode()} is {counts}, a recount gives {recounted}")
-        return found
+                differences.append(f"the tally of {name.decode()} is {counts}, a recount gives {recounted}")
+        return differences

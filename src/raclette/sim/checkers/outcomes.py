@@ -1,4 +1,7 @@
-"""Checker `outcomes`: the calls of `Workload.calls` succeed or revert as planned; `liveness` reports missing ones."""
+"""Checker `outcomes`: the calls of `Workload.calls` succeed or revert as planned; `liveness` reports missing ones.
+
+These are the contract calls that a simulated client sends, each with its expected outcome.
+"""
 
 from raclette.ledgers.evm.planned_calls import Call, sign_calls
 from raclette.primitives.hashing import keccak256
@@ -7,7 +10,7 @@ from raclette.sim.world import World
 
 
 def surprise(place: int, call: Call, succeeded: bool) -> str:
-    """Describe a call's unexpected outcome; return an empty string if it was as planned."""
+    """Describe the unexpected outcome of the call with index `place`; return "" if it was as planned."""
     outcome = "succeeds" if succeeded else "reverts"
     return "" if call.outcome in ("any", outcome) else f"call {place}, {call.name} by sample-{call.account}, {outcome}"
 
@@ -26,11 +29,11 @@ class Outcomes(Base):
         view = next((self.view_of(host) for host in world.hosts if host.honest and host.alive), None)
         if view is None:
             return
-        for place, (call, name) in enumerate(zip(self._calls, self._hashes, strict=True)):
-            found = view.locate(name)
-            receipts = view.receipts(found.header.hash) if found is not None else None
-            if found is None or receipts is None:
+        for index, (call, transaction_hash) in enumerate(zip(self._calls, self._hashes, strict=True)):
+            location = view.locate(transaction_hash)
+            receipts = view.receipts(location.header.hash) if location is not None else None
+            if location is None or receipts is None:
                 continue
-            said = surprise(place, call, receipts[found.index].succeeded)
-            if said:
-                self.report(world, -1, said)
+            problem = surprise(index, call, receipts[location.index].succeeded)
+            if problem:
+                self.report(world, -1, problem)

@@ -2,6 +2,9 @@
 
 The pause is counted in turns, since their timeouts depend on the parameters and on earlier faults. The bound holds for
 a validator with at most a third of the seats, unless the run asks for `alternate = false` (TERM-9).
+
+A *turn* is one leader's view. A validator leads one turn per rotation for each of its *seats* (units of voting weight),
+and `alternate` spreads those turns out. A *term* is the period of one validator set. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Mapping
@@ -29,9 +32,9 @@ class _Wait(NamedTuple):
 def must_alternate(config: SimConfig) -> bool:
     """Return whether the run has weights, and a built-in protocol whose leaders must take turns evenly."""
     protocol = find_protocol(config.protocol)
-    chosen = [config.parameters, *(change.parameters for change in config.changes)]
+    parameter_sets = [config.parameters, *(change.parameters for change in config.changes)]
     has_weights = bool(config.parameters.get("weights")) or any(change.weights for change in config.changes)
-    is_wanted = all(parameters.get("alternate", True) for parameters in chosen)
+    is_wanted = all(parameters.get("alternate", True) for parameters in parameter_sets)
     return protocol.own is None and protocol.declared.fixed_committee and has_weights and is_wanted
 
 
@@ -42,7 +45,7 @@ class Pause(Base):
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
-        self._waits: dict[int, _Wait] = {}
+        self._waits: dict[int, _Wait] = {}  # by node index
 
     def look(self, world: World) -> None:
         down = {"0x" + host.node_id.hex() for host in world.hosts if not host.alive}
@@ -52,6 +55,7 @@ class Pause(Base):
                 self._count(world, host.index, state)
 
     def _count(self, world: World, node: int, state: Mapping[str, Any]) -> None:
+        """Extend or restart the node's wait from its consensus status `state`; report one of too many turns."""
         term, leader, turn, now = state.get("term", 0), state["leader"], state["view"], world.kernel.now
         wait = self._waits.get(node)
         if wait is None or (wait.term, wait.leader) != (term, leader) or turn - wait.last not in (0, 1):

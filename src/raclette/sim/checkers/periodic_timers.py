@@ -1,6 +1,7 @@
 """Checker `periodic-timers`: the timers by which an honest node repeats its messages are always set (REP-1).
 
-A timer that has stopped does harm only in a run that also loses the last frames, which is rare.
+A timer that has stopped does harm only in a run that also loses the last frames, which is rare. So the timers
+themselves are checked. REP-n are rules of spec/repetition.md.
 """
 
 from raclette.node.node import Node
@@ -34,14 +35,15 @@ class PeriodicTimers(Base):
                 self._check(world, host)
 
     def _check(self, world: World, host: Host) -> None:
-        # A drifting clock and a suspension postpone timers, also beyond their own end.
+        # Clock drift and a suspended process (`still_until` is then set) postpone timers, even after the fault has
+        # ended.
         is_punctual = not (self._has_drift or host.still_until)
         for name, period in PERIODS.items():
             due = host.due_at(name)
             if due is None:
                 self.report(world, host.index, f"its timer {name} has stopped")
             elif is_punctual and due - world.kernel.now > period:
-                wait = (due - world.kernel.now) // MILLISECOND
+                wait_ms = (due - world.kernel.now) // MILLISECOND
                 self.report(
-                    world, host.index, f"its timer {name} is due in {wait} ms; its period is {period // SECOND} s"
+                    world, host.index, f"its timer {name} is due in {wait_ms} ms; its period is {period // SECOND} s"
                 )

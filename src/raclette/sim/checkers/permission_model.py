@@ -1,4 +1,9 @@
-"""Reference model of permissions, from docs/reference/permission-rules.md; independent of `ledgers.permissions`."""
+"""Reference model of permissions, from docs/reference/permission-rules.md; independent of `ledgers.permissions`.
+
+The checker `permissions` compares nodes with it. The *lists* say which *subject* (an account or a node) holds which
+permission. A *change* is an administrator's transaction with a *line* of text such as "grant send,deploy 0x...". An
+*entry* is a transaction of a ledger without nonces. `FACTORY` is a test contract that deploys another contract.
+"""
 
 import re
 from collections.abc import Iterable
@@ -10,11 +15,14 @@ from raclette.ledgers.poll.actions import POLL_ADDRESS, decode_action
 from raclette.ledgers.poll.secret.actions import Announce, Cast, Contribute, Decrypt, Invite, Publish
 from raclette.sim.usage.accounts import FACTORY
 
-# (permission, address or node id). It also holds the roles in the secret election, which are not in these state keys.
+# Pairs of (permission, subject). ("revoked", node id) marks a node whose `connect` was revoked. The model also keeps
+# the `ROLES` of the secret election here, although the ledger does not store them with the permissions.
 Lists: TypeAlias = frozenset[tuple[str, bytes]]
 ROLES = ("voter", "trustee")
 NOT_PERMITTED, MALFORMED, OWN_ADMIN = REASONS = ("not-permitted", "bad-permission-change", "own-admin")
+# The address to which changes are sent.
 _ADDRESS = bytes(9) + b"permissions"
+# The two forms of a line after its verb. The groups are the permissions and the subjects.
 _OF_ACCOUNTS = r"((?:admin|send|deploy)(?:,admin|,send|,deploy)*)((?: 0x[0-9a-f]{40}){1,200})"
 _OF_NODES = r"(connect(?:,connect)*)((?: 0x[0-9a-f]{64}){1,200})"
 # In an entry, a change follows the address and a salt.
@@ -22,8 +30,8 @@ _ENTRY_PREFIX_BYTES = 28
 
 
 class _Change(NamedTuple):
-    grants: bool
-    names: list[str]
+    grants: bool  # False: it revokes
+    names: list[str]  # of permissions
     subjects: list[bytes]
 
 
@@ -37,19 +45,20 @@ def line_of(transaction: Transaction) -> bytes | None:
 
 def _parse(line: bytes) -> _Change | None:
     for form in (_OF_ACCOUNTS, _OF_NODES):
-        if found := re.fullmatch(f"(grant|revoke) {form}", line.decode("latin-1")):
-            subjects = [bytes.fromhex(text[2:]) for text in found[3].split()]
-            return _Change(found[1] == "grant", found[2].split(","), subjects)
+        if match := re.fullmatch(f"(grant|revoke) {form}", line.decode("latin-1")):
+            subjects = [bytes.fromhex(text[2:]) for text in match[3].split()]
+            return _Change(match[1] == "grant", match[2].split(","), subjects)
     return None
 
 
 def _action_of(transaction: Transaction) -> object:
+    """Decode the transaction as an action in an election; None if it is not addressed to elections."""
     is_action = transaction.nonce is not None and transaction.detail.to == POLL_ADDRESS
     return decode_action(transaction.detail.data, transaction.sender) if is_action else None
 
 
 class PermissionModel:
-    """The rules of one genesis; `first` are its lists."""
+    """The rules of one genesis. `names` are the permissions that it restricts, and `first` its initial lists."""
 
     def __init__(self, genesis: Genesis) -> None:
         section = genesis.ledger_parameters["permissions"]
@@ -71,6 +80,7 @@ class PermissionModel:
         if line is not None:
             return self.refusal_of_change(lists, sender, line, 0 if transaction.nonce is None else detail.value)
         action = _action_of(transaction)
+        # A role in the election replaces `send` for that role's own actions. For any other transaction, `role` is "".
         role = "voter" if isinstance(action, Cast) else "trustee" * isinstance(action, Contribute | Decrypt | Publish)
         if not self.allows(lists, "send", sender) and (role, sender) not in lists:
             return NOT_PERMITTED
@@ -92,6 +102,7 @@ class PermissionModel:
         for transaction in transactions:
             line, action = line_of(transaction), _action_of(transaction)
             if line is not None:
+                # An earlier change in this block may have revoked the sender's `admin`.
                 succeeds[transaction.hash] = ("admin", transaction.sender) in lists
                 if succeeds[transaction.hash] and (change := _parse(line)) is not None:
                     _apply(change, lists)

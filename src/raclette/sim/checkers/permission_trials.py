@@ -1,6 +1,11 @@
 """Comparisons of a ledger with the model of permissions, on one state. None changes that state.
 
 Honest pools keep most forbidden transactions from blocks, so trial blocks offer them to the ledger directly.
+
+The *lists* are the model's pairs of (permission, *subject*), a subject being an account or a node. A *change* is an
+administrator's transaction with a line of text that grants or revokes permissions. *Members* are the test accounts, and
+an *attempt* is a random transaction of one, permitted or not. An *entry* is a transaction of a ledger without nonces;
+it has a salt instead. REP-n are rules of spec/repetition.md.
 """
 
 from collections import Counter
@@ -22,11 +27,13 @@ from raclette.sim.usage.accounts import member_key, subject_text
 from raclette.sim.usage.attempts import draw_attempts, has_nonces, sign_attempt
 from raclette.sim.usage.plan import MEMBERS
 
+# Prefix of the state keys that hold permissions. An account's address may begin with it too.
 _PREFIX = b"\x0e"
-# Groups of attempts in a trial block.
+# Calls of `draw_attempts` for one trial block.
 _GROUPS = 3
-# Makes entries differ from those of the run.
+# Salts start here, so that trial entries differ from those of the simulated run.
 _FIRST_SALT = 1 << 32
+# The most subjects that one change may name.
 _SUBJECTS_MAX = 200
 
 
@@ -40,11 +47,11 @@ def wrong_lists(state: StateReader, lists: Lists) -> Iterator[str]:
 
 
 def _lines(name: str, own: str, other: str) -> Iterator[str]:
-    """Yield changes of one permission at the limits of their form. `own` names the sender, `other` another subject."""
+    """Yield barely valid and barely invalid changes of permission `name`; `own` is the sender, `other` a subject."""
     for subjects in ([], [own], [other, own], [own, other], [other] * _SUBJECTS_MAX, [other] * (_SUBJECTS_MAX + 1)):
         yield from (" ".join((verb, name, *subjects)) for verb in ("grant", "revoke"))
-    for wrong in (other[:-2], other + "00", "00" + other[2:], other[:-1] + "A", other[:-1] + "g", ""):
-        yield from (f"grant {name} {wrong} {other}", f"grant {name} {other} {wrong}")
+    for malformed in (other[:-2], other + "00", "00" + other[2:], other[:-1] + "A", other[:-1] + "g", ""):
+        yield from (f"grant {name} {malformed} {other}", f"grant {name} {other} {malformed}")
     for names in (f"{name},{name}", f"{name},", f"{name},connect", f"admin,{name}", f"{name},deploy", "revoked"):
         yield from (f"revoke {names} {subject}" for subject in (own, other))
     yield f"allow {name} {other}"
@@ -58,7 +65,10 @@ def repetition_reason(ledger: Ledger, state: StateReader, transaction: Transacti
 
 
 class Trials:
-    """Trials on a state that has these lists, before a block with this context. Each method yields what is wrong."""
+    """Tests of a ledger on `state`, whose permissions should be `lists`; `context` is that of the next block.
+
+    Each public method yields a description of each difference from the model.
+    """
 
     def __init__(
         self, genesis: Genesis, ledger: Ledger, state: StateReader, context: BlockContext, lists: Lists
@@ -72,10 +82,10 @@ class Trials:
         """Ask for all holders, and for the permissions of each member and its node."""
         model, lists = self._model, self._lists
         listing = self._ledger.query("permissions", [], self._state)
-        found = {name: (one["count"], sorted(map(str.lower, one["holders"]))) for name, one in listing.items()}
+        listed = {name: (one["count"], sorted(map(str.lower, one["holders"]))) for name, one in listing.items()}
         holders = {name: sorted("0x" + one.hex() for held, one in lists if held == name) for name in model.names}
-        if found != {name: (len(texts), texts) for name, texts in holders.items()}:
-            yield f"the query lists {found!s:.200}; expected {holders!s:.200}"
+        if listed != {name: (len(texts), texts) for name, texts in holders.items()}:
+            yield f"the query lists {listed!s:.200}; expected {holders!s:.200}"
         for kinds in (("admin", "send", "deploy"), ("connect",)):
             for text in (subject_text(member, kinds[0]) for member in range(MEMBERS)):
                 subject = bytes.fromhex(text[2:])
@@ -97,7 +107,10 @@ class Trials:
                 yield f"the change {line!r:.120} of {len(line)} bytes gets {answer!r}; expected {expected!r}"
 
     def admission(self, transactions: Sequence[Transaction]) -> Iterator[str]:
-        """Offer each transaction to `admit`, and to the rules alone, by which a pool drops what a change forbids."""
+        """Offer each transaction to the ledger's `admit` and to the permission rules' `check`.
+
+        A mempool uses the latter to drop transactions that a change has forbidden.
+        """
         for transaction, check in product(transactions, (self._ledger.admit, self._rules.check)):
             answer, expected = "", self._model.refusal(self._lists, transaction)
             if check == self._ledger.admit and repetition_reason(self._ledger, self._state, transaction):
@@ -110,39 +123,39 @@ class Trials:
                 yield f"{check.__name__} answers {answer!r} to {transaction.detail!s:.200}; expected {expected!r}"
 
     def block(self, random: Random, restricted: Sequence[str]) -> Iterator[str]:
-        """Build a block from random attempts, and validate each forbidden one behind the permitted ones before it."""
+        """Check that building a block omits the forbidden attempts, and that validation rejects a block with one."""
         offered = self._draw(random, restricted)
         yield from self.admission(offered)
-        reasons = [self._model.refusal(self._lists, one) for one in offered]
-        permitted = [one for one, reason in zip(offered, reasons, strict=True) if not reason]
-        forbidden = [(one, reason) for one, reason in zip(offered, reasons, strict=True) if reason]
+        reasons = [self._model.refusal(self._lists, tx) for tx in offered]
+        permitted = [tx for tx, reason in zip(offered, reasons, strict=True) if not reason]
+        forbidden = [(tx, reason) for tx, reason in zip(offered, reasons, strict=True) if reason]
         context, journal = self._context, StateJournal(self._state)
         built = self._ledger.execute(context, offered, journal, strict=False)
         if (built.included, built.refused) != (permitted, forbidden):
             refused = [reason for _, reason in built.refused]
             yield f"a trial block takes {len(built.included)} and refuses {refused}; expected {reasons}"
         lists, succeeds = self._model.execute(self._lists, permitted)
-        yield from (f"after a trial block {wrong}" for wrong in wrong_lists(journal, lists))
+        yield from (f"after a trial block {difference}" for difference in wrong_lists(journal, lists))
         for transaction, receipt in zip(built.included, built.receipts, strict=True):
             if succeeds.get(transaction.hash, receipt.succeeded) != receipt.succeeded:
                 yield f"in a trial block, {transaction.detail!s:.200} has succeeded={receipt.succeeded}"
-        for change in (one for one in built.included if line_of(one) is not None):
+        for change in (tx for tx in built.included if line_of(tx) is not None):
             if self._ledger.execute(context, [change], journal, strict=False).included:
                 yield f"after a trial block, its change {change.detail!s:.200} is executed again"
-        for extra, reason in forbidden:
+        for offender, reason in forbidden:
             # A later transaction may have the same nonce, and would make the block invalid for another reason.
-            body = [*(one for one in offered[: offered.index(extra)] if one in permitted), extra]
+            body = [*(tx for tx in offered[: offered.index(offender)] if tx in permitted), offender]
             with suppress(InvalidBlock):
                 self._ledger.execute(context, body, StateJournal(self._state), strict=True)
                 yield f"a trial block is valid although a transaction in it is {reason}"
 
     def _draw(self, random: Random, restricted: Sequence[str]) -> list[Transaction]:
         """Sign attempts, each with the nonce that it needs if only the permitted ones before it are executed."""
-        genesis, used, offered = self._genesis, Counter[int](), list[Transaction]()
-        for attempt in (one for _ in range(_GROUPS) for one in draw_attempts(random, restricted, 0, 0)):
+        genesis, executed, offered = self._genesis, Counter[int](), list[Transaction]()
+        for attempt in (drawn for _ in range(_GROUPS) for drawn in draw_attempts(random, restricted, 0, 0)):
             nonce = _FIRST_SALT + len(offered)
             if has_nonces(genesis.ledger):
                 nonce = self._ledger.query("nonce", [member_key(attempt.member).address], self._state)
-            offered.append(self._ledger.decode(sign_attempt(attempt, genesis, nonce + used[attempt.member])))
-            used[attempt.member] += not self._model.refusal(self._lists, offered[-1])
+            offered.append(self._ledger.decode(sign_attempt(attempt, genesis, nonce + executed[attempt.member])))
+            executed[attempt.member] += not self._model.refusal(self._lists, offered[-1])
         return offered

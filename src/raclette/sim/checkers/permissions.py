@@ -1,4 +1,10 @@
-"""Checker `permissions`: blocks, states, pools and answers of honest nodes agree with `permission_model`."""
+"""Checker `permissions`: blocks, states, pools and answers of honest nodes agree with `permission_model`.
+
+The *lists* are the model's pairs of (permission, holder) after a block. A *change* is a transaction that grants or
+revokes permissions; `line_of` returns None for any other. A *promise* is a client's transaction that a node has stored
+in order to publish it again. The *archive* is the checkers' own copy of all blocks, which is never pruned. REP-n are
+rules of spec/repetition.md.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice, takewhile
@@ -20,9 +26,9 @@ from raclette.sim.usage.election import script_of
 from raclette.sim.world import World
 from raclette.store.contract import Table
 
-_STREAM = 15
-# Refusals of the pool that precede its question to the ledger.
-_EARLIER = ("already-known", "oversized")
+_STREAM = 15  # number of this checker's own random stream
+# Reasons for which the mempool refuses a transaction before it asks the ledger about permissions.
+_POOL_REASONS = ("already-known", "oversized")
 
 
 class PermissionRules(OnAnswers):
@@ -36,9 +42,10 @@ class PermissionRules(OnAnswers):
         self._model = PermissionModel(subject.genesis)
         self._random = Random(subject.config.seed, _STREAM)
         election = self._usage.election
+        # Election transactions outside their senders' roles, which therefore need the permission `send`.
         self._uninvited = script_of(election, subject.genesis.chain_id).uninvited if election else ()
-        self._lists: dict[bytes, Lists] = {}
-        self._tried: set[Lists] = set()
+        self._lists: dict[bytes, Lists] = {}  # by block hash
+        self._tried: set[Lists] = set()  # the lists on which `Trials` have run
         # Faults of blocks that are not reported yet.
         self._faults: list[str] = []
         # By hash, the transactions that clients have submitted.
@@ -55,6 +62,7 @@ class PermissionRules(OnAnswers):
         return self._lists[head.hash]
 
     def _judge(self, node: Node, block: Block) -> Lists:
+        """Execute a block in the model, add the differences to `_faults`, and return the lists after it."""
         before, transactions = self._lists[block.header.parent_hash], list(map(node.decode, block.transactions))
         lists, succeeds = self._model.execute(before, transactions)
         for transaction, receipt in zip(transactions, self._archive.receipts[block.hash], strict=True):
@@ -79,7 +87,7 @@ class PermissionRules(OnAnswers):
             nonlocal grace_until
             if world.kernel.now == started:
                 self._started_at[host.index] = node.chain.head.hash
-            if any(line_of(one) is not None for one in (*returned, *included)):
+            if any(line_of(tx) is not None for tx in (*returned, *included)):
                 grace_until = node.out.now + MINUTE
             head_moved(returned, included)
             if handler._grace_until < grace_until:
@@ -88,7 +96,7 @@ class PermissionRules(OnAnswers):
         def watched_blame(peer: bytes, useful: int, refused: Sequence[Transaction]) -> None:
             if refused and node.out.now < grace_until:
                 lists = self._lists_after(node, self.view_of(host).head)
-                if any(self._model.refusal(lists, one) == NOT_PERMITTED for one in refused):
+                if any(self._model.refusal(lists, tx) == NOT_PERMITTED for tx in refused):
                     self.report(world, host.index, "a peer is blamed for a transaction just after a change")
             blame(peer, useful, refused)
 
@@ -101,7 +109,7 @@ class PermissionRules(OnAnswers):
             expected = repetition_reason(node.ledger, node.chain.state(node.chain.head.hash), transaction) or expected
 
         def judge(answer: str) -> str:
-            is_right = answer == expected or answer in _EARLIER or (not expected and answer not in REASONS)
+            is_right = answer == expected or answer in _POOL_REASONS or (not expected and answer not in REASONS)
             return "" if is_right else f"the answer is {answer or 'accepted'}; expected {expected or 'no such refusal'}"
 
         return judge
@@ -113,12 +121,13 @@ class PermissionRules(OnAnswers):
         if isinstance(notice, NewHead):
             self._report_first(world, host, self._after_head(host, node, notice))
         elif isinstance(notice, Noted) and notice.what == "transaction-dropped" and notice.detail["reason"] in REASONS:
-            self._lists_after(node, self.view_of(host).head)
+            self._lists_after(node, self.view_of(host).head)  # brings `_lists` up to date
             dropped = self._submitted.get(notice.detail["hash"])
             if dropped is not None and not any(self._model.refusal(lists, dropped) for lists in self._lists.values()):
                 self.report(world, host.index, f"{notice.detail['hash'][:12]} is dropped but was never forbidden")
 
     def _after_head(self, host: Host, node: Node, notice: NewHead) -> Iterator[str]:
+        """Yield the problems of the node's blocks, pool, state and promises after its head has moved."""
         head = self.view_of(host).head
         lists = self._lists_after(node, head)
         while self._faults:
@@ -129,7 +138,8 @@ class PermissionRules(OnAnswers):
         blocks = filter(None, (self._archive.blocks.get(header.hash) for header in (*notice.removed, *notice.added)))
         if any(line_of(node.decode(raw)) is not None for block in blocks for raw in block.transactions):
             yield from wrong_lists(node.chain.state(head.hash), lists)
-            # REP-5: the promise stays after a reorganisation, since the grant may return, and at a start.
+            # REP-5: a revocation ends a promise, except in a reorganisation (the grant may return) or while the node
+            # starts.
             if not notice.removed and notice.added[-1].hash == head.hash != self._started_at[host.index]:
                 yield from self._forbidden_promises(node, lists)
         if lists not in self._tried:

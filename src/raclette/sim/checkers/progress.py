@@ -1,4 +1,7 @@
-"""Checker `progress` (mode "sometimes"): a block with a transaction is adopted."""
+"""Checker `progress`: at least once in a simulated run, an honest node adopts a block with a transaction.
+
+Without that, the other checkers would pass without having tested anything.
+"""
 
 from raclette.node.host import NewHead, Notice
 from raclette.sim.checkers.contract import Base, Mode, ViewOf
@@ -22,4 +25,4 @@ class Progress(Base):
 
     def finish(self, world: World) -> None:
         if not self.happened:
-            self.report(world, -1, "no block with a transaction was ever adopted")
+            self.report(world, -1, "no block with a transaction was ever adopted")  # -1: the whole network

@@ -1,7 +1,12 @@
 """Checker `snapshots`: a node's snapshot has the specified rows, only true ones are accepted, and they install.
 
-Snapshots of running nodes are offered with each forgery (`sim.forged_snapshots`), and to receivers that know more or
-other things than genesis: the first that ends at a border, below the head, or of a joined node, and one at the end.
+A *snapshot* is a recent state with its proof, from which a node starts without the history. Its *top* is its last
+block. A *trial* takes a running node's snapshot and verifies it unchanged, with each forgery (`sim.forged_snapshots`),
+and as receivers with various prior knowledge (`Known`) would. An `Offer` is the content that a receiver is given.
+
+A trial runs the first time that the top is a border, that the top is below the head, and that the node itself began at
+a snapshot; and once at the end. A *term* is the period of one validator set, and its last block is its *border*. Its
+*base* is the block before its first. A *reset* is the operators' replacement of the validators without a vote.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,8 +42,9 @@ from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 from raclette.store.row_file import RowReader
 
-_STREAM = 762
-# Rows that stand for what a node must keep across a snapshot, and for what describes its former blocks.
+_STREAM = 762  # number of this checker's own random stream
+# Marker rows (table, key, value). An installation must keep the node's own rows, and drop those about its former
+# blocks.
 _OWN = [(table, b"own", b"row") for table in (Table.META, Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.EVIDENCE)]
 _FORMER = [(Table.META, key, b"former") for key in (b"chain/former", REACHED_KEY, WEIGHT_KEY)]
 
@@ -52,7 +58,7 @@ class Snapshots(Base):
         super().__init__(subject.view_of)
         self._subject, self._installed = subject, subject.upkeep.installed
         self._random = Random(subject.config.seed, _STREAM)
-        self._tried: set[str] = set()
+        self._tried: set[str] = set()  # the situations of `observe` that have had their trial
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if host.honest and isinstance(notice, NewHead | NewFinal) and isinstance(node := host.node, Node):
@@ -62,16 +68,16 @@ class Snapshots(Base):
             new = {name for name, holds in situations.items() if holds} - self._tried
             if new and top >= _lowest_top(node):
                 self._tried |= new
-                self._try(world, host, node)
+                self._run_trial(world, host, node)
 
     def finish(self, world: World) -> None:
         sources = [pair for pair in running_nodes(world) if last_certified(pair[1]).number >= _lowest_top(pair[1])]
         if sources:
-            self._try(world, *self._random.choice(sources))
+            self._run_trial(world, *self._random.choice(sources))
 
-    def _try(self, world: World, host: Host, node: Node) -> None:
+    def _run_trial(self, world: World, host: Host, node: Node) -> None:
         if not self.violations:
-            self.view_of(host)
+            self.view_of(host)  # copies the node's branch into the checkers' archive of blocks
             if problem := next(_Trial(node, self._subject, world.verifier, self._random).problems(), ""):
                 self.report(world, host.index, problem)
 
@@ -79,8 +85,8 @@ class Snapshots(Base):
 def _lowest_top(node: Node) -> int:
     """Return the lowest block after which the node has the state and enough headers for a snapshot."""
     chain = node.chain
-    has_headers = chain.kept.header + chain.retention.snapshot_headers if chain.kept.header > 1 else 1
-    return max(chain.oldest_state, has_headers, 1)
+    lowest_with_headers = chain.kept.header + chain.retention.snapshot_headers if chain.kept.header > 1 else 1
+    return max(chain.oldest_state, lowest_with_headers, 1)
 
 
 def _is_plain_account(key: bytes, value: bytes) -> bool:
@@ -93,14 +99,17 @@ class _Trial:
     def __init__(self, node: Node, subject: Subject, verifier: Verifier, random: Random) -> None:
         self._node, self._subject, self._verifier, self._random = node, subject, verifier, random
         archive = subject.archive
-        self._windows = node.config.limits.retention
-        self._line = list(archive.branch(archive.blocks[last_certified(node).hash].header))[::-1]
-        self._top = top = self._line[-1].header
-        self._lowest = max(1, top.number - self._windows.snapshot_headers)
+        self._retention = node.config.limits.retention
+        # The blocks from genesis to the top, indexed by height.
+        self._branch = list(archive.branch(archive.blocks[last_certified(node).hash].header))[::-1]
+        self._top = top = self._branch[-1].header
+        # The height of the snapshot's first header.
+        self._lowest = max(1, top.number - self._retention.snapshot_headers)
         terms = cast(Terms, node.view.terms())
         self._terms = Terms(tuple(term for term in terms.all if term.base.number <= top.number))
         resets = [border for border in self._terms.borders if border.is_reset]
-        self._new = Known(Terms(terms.all[:1]), self._line[0].header, resets)
+        # A receiver that knows only genesis and the resets.
+        self._newcomer = Known(Terms(terms.all[:1]), self._branch[0].header, resets)
         moment = Moment(node.chain, node.store, terms)
         tables: dict[Table, dict[bytes, bytes]] = {}
         for table, key, value in moment.rows():
@@ -109,64 +118,68 @@ class _Trial:
 
     def problems(self) -> Iterator[str]:
         """Yield what is wrong. The first one may be the cause of the others."""
-        yield from self._rows()
+        yield from self._check_rows()
         size = sum(len(key) + len(value) + ROW_OVERHEAD for _, key, value in self._honest)
-        snapshot = self._verified(self._honest, self._new, size)
+        snapshot = self._verified(self._honest, self._newcomer, size)
         if isinstance(snapshot, PeerFault):
             yield f"its snapshot after block {self._top.number} is refused: {snapshot}"
             return
-        if isinstance(self._verified(self._honest, self._new, size - 1), Snapshot):
+        if isinstance(self._verified(self._honest, self._newcomer, size - 1), Snapshot):
             yield "a snapshot above the limit of bytes is accepted"
-        padded = self._verified(self._honest.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._new)
+        padded = self._verified(self._honest.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._newcomer)
         if isinstance(padded, PeerFault) or padded.state != snapshot.state:
             yield "code that no account has is not dropped from a snapshot"
         for key in [key for key, value in snapshot.state.items() if _is_plain_account(key, value)][:1]:
             marked = self._honest.put(Table.STATE, key, with_root(snapshot.state[key], HAS_STORAGE))
-            if isinstance(padded := self._verified(marked, self._new), PeerFault) or padded.state != snapshot.state:
+            if (
+                isinstance(padded := self._verified(marked, self._newcomer), PeerFault)
+                or padded.state != snapshot.state
+            ):
                 yield "a placeholder of storage without slots is not dropped from a snapshot"
-        for what, offer in Forger(self._honest, self._line, self._terms, self._random).forgeries():
-            if isinstance(self._verified(offer, self._new), Snapshot):
+        for what, offer in Forger(self._honest, self._branch, self._terms, self._random).forgeries():
+            if isinstance(self._verified(offer, self._newcomer), Snapshot):
                 yield f"a snapshot after block {self._top.number} with {what} is accepted"
-        for what, offer, known, fits in (*self._pasts(), *self._trusts()):
-            if isinstance(self._verified(offer, known), Snapshot) != fits:
-                verdict = "refuses" if fits else "accepts"
+        for what, offer, known, must_accept in (*self._history_cases(), *self._trust_cases()):
+            if isinstance(self._verified(offer, known), Snapshot) != must_accept:
+                verdict = "refuses" if must_accept else "accepts"
                 yield f"a node {what} {verdict} a snapshot with headers {self._lowest} to {self._top.number}"
-        yield from self._installation(snapshot)
+        yield from self._check_installation(snapshot)
 
     def _verified(self, offer: Offer, known: Known, bytes_max: int = SNAPSHOT_BYTES_MAX) -> Snapshot | PeerFault:
         try:
-            return verify_snapshot(cast(RowReader, offer), known, bytes_max, self._verifier, self._windows)
+            return verify_snapshot(cast(RowReader, offer), known, bytes_max, self._verifier, self._retention)
         except PeerFault as fault:
             return fault
 
-    def _rows(self) -> Iterator[str]:
-        store, whole = self._node.store, self._whole()
+    def _check_rows(self) -> Iterator[str]:
+        """Yield a problem for each table of the snapshot that does not have exactly the expected keys, in order."""
+        store, whole = self._node.store, self._full_blocks()
         expected = {
             Table.CONSENSUS: [border.record.number.to_bytes(4) for border in self._terms.borders],
-            Table.HEADERS: [block.hash for block in self._line[self._lowest :][::-1]],
+            Table.HEADERS: [block.hash for block in self._branch[self._lowest :][::-1]],
             Table.CERTIFICATES: [block.hash for block in whole if store.get(Table.CERTIFICATES, block.hash)],
             Table.BODIES: [block.hash for block in whole],
         }
         for table, keys in expected.items():
             if list(self._honest[table]) != keys:
-                found = len(self._honest[table])
-                yield f"its snapshot has {found} rows of {table.value}; expected {len(keys)} up to {self._top.number}"
+                count = len(self._honest[table])
+                yield f"its snapshot has {count} rows of {table.value}; expected {len(keys)} up to {self._top.number}"
 
-    def _whole(self) -> Sequence[Block]:
-        """Return the blocks that the snapshot must have whole, newest first."""
+    def _full_blocks(self) -> Sequence[Block]:
+        """Return the blocks whose bodies the snapshot must have, newest first."""
         blocks, size = list[Block](), 0
-        for block in self._line[max(self._lowest, self._node.chain.first) :][::-1][: self._windows.snapshot_blocks]:
+        for block in self._branch[max(self._lowest, self._node.chain.first) :][::-1][: self._retention.snapshot_blocks]:
             blocks.append(block)
             receipts = self._node.chain.receipts(block.hash) or ()
             size += len(block.encoded_body) + len(rlp.encode([receipt.encode() for receipt in receipts]))
-            if size >= self._windows.snapshot_bytes or any(receipt.moves for receipt in receipts):
+            if size >= self._retention.snapshot_bytes or any(receipt.moves for receipt in receipts):
                 break
         return blocks
 
-    def _pasts(self) -> Iterator[tuple[str, Offer, Known, bool]]:
-        """Yield receivers with blocks or resets, each with an offer and whether it must accept that."""
-        honest, new, top, terms = self._honest, self._new, self._top, self._terms
-        parent, record = self._line[-2].header, terms.current.successor()
+    def _history_cases(self) -> Iterator[tuple[str, Offer, Known, bool]]:
+        """Yield (description, offer, receiver's knowledge, whether it must accept) for receivers with a history."""
+        honest, new, top, terms = self._honest, self._newcomer, self._top, self._terms
+        parent, record = self._branch[-2].header, terms.current.successor()
         before = Terms(tuple(term for term in terms.all if term.base.number <= parent.number))
         later = [reset for reset in new.resets if reset not in before.borders]
         yield "that lacks one block", honest, Known(before, parent, later), True
@@ -183,24 +196,28 @@ class _Trial:
             known = new._replace(resets=[*new.resets, reset])
             yield f"with a reset on another block {header.number}", honest.with_border(reset), known, False
 
-    def _trusts(self) -> Iterator[tuple[str, Offer, Known, bool]]:
-        """Yield receivers with a trusted block. It must begin a term, or have the headers back to its term's start."""
+    def _trust_cases(self) -> Iterator[tuple[str, Offer, Known, bool]]:
+        """Yield cases like those of `_history_cases` for receivers whose operator has named a trusted block.
+
+        That block must be a term's base, or the snapshot must have the headers from it back to its term's start.
+        """
         top, bases = self._top.number, [term.base.number for term in self._terms.all]
         for number in sorted({1, self._lowest, bases[-1], bases[-1] + 1, top, top + 1} - {0}):
-            header = self._line[min(number, top)].header
+            header = self._branch[min(number, top)].header
             base = max(base for base in bases if base < number)
-            fits = number in bases or (base >= self._lowest - 1 and number <= top)
-            known = self._new._replace(trusted=TrustedBlock(number, header.hash))
-            yield f"that trusts block {number}", self._honest, known, fits
-            if fits:
-                known = self._new._replace(trusted=TrustedBlock(number, other_block(header).hash))
+            must_accept = number in bases or (base >= self._lowest - 1 and number <= top)
+            known = self._newcomer._replace(trusted=TrustedBlock(number, header.hash))
+            yield f"that trusts block {number}", self._honest, known, must_accept
+            if must_accept:
+                known = self._newcomer._replace(trusted=TrustedBlock(number, other_block(header).hash))
                 yield f"that trusts another block {number}", self._honest, known, False
 
-    def _installation(self, snapshot: Snapshot) -> Iterator[str]:
+    def _check_installation(self, snapshot: Snapshot) -> Iterator[str]:
+        """Install the snapshot in place of a database with marker rows, and yield the problems of the result."""
         config = replace(self._node.config, trusted=None, keep_blocks=0)
         old, new = MemoryStore(), MemoryStore()
-        Node(config, old)
-        known = read_known(old, config.genesis, self._line[0], (), TrustedBlock(1, self._line[1].hash))
+        Node(config, old)  # writes genesis
+        known = read_known(old, config.genesis, self._branch[0], (), TrustedBlock(1, self._branch[1].hash))
         if known.trusted is None:
             yield "a node without blocks would take a snapshot without regard to its trusted block"
         former = [*_FORMER, (Table.META, TREE_PREFIX + bytes(40), b"former")]
@@ -218,9 +235,10 @@ class _Trial:
             if new.get(Table.CERTIFICATES, key) != certificate:
                 yield "the installed database lacks a certificate of the snapshot"
         new.write(Batch(*((table, key, None) for table, key, _ in _OWN)))
-        node, installed = Node(config, new), Installed(self._top.number, self._whole()[-1].number, self._lowest)
+        node, installed = Node(config, new), Installed(self._top.number, self._full_blocks()[-1].number, self._lowest)
         audit = StoredRows(node, self._subject, installed)
         top = installed.top
+        # The heights of the head, the last final block, the stored state, the first body and the first header.
         if audit.marks[:5] != (top, top, top, installed.first, installed.header):
             yield f"after a snapshot with {installed}, the database has {audit.marks}"
         if cast(Terms, node.view.terms()).borders != self._terms.borders or node.sync.weight != top:

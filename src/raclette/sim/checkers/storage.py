@@ -2,6 +2,11 @@
 
 Nodes are audited at each start and at the end. Then a copy of the longest database is pruned step by step, as after a
 new `keep_blocks`, and is opened again after a power cut at one of those writes.
+
+Pruning deletes old blocks in *steps*, one per timer; a *round* of steps begins every `round_blocks` blocks. Its
+*target* is the height of the first block that must stay. `Marks` are the heights that a database records, such as its
+first block. The *archive* is the checkers' own copy of all blocks, which is never pruned. A call of `view_of` whose
+result is unused brings the archive up to date.
 """
 
 from collections.abc import Iterable, Iterator
@@ -26,9 +31,9 @@ from raclette.store import contract
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
-_STREAM = 761
-_STEP = "prune/step"
-# The address index may keep the rows of less than this part of `keep_blocks` below the first block.
+_STREAM = 761  # number of this checker's own random stream
+_STEP = "prune/step"  # the timer of a pruning step
+# The address index may keep rows of pruned blocks, but of fewer than `keep_blocks` divided by this.
 _UNSWEPT_PART = 8
 # A row that says who has held a token. It ends like a row of block 0, and must stay.
 _HOLDER = ROW[HAS_HAD] + bytes(40)
@@ -43,7 +48,7 @@ class Storage(Base):
         super().__init__(subject.view_of)
         self._subject = subject
         self._archive, self._installed = subject.archive, subject.upkeep.installed
-        # By node since its start: where pruning could end at each head, and the final blocks that had a certificate.
+        # By node, since its start: the target at each height of its head, and the final blocks seen with a certificate.
         self._targets: dict[int, dict[int, int]] = {}
         self._certified: dict[int, set[bytes]] = {}
 
@@ -68,14 +73,14 @@ class Storage(Base):
             if node.config.keep_blocks or host.index in self._installed:
                 audit = self._audit(host, node)
                 self._report(world, host, audit.problems())
-                self._report(world, host, self._history(host, node, audit.marks))
+                self._report(world, host, self._check_progress(host, node, audit.marks))
         keeps = [node.config.keep_blocks for _, node in nodes if node.config.keep_blocks]
         if keeps and not self.violations:
             host, node = max(nodes, key=lambda pair: pair[1].chain.head.number - pair[1].chain.first)
             self.view_of(host)
             keep = max(min(keeps), node.config.history, node.config.limits.retention.keep_min)
             config = replace(node.config, active=False, keep_blocks=keep)
-            self._report(world, host, _refusals(config))
+            self._report(world, host, _check_bad_settings(config))
             self._report(world, host, self._prune_copy(world, host, config))
 
     def _audit(self, host: Host, node: Node) -> StoredRows:
@@ -87,23 +92,27 @@ class Storage(Base):
         if is_first and (problem := next(iter(problems), "")):
             self.report(world, host.index, problem)
 
-    def _history(self, host: Host, node: Node, marks: Marks) -> Iterator[str]:
-        """Check that a round of steps has followed the head, and has left the certificates of kept headers."""
-        due = marks.head - node.config.limits.retention.round_blocks
-        target = max((target for head, target in self._targets.get(host.index, {}).items() if head <= due), default=1)
+    def _check_progress(self, host: Host, node: Node, marks: Marks) -> Iterator[str]:
+        """Check that pruning lags the head by at most a round, and has left the certificates of kept headers."""
+        round_ago = marks.head - node.config.limits.retention.round_blocks
+        target = max(
+            (target for head, target in self._targets.get(host.index, {}).items() if head <= round_ago), default=1
+        )
         if marks.first < target and not node._pruning._is_running and not _needs_older(node):
             yield f"the first block is {marks.first} at head {marks.head}; expected at least {target}"
-        kept = [self._archive.blocks[key].header for key in sorted(self._certified.get(host.index, ()))]
-        for header in kept:
+        certified = [self._archive.blocks[key].header for key in sorted(self._certified.get(host.index, ()))]
+        for header in certified:
             if header.number >= marks.header and node.store.get(Table.CERTIFICATES, header.hash) is None:
                 yield f"the certificate of block {header.number} is gone, though its header is kept"
 
     def _prune_copy(self, world: World, host: Host, config: NodeConfig) -> Iterator[str]:
+        """Prune a copy of the host's database to the end; check each step, the result, and the state after a crash."""
         store = copy_of(host.store)
+        # Pruning must raise the format from 1, and keep the holder's row.
         store.write(Batch((Table.META, contract.FORMAT_KEY, (1).to_bytes(4)), (Table.INDEX, _HOLDER, b"")))
         node = Node(config, store)
         index = Index(node.chain, node.ledger, store, node.decode)
-        while index.turn():
+        while index.turn():  # completes the address index
             pass
         effects = node.handle(NodeStarted(host.now))
         if node.chain.head.hash not in self._archive.blocks:  # it has adopted a side branch
@@ -117,38 +126,41 @@ class Storage(Base):
                 break
             effects = node.handle(Fired(host.now, _STEP, frozenset()))
             after = read_marks(store, self._archive)
-            yield from self._step(node, before, after)
+            yield from self._check_step(node, before, after)
             before = after
         else:
             yield "pruning does not come to rest"
         audit = self._audit(host, node)
         yield from audit.problems_of_copy(world.verifier)
         yield from audit.unindexed()
-        yield from _at_rest(node, store, start, audit.marks)
+        yield from _check_pruned(node, store, start, audit.marks)
         yield from self._audit(host, Node(config, store.crash(Random(world.seed, _STREAM)))).problems()
 
-    def _step(self, node: Node, before: Marks, after: Marks) -> Iterator[str]:
+    def _check_step(self, node: Node, before: Marks, after: Marks) -> Iterator[str]:
         """Check that a step has deleted as many blocks as its limits allow."""
-        windows, target = node.config.limits.retention, after.target(node.config.keep_blocks)
+        retention, target = node.config.limits.retention, after.target(node.config.keep_blocks)
         blocks = [block for block in self._archive.branch(node.chain.head) if before.first <= block.number < target]
-        raws: list[bytes] = []
+        deleted: list[bytes] = []
         expected = before.first
-        for block in blocks[::-1][: windows.step_blocks]:
-            if len(raws) < windows.step_transactions and sum(map(len, raws)) < windows.step_bytes:
-                raws += block.transactions
+        for block in blocks[::-1][: retention.step_blocks]:
+            if len(deleted) < retention.step_transactions and sum(map(len, deleted)) < retention.step_bytes:
+                deleted += block.transactions
                 expected += 1
         if after.first > expected or (after.first < expected and not _needs_older(node)):
             yield f"a step moved the first block from {before.first} to {after.first}; expected {expected}"
-        if after.final > before.final + windows.step_blocks:
-            yield f"a step made {after.final - before.final} blocks final; expected at most {windows.step_blocks}"
+        if after.final > before.final + retention.step_blocks:
+            yield f"a step made {after.final - before.final} blocks final; expected at most {retention.step_blocks}"
 
 
 def _needs_older(node: Node) -> bool:
+    """Return whether the node's engine may hold pruning back, because it still needs old blocks."""
     return optional_members(node.engine).oldest_needed is not None
 
 
-def _at_rest(node: Node, store: MemoryStore, start: Marks, marks: Marks) -> Iterator[str]:
+def _check_pruned(node: Node, store: MemoryStore, start: Marks, marks: Marks) -> Iterator[str]:
+    """Check a database whose pruning has ended; `start` are its marks before pruning, and `marks` those after."""
     keep = node.config.keep_blocks
+    # If the engine finalises nothing, pruning itself makes blocks final at the depth `keep`.
     final = start.final if optional_members(node.engine).finalises else max(start.final, marks.head - keep)
     if marks.final != final:
         yield f"pruning has ended with block {marks.final} final; expected {final}"
@@ -163,7 +175,8 @@ def _at_rest(node: Node, store: MemoryStore, start: Marks, marks: Marks) -> Iter
         yield "the pruned database has a format that versions without pruning open"
 
 
-def _refusals(config: NodeConfig) -> Iterator[str]:
+def _check_bad_settings(config: NodeConfig) -> Iterator[str]:
+    """Check that a node refuses to start with a `keep_blocks` below the minimum, or below its `history`."""
     least = config.limits.retention.keep_min
     for keep, history in ((least - 1, 0), (least, least + 1)):
         with suppress(ConfigError):

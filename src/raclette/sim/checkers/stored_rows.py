@@ -1,4 +1,9 @@
-"""Comparison of a node's database and answers with what pruning keeps (docs/reference/database.md)."""
+"""Comparison of a node's database and answers with what pruning keeps (docs/reference/database.md).
+
+The checkers `storage` and `snapshots` use it. Expected values come from the *archive*, the checkers' own copy of all
+blocks. Pruning keeps the headers of *anchors*, the blocks after which the validators changed: by a vote (a *border*) or
+by the operators' order (a *reset*).
+"""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
@@ -30,11 +35,11 @@ class Marks(NamedTuple):
 
     head: int
     final: int
-    base: int
-    first: int
-    header: int
-    undo_from: int
-    history_from: int
+    base: int  # the block whose state is on disk
+    first: int  # the lowest block after genesis whose body is kept
+    header: int  # the block from which all headers are kept
+    undo_from: int  # the lowest block with an undo record, which restores its parent's state
+    history_from: int  # the lowest block in the per-key history of the state
 
     def target(self, keep: int) -> int:
         """Return the block below which pruning ends: `keep` final blocks stay, and those whose state is kept."""
@@ -46,8 +51,8 @@ def read_marks(store: Reader, archive: BlockArchive) -> Marks:
     meta = dict(store.scan(Table.META))
     keys = (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY)
     head, final, base = (archive.blocks[meta[key]].number for key in keys)
-    kept = meta.get(records.FIRST_BLOCK_KEY, b"")
-    first, header = (max(1, int.from_bytes(part)) for part in (kept[:8], kept[8:]))
+    first_row = meta.get(records.FIRST_BLOCK_KEY, b"")
+    first, header = (max(1, int.from_bytes(part)) for part in (first_row[:8], first_row[8:]))
     undo_from = int.from_bytes(meta.get(records.UNDO_FROM_KEY, b"\x01"))
     history_from = int.from_bytes(meta.get(records.HISTORY_KEY, b"")[:8]) or undo_from
     return Marks(head, final, base, first, header, undo_from, history_from)
@@ -76,72 +81,82 @@ class StoredRows:
         archive, self._replayer = subject.archive, subject.replayer
         self._node, self._archive, self._installed = node, archive, installed
         self.marks = read_marks(node.store, archive)
-        self._line = list(archive.branch(node.chain.head))[::-1]
+        # The node's blocks from genesis to its head, indexed by height.
+        self._branch = list(archive.branch(node.chain.head))[::-1]
 
     def problems(self) -> Iterator[str]:
         """Yield each difference. Later ones may follow from the first."""
-        yield from self._windows()
-        yield from self._tables()
-        yield from self._reads()
+        yield from self._check_retention()
+        yield from self._check_tables()
+        yield from self._check_reads()
         with suppress(ReplayFailed):  # `validity` reports it
-            yield from self._states()
+            yield from self._check_states()
 
     def problems_of_copy(self, verifier: Verifier) -> Iterator[str]:
-        """Also ask the node as its peers and `db check` do. That takes its effects, so it must not be part of a run."""
+        """Yield `problems`, and those that peers' requests and `raclette db check` reveal.
+
+        This consumes the node's effects, so use it only on a copy that takes no part in the run.
+        """
         yield from self.problems()
-        yield from self._answers(verifier)
+        yield from self._check_answers(verifier)
         checked = CheckedChain(self._node.chain, self._node.store, self._node.engine, sides=False)
         yield from (f"`db check` reports: {problem}" for problem in examine(checked, verifier))
 
-    def _answers(self, verifier: Verifier) -> Iterator[str]:
+    def _check_answers(self, verifier: Verifier) -> Iterator[str]:
         """Check that peers learn the first block, and are served from there on and not below."""
         node, first = self._node, self.marks.first
         if max(1, node.gate.open(wire.encode_status(node.sync.own_status()), verifier).content.first) != first:
             yield f"its status does not name the first block, {first}"
-        for block in self._line[max(1, first - 1) : first + 1]:
+        for block in self._branch[max(1, first - 1) : first + 1]:
             is_kept = block.number >= first
-            for ask in (GetHeaders(1, (block.parent_hash,), 1), GetBodies(1, (block.hash,))):
-                if len(self._answer(ask, verifier).items) != is_kept:
+            for request in (GetHeaders(1, (block.parent_hash,), 1), GetBodies(1, (block.hash,))):
+                if len(self._answer(request, verifier).items) != is_kept:
                     verb = "does not serve" if is_kept else "serves"
-                    yield f"it {verb} block {block.number} ({type(ask).__name__}); the first block is {first}"
+                    yield f"it {verb} block {block.number} ({type(request).__name__}); the first block is {first}"
 
-    def _answer(self, ask: GetHeaders | GetBodies, verifier: Verifier) -> Any:
+    def _answer(self, request: GetHeaders | GetBodies, verifier: Verifier) -> Any:
+        """Pass a sync request to the node, and return its decoded answer."""
         node = self._node
         node.out.begin(node.out.now)
-        node.sync.asked(node.node_id, ask)
+        node.sync.asked(node.node_id, request)
         return node.gate.open(cast(Transmit, node.out.take()[-1]).frame, verifier).content
 
-    def _windows(self) -> Iterator[str]:
+    def _check_retention(self) -> Iterator[str]:
+        """Check the heights of the first block and the first header against the retention settings."""
         marks, config, installed = self.marks, self._node.config, self._installed
         below = config.limits.retention.headers_below
         allowed = max(installed.first, marks.final + 1 - config.keep_blocks if config.keep_blocks else 1, 1)
         if marks.first > allowed:
             yield f"the first block is {marks.first} with {marks.final} final; expected at most {allowed}"
-        # A snapshot brings more headers, and these go twice as fast as blocks.
-        least = min(marks.first - below, installed.header + 2 * (marks.first - installed.first))
-        most = max(marks.first - below, installed.header, 1)
-        if not least <= marks.header <= most:
-            yield f"the first header is {marks.header} below block {marks.first}; expected {least} to {most}"
+        # A snapshot brings more headers than pruning keeps; two of them are deleted for each pruned block.
+        lowest = min(marks.first - below, installed.header + 2 * (marks.first - installed.first))
+        highest = max(marks.first - below, installed.header, 1)
+        if not lowest <= marks.header <= highest:
+            yield f"the first header is {marks.header} below block {marks.first}; expected {lowest} to {highest}"
 
-    def _tables(self) -> Iterator[str]:
-        marks, line, store = self.marks, self._line, self._node.store
+    def _check_tables(self) -> Iterator[str]:
+        """Check that each table of blocks has exactly the rows that the marks imply."""
+        marks, branch, store = self.marks, self._branch, self._node.store
         resets = {reset.header.hash for reset in stored_resets(store)}
-        borders = [block for block in line[: marks.final + 1] if block.header.nonce == BORDER]
-        anchors = [*borders, *(block for block in line if block.hash in resets)]
-        whole, headed = [line[0], *line[marks.first :]], [line[0], *anchors, *line[marks.header :]]
+        borders = [block for block in branch[: marks.final + 1] if block.header.nonce == BORDER]
+        anchors = [*borders, *(block for block in branch if block.hash in resets)]
+        with_body, with_header = [branch[0], *branch[marks.first :]], [branch[0], *anchors, *branch[marks.header :]]
+        # The blocks above the base and on side branches, whose rows may exist too.
         tree = {key[-HASH_BYTES:] for key, _ in store.scan(Table.META) if key.startswith(records.TREE_PREFIX)}
-        places = {
-            key: block.hash + index.to_bytes(4) for block in whole for index, key in enumerate(block.transaction_hashes)
+        locations = {
+            key: block.hash + index.to_bytes(4)
+            for block in with_body
+            for index, key in enumerate(block.transaction_hashes)
         }
-        undone = line[marks.undo_from : marks.base + 1]
+        undoable = branch[marks.undo_from : marks.base + 1]
         compare = partial(self._compare, beside=tree)
-        yield from compare(Table.CANONICAL, {block.number.to_bytes(8): block.hash for block in headed})
-        yield from compare(Table.HEADERS, {block.hash: block.header.encoded for block in headed})
-        yield from compare(Table.BODIES, {block.hash: block.encoded_body for block in whole})
-        yield from compare(Table.RECEIPTS, dict.fromkeys(block.hash for block in whole))
-        yield from self._compare(Table.INDEX, places, set())
-        yield from self._compare(Table.UNDO, dict.fromkeys(block.hash for block in undone), set())
-        optional = tree | {block.hash for block in headed}
+        yield from compare(Table.CANONICAL, {block.number.to_bytes(8): block.hash for block in with_header})
+        yield from compare(Table.HEADERS, {block.hash: block.header.encoded for block in with_header})
+        yield from compare(Table.BODIES, {block.hash: block.encoded_body for block in with_body})
+        yield from compare(Table.RECEIPTS, dict.fromkeys(block.hash for block in with_body))
+        yield from self._compare(Table.INDEX, locations, set())
+        yield from self._compare(Table.UNDO, dict.fromkeys(block.hash for block in undoable), set())
+        optional = tree | {block.hash for block in with_header}
         yield from self._compare(Table.CERTIFICATES, dict.fromkeys(block.hash for block in borders), optional)
 
     def _compare(self, table: Table, wanted: Mapping[bytes, bytes | None], beside: set[bytes]) -> Iterator[str]:
@@ -155,14 +170,16 @@ class StoredRows:
                 name = keys[0].hex()[:16] if block is None else f"of block {block.number}"
                 yield f"table {table.value} {what} {name}; the first block is {self.marks.first}"
 
-    def _reads(self) -> Iterator[str]:
+    def _check_reads(self) -> Iterator[str]:
+        """Check reads of the blocks at both ends of the chain and at the edge of pruning."""
         first, node = self.marks.first, self._node
         if max(1, node.view.first) != first:
             yield f"it names another first block than its own, {first}"
-        for number in {0, 1, first - 1, first, self.marks.head} & set(range(len(self._line))):
-            yield from self._read(self._line[number])
+        for number in {0, 1, first - 1, first, self.marks.head} & set(range(len(self._branch))):
+            yield from self._check_read(self._branch[number])
 
-    def _read(self, block: Block) -> Iterator[str]:
+    def _check_read(self, block: Block) -> Iterator[str]:
+        """Check that each way of reading the block returns it, or raises `Pruned` if it is pruned."""
         view, number = self._node.view, block.number
         is_pruned = 0 < number < self.marks.first
         receipts = [receipt.encode() for receipt in self._archive.receipts[block.hash]]
@@ -180,11 +197,11 @@ class StoredRows:
         expected = "Pruned" if is_pruned else "the block"
         for name, read in reads.items():
             try:
-                found = "the block" if read() else "nothing or another block"
+                outcome = "the block" if read() else "nothing or another block"
             except Pruned:
-                found = "Pruned"
-            if found != expected:
-                yield f"a read of block {number} ({name}) gives {found}; expected {expected}"
+                outcome = "Pruned"
+            if outcome != expected:
+                yield f"a read of block {number} ({name}) gives {outcome}; expected {expected}"
         if is_pruned and self._node.chain.block(block.hash) is not None:
             yield f"the chain still gives the pruned block {number}"
         if is_pruned and view.oldest_state <= number:
@@ -192,23 +209,23 @@ class StoredRows:
         if any((view.locate(key) is None) != is_pruned for key in block.transaction_hashes[:1]):
             yield f"the search for a transaction of block {number} is wrong; the first block is {self.marks.first}"
 
-    def _states(self) -> Iterator[str]:
+    def _check_states(self) -> Iterator[str]:
         """Check the oldest state that `history` promises, and the oldest that the node offers."""
         view = self._node.view
         promised = max(self.marks.head - self._node.config.history, self._installed.top, 0)
         for number in sorted({promised, view.oldest_state}):
-            header = self._line[number].header
+            header = self._branch[number].header
             state = view.state(header.hash)
-            true = self._replayer.state(self._archive.view(self._node), header).entries
-            keys = {*true, *(key for key, _ in self._node.store.scan(Table.STATE))}
+            replayed = self._replayer.state(self._archive.view(self._node), header).entries
+            keys = {*replayed, *(key for key, _ in self._node.store.scan(Table.STATE))}
             if state is None:
                 yield f"the state of block {number} is not kept; the head is {self.marks.head}"
-            elif any(state.get(key) != true.get(key) for key in keys):
+            elif any(state.get(key) != replayed.get(key) for key in keys):
                 yield f"the state of block {number} is not what its blocks give"
 
     def unindexed(self) -> Iterator[str]:
         """Yield the kept blocks that lack a sender's row. Call when the address index is complete."""
-        for block in self._line[self.marks.first :]:
+        for block in self._branch[self.marks.first :]:
             for index, raw in enumerate(block.transactions):
                 row = ROW[SENT] + self._node.decode(raw).sender + Place(block.number, index).encode()
                 if self._node.store.get(Table.INDEX, row) is None:

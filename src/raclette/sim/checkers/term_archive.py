@@ -1,6 +1,12 @@
 """The terms of a run as checkers derive them from final blocks, the run's plan and the operators' resets.
 
 A node's own terms are never read. Its certificates only supply the records, which must match the borders and the plan.
+
+A *term* is the period of one validator set, and its last block is its *border*. A term's *record* has its validators'
+*seats* (voting weights), its parameters and the version of its *rules*; the border before it has the record's hash as
+`mix_hash`. Its *domain* keeps its signatures from counting in other terms. A *filler* is an empty block above a border,
+which must never become final. A *reset* is the operators' replacement of the validators without a vote. The *plan*
+lists the validator sets that the run is configured to go through. TERM-n are rules of spec/terms.md.
 """
 
 from raclette.chain.header import Header
@@ -23,6 +29,7 @@ class TermArchive:
         self.terms: list[Term] = []
         self.faults: list[str] = []
         self._genesis, self._resets = subject.genesis, subject.resets
+        # How far `follow` has come: the last block's height, and the number of resets applied.
         self._height = 0
         self._passed_resets = 0
 
@@ -50,12 +57,14 @@ class TermArchive:
         return any(made.border.record.number == term.number + 1 for made in self._resets.made)
 
     def _pass_resets(self) -> None:
+        """Begin the term of each new reset whose block has been reached."""
         for _, reset in self._resets.made[self._passed_resets :]:
             if reset.header.number <= self._height:
                 self._passed_resets += 1
                 self._begin(reset)
 
     def _pass_border(self, header: Header, certificate: bytes, ids: list[bytes]) -> None:
+        """Begin the term whose record is in the border's certificate; note a fault if it is missing or unplanned."""
         try:
             record = read_border(header, certificate).approvals.record
         except InvalidCertificate as fault:
@@ -66,27 +75,28 @@ class TermArchive:
         self._begin(Border(header, record, certificate))
 
     def _is_planned(self, record: TermRecord, ids: list[bytes]) -> bool:
-        before = self.terms[-1].record
-        place = self._resets.place_of(before.number) + 1
-        if place >= len(self._resets.plan):
+        """Return whether the record has the seats, parameters and rules of the plan's next entry."""
+        previous = self.terms[-1].record
+        plan_index = self._resets.place_of(previous.number) + 1
+        if plan_index >= len(self._resets.plan):
             return False
-        wanted = self._resets.plan[place]
-        parameters = before.parameters | dict(wanted.change.parameters)
+        planned = self._resets.plan[plan_index]
+        parameters = previous.parameters | dict(planned.change.parameters)
         parameters |= {name: value for name, value in record.parameters.items() if name in _OF_SEATS}
-        seats = {ids[node]: weight for node, weight in wanted.seats.items()}
+        seats = {ids[node]: weight for node, weight in planned.seats.items()}
         if max(seats.values()) > 1:
             parameters.setdefault("alternate", True)  # TERM-9
-        rules = wanted.change.rules or before.rules
+        rules = planned.change.rules or previous.rules
         return (record.seats, record.parameters, record.rules) == (seats, parameters, rules)
 
     def _begin(self, border: Border) -> None:
         """Append the border's term, with the domain of TERM-5."""
-        before, record = self.terms[-1], border.record
-        if (record.number, record.previous) != (before.number + 1, _id_of(before)):
-            self.faults.append(f"the record of term {record.number} does not name term {before.number}")
+        previous, record = self.terms[-1], border.record
+        if (record.number, record.previous) != (previous.number + 1, _id_of(previous)):
+            self.faults.append(f"the record of term {record.number} does not name term {previous.number}")
         digest = digest_of("raclette/terms/domain", record.hash, border.header.hash)
         domain = int.from_bytes(digest[:8], "big") | 1 << 63
-        self.terms.append(Term(before.protocol, record, border.header, domain, border))
+        self.terms.append(Term(previous.protocol, record, border.header, domain, border))
 
 
 def _id_of(term: Term) -> bytes:

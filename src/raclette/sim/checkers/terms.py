@@ -1,6 +1,11 @@
 """Checker `terms`: each honest node is in the term that its final blocks and its resets imply, and says so.
 
 The expected terms are those of `term_archive`; the checker `certificates` verifies signatures against them.
+
+A *term* is the period of one validator set, and its last block is its *border*. Its *base* is the block before its
+first, and `term.record` defines its validators and their *seats* (voting weights). A *reset* is the operators'
+replacement of the validators without a vote. A node gets a reset as a file. It runs one *instance* of the protocol per
+term, whose rows in the consensus table are also called *records*. TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterator
@@ -30,7 +35,7 @@ class TermsKept(Base):
         self._resets = subject.resets
         # By node: its terms and final height at the last check.
         self._checked: dict[int, tuple[Terms | None, int]] = {}
-        self._known: set[tuple[int, str]] = set()
+        self._reported: set[tuple[int, str]] = set()  # (node index, message)
 
     def look(self, world: World) -> None:
         ids = [host.node_id for host in world.hosts]
@@ -38,43 +43,45 @@ class TermsKept(Base):
             view = self.view_of(host)
             # A node gets its files before it starts, so all votes of its process came after them.
             if node.votes_cast and self._is_below_reset(host, view):
-                self._note(world, host.index, "it has voted in a term that its reset ends (TERM-43)")
+                self._report_once(world, host.index, "it has voted in a term that its reset ends (TERM-43)")
             state = view.terms(), view.finalized.number
             if self._checked.get(host.index) != state:
                 self._checked[host.index] = state
                 self._archive.follow(view, ids)
                 for fault in self._wrong_terms(view):
-                    self._note(world, host.index, fault)
+                    self._report_once(world, host.index, fault)
         for fault in self._archive.faults:
-            self._note(world, -1, fault)
+            self._report_once(world, -1, fault)
         for index, mistake in self._resets.mistakes:
-            self._note(world, index, mistake)
+            self._report_once(world, index, mistake)
 
     def finish(self, world: World) -> None:
         self.look(world)
         for host, _ in running_nodes(world):
             view = self.view_of(host)
             for fault in (*self._wrong_signers(view), *self._leftovers(host, view), *self._lost_records(host, view)):
-                self._note(world, host.index, fault)
+                self._report_once(world, host.index, fault)
 
-    def _note(self, world: World, node: int, detail: str) -> None:
-        if (node, detail) not in self._known:
-            self._known.add((node, detail))
+    def _report_once(self, world: World, node: int, detail: str) -> None:
+        if (node, detail) not in self._reported:
+            self._reported.add((node, detail))
             self.report(world, node, detail)
 
     def _is_below_reset(self, host: Host, view: NodeView) -> bool:
+        """Return whether the node has the file of a reset whose block it has not finalised yet."""
         return any(view.finalized.number < reset.header.number for reset in self._resets.files(host.index))
 
     def _wrong_terms(self, view: NodeView) -> Iterator[str]:
-        """Check the node's terms. That of a reset may begin an event after its block is final (TERM-42)."""
+        """Yield the differences between the node's terms, or its status, and the archive's terms."""
         terms, final = view.terms(), view.finalized.number
         assert terms is not None
         possible = [term for term in self._archive.terms if term.base.number <= final]
+        # A reset's term may begin one event after its base is final (TERM-42), so the node need not have it yet.
         begun = [term for term in possible if term.base.number < final or not (term.border and term.border.is_reset)]
         expected = possible[: max(len(begun), len(terms.all))]
         if list(map(_essentials, terms.all)) != list(map(_essentials, expected)):
-            held, due = ([term.base.number for term in each] for each in (terms.all, expected))
-            yield f"its terms, above the blocks {held}, differ from those of the chain, above {due}"
+            actual, wanted = ([term.base.number for term in each] for each in (terms.all, expected))
+            yield f"its terms, above the blocks {actual}, differ from those of the chain, above {wanted}"
         else:
             yield from _wrong_status(view, expected[-1])
 
@@ -92,12 +99,13 @@ class TermsKept(Base):
         final = view.finalized.number
         if not final or not (term := self._archive.at(final)).number or term is not self._archive.terms[-1]:
             return
-        passed = [each.record.encoded for each in self._archive.terms[1:]]
+        applied = [each.record.encoded for each in self._archive.terms[1:]]
         for key, value in host.store.scan(Table.CONSENSUS):
+            # The instance of term 0 stores its records without a prefix.
             is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
             if is_of_instance and not key.startswith(RECORDS + term.label):
                 yield f"a record of an earlier term's instance remains in term {term.number}"
-            if key.startswith(APPROVED) and any(record in value for record in passed):
+            if key.startswith(APPROVED) and any(record in value for record in applied):
                 yield f"approvals of an earlier change remain in term {term.number}"
 
     def _lost_records(self, host: Host, view: NodeView) -> Iterator[str]:

@@ -1,6 +1,10 @@
 """Checker `thin-relay`: a validator that relays to a few peers omits none that needs its copy (REP-10, REP-11).
 
 Repetition repairs each omission within seconds, so no run halts because of one. The rule itself is checked instead.
+
+In a large committee, a validator forwards *news* (a transaction or certificate) from another validator to only a few
+peers, its *audience*: this is *thin* relay. The audience must include all linked non-validators, and the leader while
+the view timer runs. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Collection, Iterator
@@ -12,7 +16,7 @@ from raclette.sim.world import World
 
 
 def _omissions(node: Node, origin: bytes, audience: Collection[bytes]) -> Iterator[str]:
-    """Yield what is wrong with the peers that get the news from `origin`."""
+    """Describe each rule that the node breaks by relaying news from `origin` to only `audience`."""
     validators, omitted = set(node.engine.validators()), set(node.links).difference(audience)
     if omitted and origin not in validators:
         yield "it relays a non-validator's news to only a few peers"
@@ -36,9 +40,9 @@ class ThinRelays(Base):
         choose = node.thin_relay.audience
 
         def watched(origin: bytes) -> Collection[bytes] | None:
-            audience = choose(origin)
-            for wrong in () if audience is None else _omissions(node, origin, audience):
-                self.report(world, host.index, wrong)
+            audience = choose(origin)  # None: all peers
+            for problem in () if audience is None else _omissions(node, origin, audience):
+                self.report(world, host.index, problem)
             return audience
 
         node.thin_relay.audience = watched  # type: ignore[method-assign]

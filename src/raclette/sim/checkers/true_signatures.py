@@ -1,7 +1,8 @@
 """Checker `true-signatures`: every signature that passes an honest node's gate is valid.
 
-Liars' messages are verified again. At the end of every run, the last frame of each kind is also passed to a gate with
-one signature bit flipped, since few lies are that small.
+A node's *gate* decodes and verifies its peers' frames. It returns a `Parcel`, whose signatures are called *claims*. The
+checker verifies the messages of *liars* (Byzantine nodes) again. At the end of every run, it also passes the last frame
+of each kind to a gate with one signature bit flipped, since liars seldom make so small a change.
 """
 
 from raclette.node.host import Parcel
@@ -15,7 +16,7 @@ from raclette.sim.frame_signatures import claims_in, with_false_signature
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-_STREAM = 117
+_STREAM = 117  # number of this checker's own random stream
 
 
 class TrueSignatures(Base):
@@ -24,23 +25,23 @@ class TrueSignatures(Base):
     name = "true-signatures"
 
     def finish(self, world: World) -> None:
-        """Run the bit-flip test, skipping gates that are far behind and verify little."""
+        """Run the bit-flip test. Skip a gate with a `ceiling`: its node is far behind, and verifies few votes."""
         random = Random(world.seed, _STREAM)
         honest = [host for host in world.hosts if host.honest and host.alive and isinstance(host.node, Node)]
-        last = {parcel.kind: frame for frame, parcel in world.opened.items() if isinstance(parcel, Parcel)}
-        for frame in last.values() if honest else ():
+        last_by_kind = {parcel.kind: frame for frame, parcel in world.opened.items() if isinstance(parcel, Parcel)}
+        for frame in last_by_kind.values() if honest else ():
             host = random.choice(honest)
             if isinstance(host.node, Node) and host.node.gate.ceiling is None:
-                self._try(world, host, host.node, frame, random)
+                self._test_bit_flip(world, host, host.node, frame, random)
 
-    def _try(self, world: World, host: Host, node: Node, frame: bytes, random: Random) -> None:
+    def _test_bit_flip(self, world: World, host: Host, node: Node, frame: bytes, random: Random) -> None:
         try:
             parcel = node.gate.open(frame, world.verifier)
             claims = claims_in(node.engine, parcel.content)
         except PeerFault:
             return  # the frame is no longer valid
-        false = with_false_signature(frame, claims, random)
-        if false is not None and _passes(node, false, world.verifier):
+        corrupted = with_false_signature(frame, claims, random)
+        if corrupted is not None and _passes(node, corrupted, world.verifier):
             self.report(world, host.index, f"its gate accepted {parcel.kind} with one signature bit flipped")
 
 
@@ -49,7 +50,8 @@ def _passes(node: Node, frame: bytes, verifier: Verifier) -> bool:
         content = node.gate.open(frame, verifier).content
     except PeerFault:
         return False
-    # FORK-6: the gate empties the answer to a comparison instead of raising a fault.
+    # FORK-6 (spec/forks.md): when nodes compare their final blocks, the gate empties a falsely signed answer instead of
+    # raising a fault.
     return not isinstance(content, Headers) or bool(content.items)
 
 
@@ -62,9 +64,9 @@ class TrueSignaturesOfLiars(TrueSignatures):
             return
         if any(other.node_id == peer and other.honest for other in world.hosts):
             return
-        false = [claim for claim in claims_in(host.node.engine, parcel.content) if not world.verifier.holds(claim)]
-        if false:
-            author = false[0].author.hex()[:12]
+        invalid = [claim for claim in claims_in(host.node.engine, parcel.content) if not world.verifier.holds(claim)]
+        if invalid:
+            author = invalid[0].author.hex()[:12]
             self.report(world, host.index, f"its gate accepted {parcel.kind} with an invalid signature of {author}")
 
 

@@ -1,7 +1,13 @@
-"""Checker `trust`: a node with a trusted block follows only that block's past, and votes from then on, not before.
+"""Checker `trust`: a node with a trusted block follows only that block's ancestors, and votes only once it has it.
 
-A second history needs the keys of a quorum, which breaks what all other checkers assume. So it is served at the end, in
-a world of its own: to a validator that is new or far behind, first by the liar, and later by a copy of an honest node.
+An operator names a *trusted block* to protect a joining node from a *second history*: another certified chain, signed
+with the keys of the *founders* (the validators of genesis). That needs the keys of a quorum, which breaks what all
+other checkers assume. So the attack runs at the end, in a separate simulation of three nodes. The *victim*, a validator
+that is new or far behind, first meets the *liar*, which serves the second history, and later the *server*, a copy of an
+honest node.
+
+A *term* is the period of one validator set. A *reset* is the operators' replacement of the validators without a vote.
+TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterator, Sequence
@@ -29,12 +35,12 @@ from raclette.sim.world import World, WorldSetup
 from raclette.store.contract import Table
 from raclette.store.memory import MemoryStore
 
-_STREAM = 763
-_VICTIM, _SERVER = 0, 2
-# The tables that a node with another key does not take over: votes, bans and promises.
+_STREAM = 763  # number of this checker's own random stream
+_VICTIM, _SERVER = 0, 2  # node indices; the liar is 1
+# The tables that a node with another key does not take over: votes, bans and its clients' transactions.
 _OWN = (Table.CONSENSUS, Table.PEERS, Table.OUTBOX)
-# The honest peer is linked after the liar's third proof, and the node has a minute to catch up.
-_LINKED_NS, _LEVEL_NS, _SLICE_NS = 3 * SECOND, 60 * SECOND, 500 * MILLISECOND
+# When the server is linked (after the liar's third proof), the victim's time to catch up, and the interval of checks.
+_LINKED_NS, _SYNC_NS, _SLICE_NS = 3 * SECOND, 60 * SECOND, 500 * MILLISECOND
 
 
 class Trust(Base):
@@ -61,46 +67,53 @@ class Trust(Base):
         if self.violations or not nodes or any(stored_resets(host.store) for host, _ in nodes):
             return
         host, node = max(nodes, key=lambda pair: pair[1].chain.finalized.number - pair[1].chain.first)
-        self.view_of(host)
+        self.view_of(host)  # copies the node's branch into the checkers' archive of blocks
         if problem := next(self._trial(world, node), ""):
             self.report(world, host.index, problem)
 
     def _trial(self, world: World, source: Node) -> Iterator[str]:
+        """Attack a new and a lagging victim that trust a block of `source`, and yield what they do wrong."""
         archive = self._subject.archive
-        line = list(archive.branch(archive.blocks[last_certified(source).hash].header))[::-1]
+        branch = list(archive.branch(archive.blocks[last_certified(source).hash].header))[::-1]
         # The victim borrows a founder's key without its votes, so TERM-58 would keep it passive.
         passive = replace(source.config, active=False, trusted=None, keep_blocks=0, seeks_unknown_votes=False)
         liar, honest = (replace(passive, signer=world.signatures.signer(bytes((name,)) * 32)) for name in (1, 2))
         signers = {signer.public_key: signer for signer in make_signers(self._subject.config)}
         terms = cast(Terms, source.view.terms()).all
         founders = [signers[node_id] for node_id in terms[0].record.validators]
-        may_decide = any(_has_majority(founders[0].public_key, term.record) for term in terms)
-        epoch = max(world.epoch + world.kernel.now, line[-1].header.timestamp * SECOND) + SECOND
-        paid = [source.decode(raw) for block in line for raw in block.transactions][:1]
-        yield from _opening(honest, source, line[-1])
-        # A new node is shown the second history. One that has blocks can only be told a false proof.
+        decides_alone = any(_has_majority(founders[0].public_key, term.record) for term in terms)
+        epoch = max(world.epoch + world.kernel.now, branch[-1].header.timestamp * SECOND) + SECOND
+        payments = [source.decode(raw) for block in branch for raw in block.transactions][:1]
+        yield from _check_start(honest, source, branch[-1])
+        # Pairs of (the liar's last kind of proof, the victim's database). A new node is shown the second history. One
+        # that has blocks can only be sent a false proof.
         starts: list[tuple[Answer, MemoryStore | None]] = [("true", MemoryStore()), ("none", self._early)]
-        history = make_history(liar, founders, paid, world.verifier, epoch) if source.chain.first <= 1 else None
-        for last, store in starts:
+        history = make_history(liar, founders, payments, world.verifier, epoch) if source.chain.first <= 1 else None
+        for last_answer, store in starts:
             if store is None:
                 continue
             final = Node(passive, store).chain.finalized.number
-            if not source.chain.first - 1 <= final < line[-1].number:
+            # The victim must lack blocks, and the source must not have pruned them.
+            if not source.chain.first - 1 <= final < branch[-1].number:
                 continue
-            trusted = self._random.choice([line[final + 1], line[-1], self._random.choice(line[final + 1 :])])
-            if may_decide:  # it could go on from an earlier block by itself
-                trusted = line[-1]
-            true = [block.header for block in line[: trusted.number + 1]]
-            told = History(MemoryStore()) if final or history is None else history
+            trusted = self._random.choice([branch[final + 1], branch[-1], self._random.choice(branch[final + 1 :])])
+            if decides_alone:  # the victim could go on from an earlier block by itself
+                trusted = branch[-1]
+            true_headers = [block.header for block in branch[: trusted.number + 1]]
+            served = History(MemoryStore()) if final or history is None else history
             signer = _CountingSigner(founders[0])
             config = replace(passive, signer=signer, active=True, trusted=TrustedBlock(trusted.number, trusted.hash))
             victim = signer.node = Node(config, store)
-            false = SecondHistory(Node(liar, told.store), told.frames, true, ["false", "spliced", last])
-            side = _world_of([victim, false, _server(honest, source, final + 1)], epoch + 20 * SECOND, world.verifier)
-            for transaction in paid:
+            attacker = SecondHistory(
+                Node(liar, served.store), served.frames, true_headers, ["false", "spliced", last_answer]
+            )
+            side = _world_of(
+                [victim, attacker, _server(honest, source, final + 1)], epoch + 20 * SECOND, world.verifier
+            )
+            for transaction in payments:
                 side.submit(_VICTIM, transaction)
             who = f"a node at block {final} that trusts block {trusted.number} and meets a liar first"
-            yield from (f"{who} {problem}" for problem in _catch_up(side, victim, signer, line))
+            yield from (f"{who} {problem}" for problem in _catch_up(side, victim, signer, branch))
 
 
 def _has_majority(node_id: bytes, record: TermRecord) -> bool:
@@ -153,20 +166,22 @@ def _wrong_role(node: Node) -> str:
     return f"is {'active' if is_active else 'passive'} at block {node.chain.finalized.number}"
 
 
-def _opening(config: NodeConfig, source: Node, final: Block) -> Iterator[str]:
+def _check_start(config: NodeConfig, source: Node, final: Block) -> Iterator[str]:
+    """Check that a node refuses to start if its database contradicts its trusted block."""
     with suppress(StoreRefused):
         Node(replace(config, trusted=TrustedBlock(final.number, final.header.parent_hash)), copy_of(source.store, _OWN))
         yield f"a node starts although its final block {final.number} is not the trusted one"
 
 
-def _catch_up(side: World, victim: Node, signer: _CountingSigner, line: Sequence[Block]) -> Iterator[str]:
+def _catch_up(side: World, victim: Node, signer: _CountingSigner, path: Sequence[Block]) -> Iterator[str]:
+    """Run the separate simulation `side` until the victim has the true blocks `path`; yield its mistakes."""
     chain = victim.chain
-    while chain.finalized.number < line[-1].number:
-        if side.kernel.now >= _LEVEL_NS:
-            yield f"has only reached block {chain.finalized.number} of {line[-1].number} after {_LEVEL_NS // SECOND} s"
+    while chain.finalized.number < path[-1].number:
+        if side.kernel.now >= _SYNC_NS:
+            yield f"has only reached block {chain.finalized.number} of {path[-1].number} after {_SYNC_NS // SECOND} s"
             return
         side.run_until(side.kernel.now + _SLICE_NS)
-        if chain.finalized.number < len(line) and chain.finalized.hash != line[chain.finalized.number].hash:
+        if chain.finalized.number < len(path) and chain.finalized.hash != path[chain.finalized.number].hash:
             yield f"has finalised the false block {chain.finalized.number}"
         if signer.early:
             yield "has signed before it had that block"
