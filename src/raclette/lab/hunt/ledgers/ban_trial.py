@@ -1,4 +1,9 @@
-"""The trial `bans`: peer scores alone, over the days and repeated bans that no run of nodes reaches."""
+"""The trial `bans`: peer scores alone, over the days and repeated bans that no run of nodes reaches.
+
+A *trial* is a seeded random test of one component; `trials.py` calls its `step` repeatedly. It asserts through
+`claim(condition, checker name, failure message)`. Here peers lose points for faults until they are banned. A *needed*
+peer, without which the node would be isolated or lack a quorum, may be banned only for a proven fault.
+"""
 
 from raclette.lab.hunt.catching_up.meetings.answers import DISAPPOINTMENTS
 from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
@@ -10,7 +15,7 @@ from raclette.store.memory import MemoryStore
 _BANS = "bans"
 _LIMITS = ScoreLimits()
 _PEERS = (b"\x01" * 32, b"\xff" * 32)
-# What an honest peer may cause at any rate, what it causes seldom, and what it never does.
+# Reasons for a penalty: those that an honest peer may cause at any rate, seldom, and never.
 _HARMLESS = (*DISAPPOINTMENTS, "not-yet", "unknown-parent", "conflicts-with-final", "pbft-kind")
 _UNPROVEN = ("flood", "unasked-answer", "wrong-body", "bad-transaction")
 _PROVEN = ("bad-signature", "equivocation-commit")
@@ -29,6 +34,7 @@ class BanTrial:
         """Make one random step; each ban must last exactly as long as announced."""
         match self._random.below(8):
             case 0:
+                # Restart from the stored scores.
                 self._store.write(self._scores.take_batch())
                 self._scores = Scores(self._store)
             case 1:
@@ -44,18 +50,20 @@ class BanTrial:
             self._claim(left == announced, _BANS, f"a ban ends in {left // SECOND} s, not in {announced // SECOND} s")
 
     def _misbehave(self, peer: bytes) -> None:
-        """Report a burst of faults, as of frames that are in flight; a banned peer has no link."""
+        """Report one proven fault or a burst of another, and check the result. A banned peer sends nothing."""
         if self._banned_until[peer] > self._now:
             return
         reason = self._random.choice(self._random.choice((_HARMLESS, _UNPROVEN, _PROVEN)))
-        before, is_needed = self._score(peer), self._random.chance(1, 2)
-        bans = [self._penalise(peer, reason, needed=is_needed) for _ in range(1 if reason in _PROVEN else 12)]
+        score_before, is_needed = self._score(peer), self._random.chance(1, 2)
+        bans_ns = [self._penalise(peer, reason, needed=is_needed) for _ in range(1 if reason in _PROVEN else 12)]
         if reason in _HARMLESS:
-            self._claim(not any(bans) and self._score(peer) == before, "honest-blamed", f"{reason} costs points")
+            self._claim(
+                not any(bans_ns) and self._score(peer) == score_before, "honest-blamed", f"{reason} costs points"
+            )
         elif is_needed and reason in _UNPROVEN:
-            self._claim(not any(bans), _BANS, f"a needed peer is banned without proof, for {reason}")
+            self._claim(not any(bans_ns), _BANS, f"a needed peer is banned without proof, for {reason}")
         else:
-            self._claim(self._banned_until[peer] > self._now, _BANS, f"{len(bans)} times {reason} bring no ban")
+            self._claim(self._banned_until[peer] > self._now, _BANS, f"{len(bans_ns)} times {reason} bring no ban")
 
     def _penalise(self, peer: bytes, reason: str, *, needed: bool = False) -> int:
         """Report a fault, and return the nanoseconds of the ban that it begins."""

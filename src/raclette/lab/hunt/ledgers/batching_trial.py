@@ -1,6 +1,9 @@
-"""The trial `batching`: the policy of batching alone, with the properties of the checker `batching`.
+"""The trial `batching`: a random test of `BlockBatching`, which delays proposals under load to get larger blocks.
 
-An engine that was told to wait must also be woken within the longest wait and one look.
+`trials.py` calls `step` repeatedly, and `claim(condition, checker name, failure message)` asserts. Each answer of the
+policy must keep `WaitBounds`. A consensus engine that had to wait must also be woken within the longest wait plus one
+*look*, the interval at which the policy polls the mempool.
+
 All times are whole milliseconds and all counts are small, so each bound is often met exactly.
 """
 
@@ -14,19 +17,22 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.checkers.batching import WaitBounds
 
-# Blocks that may be in flight, and so be asked about.
+# The policy is asked about this many of the latest blocks as parents, since several blocks may be in flight.
 _IN_FLIGHT = 3
 _LOOK_NS = 5 * MILLISECOND
 
 
-class _Surroundings:
-    """What the policy uses of a node: the pool, the clock and a timer, the gate, and the chain."""
+class _FakeNode:
+    """One stand-in for all that the policy uses of a node: mempool, clock and timer, links, and chain."""
 
     def __init__(self) -> None:
+        # The clock (ns), the mempool's change counter, and its number of transactions.
         self.now, self.version, self.pooled = SECOND, 0, 0
+        # Whether received frames still wait to be decoded, and whether blocks count as part of the chain.
         self.unheard = self.is_adopted = False
         # When the engine was last told to wait, unless the policy or a new block has woken it since.
         self.asleep_since: int | None = None
+        # When the policy's timer is due (ns).
         self.look_at: int | None = None
         self.blocks: dict[bytes, Block] = {}
 
@@ -43,21 +49,22 @@ class _Surroundings:
         return self.is_adopted
 
     def look_again(self) -> None:
+        """Wake the engine."""
         self.asleep_since = None
 
 
 class BatchingTrial:
-    """Random blocks, changes of the pool and the gate, questions, and waits."""
+    """Random steps: add a block, query the policy, change the node's state, or let time pass."""
 
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
         self._limits = BatchingLimits(random.between(1, 3), random.between(3, 6))
-        gather = random.choice((3, 5, 7, 10, 15)) * MILLISECOND
-        self._node = _Surroundings()
+        max_delay_ns = random.choice((3, 5, 7, 10, 15)) * MILLISECOND
+        self._node = _FakeNode()
         node: Any = self._node
         self._policy = BlockBatching(node, node, node, node.look_again, self._limits)
-        self._policy.enable(gather)
-        self._bounds = WaitBounds(gather, self._limits.many)
+        self._policy.enable(max_delay_ns)
+        self._bounds = WaitBounds(max_delay_ns, self._limits.many)
 
     def step(self) -> None:
         """Make one random step."""
@@ -79,16 +86,17 @@ class BatchingTrial:
         self._claim(asleep <= self._bounds.longest + _LOOK_NS, "batching", "the engine is not woken after a wait")
 
     def _ask(self, parent: Block) -> None:
+        """Ask the policy whether a proposal on `parent` must wait, and check its answer."""
         node: Any = self._node
         if waits := self._policy.holds(node, parent.header):
             node.asleep_since = node.now
-        wrong = self._bounds.judge(node.now, parent.header, len(parent.transactions), waits=waits)
-        self._claim(not wrong, "batching", wrong)
+        violation = self._bounds.judge(node.now, parent.header, len(parent.transactions), waits=waits)
+        self._claim(not violation, "batching", violation)
 
-    def _wait(self, lasting: int) -> None:
+    def _wait(self, duration_ns: int) -> None:
         """Let time pass, at most until the next look."""
         node = self._node
-        node.now += lasting
+        node.now += duration_ns
         if node.look_at is not None and node.look_at <= node.now:
             node.now, node.look_at = node.look_at, None
             self._policy.fired("look")

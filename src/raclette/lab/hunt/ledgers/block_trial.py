@@ -1,4 +1,8 @@
-"""The trial `blocks`: a chain accepts a proposer's block if and only if it is true and within the limits."""
+"""The trial `blocks`: a chain accepts a proposer's block if and only if it is valid and within the limits.
+
+A *trial* is a seeded random test of one component; `trials.py` calls its `step`. It asserts through `claim(condition,
+checker name, failure message)`.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -17,6 +21,7 @@ from raclette.primitives.randomness import Random
 # The header's fields that follow from parent and transactions, so that the proposer has no choice.
 _NUMBERS = ("number", "gas_limit", "gas_used", "base_fee")
 _DIGESTS = ("state_root", "transactions_root", "receipts_root", "logs_bloom", "uncles_hash")
+# Range of the number of client transactions that the block builder is offered.
 _OFFERED_MIN, _OFFERED_MAX = 3, 6
 
 
@@ -25,38 +30,43 @@ class BlockTrial:
 
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
+        # Seed 0 selects the ledgers of ordinary hunts. The flags mean: a normal gas limit, and a moving base fee.
         self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), False, True)
         # Without a reward, an empty block may leave the state unchanged.
-        self._pays = random.chance(1, 3)
+        self._pays_reward = random.chance(1, 3)
 
     def step(self) -> None:
-        """Build a block; offer its forgeries and then itself at its exact limits, and itself at lower ones.
+        """Build a block, and check that a chain with exactly fitting limits refuses its forgeries but accepts it.
 
-        An empty block is forged too, since a chain may take a shortcut for it.
+        Chains whose limit is one transaction or byte lower must refuse it. An empty block is forged too, since a chain
+        may take a shortcut for it.
         """
-        first, offered = self._fixture.first, self._fixture.clients[: self._random.between(_OFFERED_MIN, _OFFERED_MAX)]
-        builder = builder_of(self._fixture, ChainLimits(), pays=self._pays)
-        plan = Plan(first.header.timestamp + 1, b"")
-        block, empty = builder.build(first, plan, offered), builder.build(first, plan, ())
+        genesis_block, offered = (
+            self._fixture.first,
+            self._fixture.clients[: self._random.between(_OFFERED_MIN, _OFFERED_MAX)],
+        )
+        builder = builder_of(self._fixture, ChainLimits(), pays=self._pays_reward)
+        plan = Plan(genesis_block.header.timestamp + 1, b"")
+        block, empty = builder.build(genesis_block, plan, offered), builder.build(genesis_block, plan, ())
         count, size = len(block.transactions), sum(map(len, block.transactions))
         chain = self._chain(count, size)
-        for what, forged in (*_forgeries(block), *_forgeries(empty)):
-            self._claim(not _accepts(chain, forged), "validity", f"a block with {what} is accepted")
+        for flaw, forged in (*_forgeries(block), *_forgeries(empty)):
+            self._claim(not _accepts(chain, forged), "validity", f"a block with {flaw} is accepted")
         self._claim(_accepts(chain, block), "validity", "a true block at the limits is refused after its forgeries")
         for unit, lower in (("transaction", self._chain(count - 1, size)), ("byte", self._chain(count, size - 1))):
             self._claim(not _accepts(lower, block), "block-limits", f"a block with one {unit} too many is accepted")
 
     def _chain(self, transactions_max: int, bytes_max: int) -> Chain:
-        return builder_of(self._fixture, ChainLimits(transactions_max, bytes_max), pays=self._pays).chain
+        return builder_of(self._fixture, ChainLimits(transactions_max, bytes_max), pays=self._pays_reward).chain
 
 
 def _forgeries(block: Block) -> Iterator[tuple[str, Block]]:
     """Yield copies that are false in one way each, with a description."""
     header, body = block.header, block.transactions
     for name in (*_NUMBERS, *_DIGESTS):
-        true = getattr(header, name)
-        false = true + 1 if name in _NUMBERS else true[:-1] + bytes([true[-1] ^ 1])
-        yield f"a false {name}", Block(replace(header, **{name: false}), body)
+        correct = getattr(header, name)
+        forged = correct + 1 if name in _NUMBERS else correct[:-1] + bytes([correct[-1] ^ 1])
+        yield f"a false {name}", Block(replace(header, **{name: forged}), body)
     if body:
         yield "a missing transaction", Block(header, body[:-1])
     if len(body) > 1:

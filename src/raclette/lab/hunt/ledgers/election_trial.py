@@ -1,7 +1,12 @@
 """The trial `election`: a random secret election on a ledger alone, whose blocks no mempool has filtered.
 
+`trials.py` calls `step`, and `claim(condition, checker name, failure message)` asserts for two checkers:
 - `secret-election`: the decrypted count is the sum of each voter's last choices times that voter's weight.
 - `permissions`: no block executes an action whose sender lacks the permission or role for it.
+
+The scheme is Belenios (spec/belenios.md). An *organiser* announces the election and invites voters, each with a *link*,
+which here is the voter's key. *Trustees* make a shared key in a *ceremony*, and a threshold of them decrypt the sum of
+the ballots.
 """
 
 from collections.abc import Iterator
@@ -31,8 +36,9 @@ from raclette.sim.usage.accounts import member_key
 from raclette.sim.usage.plan import Usage
 
 _LEDGERS = tuple(name for name in BUILT_IN if ELECTIONS in traits_of(name).capabilities)
+# The election's name, and a closing time (Unix seconds) that no block of the trial reaches.
 _NAME, _NEVER = b"board", 2_000_000_000
-_COUNT = "secret-election"
+_CHECKER = "secret-election"
 # Weights of one, two and three bytes.
 _WEIGHTS = (1, 2, 3, 7, 300, 70_000)
 # (threshold, trustees)
@@ -41,7 +47,7 @@ _Action = actions.SecretAction | Open | Change
 
 
 class _Chain:
-    """A ledger that validates blocks of one transaction each."""
+    """A ledger that validates blocks of one transaction each. `holders` lists who has each permission at genesis."""
 
     def __init__(self, random: Random, claim: Claim, holders: dict[str, list[AccountKey]]) -> None:
         config = SimConfig(ledger=random.choice(_LEDGERS), nodes=1, accounts=2, usage=Usage(election=1))
@@ -56,18 +62,18 @@ class _Chain:
         return self._ledger.query(path, [argument], self._state)
 
     def require(self, key: AccountKey, action: _Action) -> None:
-        """Claim that the action succeeds."""
+        """Assert that the action succeeds."""
         failure = self._execute(key, action)
-        self._claim(not failure, _COUNT, f"{self._genesis.ledger}: a valid {type(action).__name__} fails: {failure}")
+        self._claim(not failure, _CHECKER, f"{self._genesis.ledger}: a valid {type(action).__name__} fails: {failure}")
 
     def forbid(self, key: AccountKey, action: _Action, sender: str) -> None:
-        """Claim that the action fails, or that its block is invalid. `sender` describes the key."""
-        wrong = f"{self._genesis.ledger}: a block executes the {type(action).__name__} of {sender}"
-        self._claim(bool(self._execute(key, action)), PERMISSIONS, wrong)
+        """Assert that the action fails, or that its block is invalid. `sender` describes the attempt in the message."""
+        message = f"{self._genesis.ledger}: a block executes the {type(action).__name__} of {sender}"
+        self._claim(bool(self._execute(key, action)), PERMISSIONS, message)
 
     def _execute(self, key: AccountKey, action: _Action) -> str:
         """Return why the action fails in the next block; empty if it succeeds."""
-        genesis, nonce, mark = self._genesis, self.query("nonce", key.address), self._state.checkpoint()
+        genesis, nonce, checkpoint = self._genesis, self.query("nonce", key.address), self._state.checkpoint()
         if isinstance(action, Change):
             raw = sign_transaction(
                 key, chain_id=genesis.chain_id, nonce=nonce, to=PERMISSIONS_ADDRESS, data=action.encode(), gas=100_000
@@ -76,12 +82,12 @@ class _Chain:
             raw = sign_action(key, chain_id=genesis.chain_id, nonce=nonce, action=action)
         context = BlockContext(self._height + 1, genesis.timestamp + self._height, bytes(20), 0, genesis.gas_limit)
         try:
-            done = self._ledger.execute(context, [self._ledger.decode(raw)], self._state, strict=True)
+            execution = self._ledger.execute(context, [self._ledger.decode(raw)], self._state, strict=True)
         except InvalidBlock as invalid:
-            self._state.revert(mark)
+            self._state.revert(checkpoint)
             return invalid.reason
         self._height += 1
-        return "" if done.receipts[0].succeeded else "its receipt says so"
+        return "" if execution.receipts[0].succeeded else "its receipt says so"
 
 
 class ElectionTrial:
@@ -94,12 +100,12 @@ class ElectionTrial:
         """Hold an election on a new chain."""
         election = _Election(self._random, self._claim)
         election.announce()
-        held = election.make_key()
+        transcript = election.make_key()
         election.vote()
         if self._random.chance(1, 8):
-            election.cancel(held)
+            election.cancel(transcript)
         else:
-            election.count(held)
+            election.count(transcript)
 
 
 class _Election:
@@ -114,19 +120,23 @@ class _Election:
         self._threshold, size = random.choice(_COMMITTEES)
         self._trustees = {number: next(self._keys) for number in range(1, size + 1)}
         self._questions = tuple(
+            # The last arguments: the fewest and most answers to select, and whether a blank vote is allowed.
             ballots.Question(text, ("Ann", "Bo"), 1, random.between(1, 2), random.chance(1, 3))
             for text in ("Chair?", "Board?")[: random.choice((1, 1, 2))]
         )
-        # Each voter's weight and last choices.
+        # By voter's address: the weight, and the last ballot's chosen answers for each question.
         self._votes: dict[bytes, tuple[int, list[list[int]]]] = {}
 
-    def _only(self, key: AccountKey, action: _Action) -> None:
-        """Claim that the action fails for the outsider, and then succeeds for its rightful sender."""
+    def _require_role(self, key: AccountKey, action: _Action) -> None:
+        """Assert that the action fails for the outsider, and then succeeds for its rightful sender."""
         self._chain.forbid(self._outsider, action, "an account without that role")
         self._chain.require(key, action)
 
     def announce(self) -> None:
-        """Announce the election between a grant and a revocation; its organiser still runs it afterwards."""
+        """Announce the election while the organiser has the permission, and then revoke that permission.
+
+        The organiser may still run this election, but may open no other, whether secret or public.
+        """
         chain, organiser = self._chain, self._organiser
         trustees = tuple((f"Trustee {number}", key.address) for number, key in self._trustees.items())
         announce = actions.Announce(
@@ -136,28 +146,31 @@ class _Election:
         subjects = self._random.sample([organiser.address, next(self._keys).address], 2)
         grant = Change(True, (self._random.choice((ORGANISE, ADMIN)),), tuple(subjects))
         chain.forbid(organiser, announce, "an account that may not organise")
-        self._only(self._admin, grant)
+        self._require_role(self._admin, grant)
         chain.require(organiser, announce)
         chain.require(organiser, Open(public, (organiser.address,)))
-        self._only(self._admin, grant._replace(grants=False))
+        self._require_role(self._admin, grant._replace(grants=False))
         chain.forbid(organiser, announce._replace(name=b"other"), "a revoked organiser")
         chain.forbid(organiser, Open(public._replace(name=b"other"), (organiser.address,)), "a revoked organiser")
-        self._only(organiser, actions.Restart(_NAME, self._threshold, trustees))
+        self._require_role(organiser, actions.Restart(_NAME, self._threshold, trustees))
 
     def make_key(self) -> ceremony.Ceremony:
         """Hold the trustees' ceremony, and return its messages."""
-        found = self._chain.query("secret_election")
-        held = ceremony.Ceremony(self._threshold, (("",) * len(self._trustees),) * found["rounds"])
-        while round_ := held.round:
+        election = self._chain.query("secret_election")
+        transcript = ceremony.Ceremony(self._threshold, (("",) * len(self._trustees),) * election["rounds"])
+        while round_ := transcript.round:
             for number, key in self._trustees.items():
-                message = ceremony.make_message(held, number, f"trustee {number}", self._random.bytes)
-                self._only(key, actions.Contribute(_NAME, found["attempt"], number, round_, message, key.address))
-                held = held.with_message(round_, number, message)
-        return held
+                message = ceremony.make_message(transcript, number, f"trustee {number}", self._random.bytes)
+                self._require_role(
+                    key, actions.Contribute(_NAME, election["attempt"], number, round_, message, key.address)
+                )
+                transcript = transcript.with_message(round_, number, message)
+        return transcript
 
     def vote(self) -> None:
         """Let one voter vote three times, one abstain or leave, one get a new link, and one come late; then close."""
         chain, random = self._chain, self._random
+        # `renewed` is the key that replaces `lost`.
         repeating, absent, lost, late, renewed = (next(self._keys) for _ in range(5))
         voters = [key.address for key in (repeating, absent, lost, late)]
         invited = list(zip(voters, random.sample(_WEIGHTS, len(voters)), strict=True))
@@ -169,80 +182,91 @@ class _Election:
             chain.require(key, self._ballot(key, choices))
             self._votes[key.address] = weights[key.address], choices
 
-        self._only(self._organiser, actions.Invite(_NAME, tuple(random.sample(invited[:-1], 3))))
+        self._require_role(self._organiser, actions.Invite(_NAME, tuple(random.sample(invited[:-1], 3))))
         cast(repeating)
-        self._only(self._organiser, actions.Invite(_NAME, (invited[-1],)))
-        self._only(self._organiser, actions.Replace(_NAME, ((lost.address, renewed.address),)))
+        self._require_role(self._organiser, actions.Invite(_NAME, (invited[-1],)))
+        self._require_role(self._organiser, actions.Replace(_NAME, ((lost.address, renewed.address),)))
         for key in random.sample([repeating, repeating, renewed, late], 4):
             cast(key)
         chain.forbid(lost, self._ballot(lost, self._choose()), "a replaced link")
-        used = actions.Replace(_NAME, ((late.address, self._outsider.address),))
-        chain.forbid(self._organiser, used, "a link that has voted")
+        replacement = actions.Replace(_NAME, ((late.address, self._outsider.address),))
+        chain.forbid(self._organiser, replacement, "a link that has voted")
         chain.forbid(self._organiser, actions.Remove(_NAME, (absent.address, late.address)), "a link that has voted")
         if random.chance(1, 2):
-            self._only(self._organiser, actions.Remove(_NAME, (absent.address,)))
+            self._require_role(self._organiser, actions.Remove(_NAME, (absent.address,)))
             chain.forbid(absent, self._ballot(absent, self._choose()), "a removed link")
             cast(late)
         chain.forbid(self._organiser, actions.Extend(_NAME, _NEVER - random.below(2)), "an end that is not later")
-        self._only(self._organiser, actions.Extend(_NAME, _NEVER + 1))
-        self._only(self._organiser, actions.Close(_NAME))
+        self._require_role(self._organiser, actions.Extend(_NAME, _NEVER + 1))
+        self._require_role(self._organiser, actions.Close(_NAME))
         chain.forbid(self._organiser, actions.Extend(_NAME, _NEVER + 2), "an election that has ended")
         chain.forbid(absent, self._ballot(absent, self._choose()), "a voter after closing")
 
     def _choose(self) -> list[list[int]]:
-        sizes = [self._random.between(0 if one.blank else 1, one.most) for one in self._questions]
+        """Draw a valid vote: the indexes of the selected answers for each question."""
+        sizes = [self._random.between(0 if question.blank else 1, question.most) for question in self._questions]
         return [self._random.sample(range(2), size) for size in sizes]
 
     def _parameters(self) -> ballots.Parameters:
         return ballots.parameters_of(self._chain.query("secret_election")["election"])
 
     def _ballot(self, key: AccountKey, choices: list[list[int]]) -> actions.Cast:
+        """Encrypt a vote, and bind it to the voter's account and nonce. The address serves as the secret credential."""
         election, nonce, entropy = self._parameters(), self._chain.query("nonce", key.address), self._random.bytes
         secret = int.from_bytes(key.address)
         ballot = ballots.make_ballot(election, secret, choices, entropy)
         binding = sign_message(binding_text(election, ballot, key.address, nonce), secret, entropy)
         return actions.Cast(_NAME, nonce, ballot, binding)
 
-    def _sum(self) -> bytes:
+    def _encrypted_sum(self) -> bytes:
         pairs = (pair for row in self._chain.query("secret_tally")["sum"] for pair in row)
         return b"".join(point_of(pair["alpha"]) + point_of(pair["beta"]) for pair in pairs)
 
-    def _decryption(self, held: ceremony.Ceremony, number: int) -> actions.Decrypt:
-        share = ceremony.decryption_key(held, number, f"trustee {number}")
-        return actions.Decrypt(_NAME, number, tally.decrypt(self._parameters(), self._sum(), share, self._random.bytes))
+    def _decryption(self, transcript: ceremony.Ceremony, number: int) -> actions.Decrypt:
+        share = ceremony.decryption_key(transcript, number, f"trustee {number}")
+        return actions.Decrypt(
+            _NAME, number, tally.decrypt(self._parameters(), self._encrypted_sum(), share, self._random.bytes)
+        )
 
     def cancel(self, held: ceremony.Ceremony) -> None:
         """Cancel the closed election, which no trustee may then decrypt."""
-        self._only(self._organiser, actions.Cancel(_NAME))
+        self._require_role(self._organiser, actions.Cancel(_NAME))
         self._chain.forbid(self._trustees[1], self._decryption(held, 1), "a cancelled election")
 
     def count(self, held: ceremony.Ceremony) -> None:
-        """Let enough trustees decrypt the chain's sum; only the true count may be found and published."""
+        """Let enough trustees decrypt the chain's sum; only the true count may be found and published.
+
+        `held` has the messages of the ceremony, as `make_key` returns them.
+        """
         chain, random, expected = self._chain, self._random, self._expected()
-        total, factors = self._sum(), {}
+        total, factors = self._encrypted_sum(), {}
         for number in random.sample(list(self._trustees), self._threshold):
-            self._only(self._trustees[number], action := self._decryption(held, number))
+            self._require_role(self._trustees[number], action := self._decryption(held, number))
             chain.forbid(self._organiser, actions.Cancel(_NAME), "an election that is being decrypted")
             factors[number] = action.decryption.factors
-        counts, weight = [one for row in expected for one in row], sum(weight for weight, _ in self._votes.values())
+        counts, weight = [votes for row in expected for votes in row], sum(weight for weight, _ in self._votes.values())
         try:
-            found = tally.find_counts(tally.plain_points(total, factors, is_shared=held.is_shared), weight)
+            decrypted = tally.find_counts(tally.plain_points(total, factors, is_shared=held.is_shared), weight)
         except Refused:
-            found = []
-        self._claim(found == counts, _COUNT, f"the trustees decrypt {found or 'no count'}; the voters chose {counts}")
-        place = random.below(len(counts))
-        false = (*counts[:place], abs(counts[place] - 1), *counts[place + 1 :])
-        chain.forbid(self._organiser, actions.Publish(_NAME, false), "a false count")
-        self._only(self._organiser, actions.Publish(_NAME, tuple(counts)))
-        shown = chain.query("secret_election")
-        for name, true in {"result": expected, "voted": len(self._votes), "voted_weight": weight}.items():
-            self._claim(shown[name] == true, _COUNT, f"the election's {name} is {shown[name]}; expected {true}")
+            decrypted = []
+        self._claim(
+            decrypted == counts, _CHECKER, f"the trustees decrypt {decrypted or 'no count'}; the voters chose {counts}"
+        )
+        index = random.below(len(counts))
+        false_counts = (*counts[:index], abs(counts[index] - 1), *counts[index + 1 :])
+        chain.forbid(self._organiser, actions.Publish(_NAME, false_counts), "a false count")
+        self._require_role(self._organiser, actions.Publish(_NAME, tuple(counts)))
+        published = chain.query("secret_election")
+        for name, correct in {"result": expected, "voted": len(self._votes), "voted_weight": weight}.items():
+            self._claim(
+                published[name] == correct, _CHECKER, f"the election's {name} is {published[name]}; expected {correct}"
+            )
 
     def _expected(self) -> list[list[int]]:
         """Count the plain votes: for each question the blank ones, if it allows them, and then each answer's."""
         rows = []
-        for place, question in enumerate(self._questions):
-            votes = [(weight, choices[place]) for weight, choices in self._votes.values()]
+        for index, question in enumerate(self._questions):
+            votes = [(weight, choices[index]) for weight, choices in self._votes.values()]
             blank = [sum(weight for weight, chosen in votes if not chosen)] if question.blank else []
             rows.append(blank + [sum(weight for weight, chosen in votes if answer in chosen) for answer in range(2)])
         return rows

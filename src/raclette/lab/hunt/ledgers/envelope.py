@@ -1,5 +1,9 @@
 """Independent encoder and signer of Ethereum transactions, including malformed ones.
 
+The ledgers' reference models use it to make test input without the encoder under test. An *order* is a transaction
+before encoding, and its *envelope* is its EIP-2718 type. A *grant* is an EIP-7702 authorisation. *Sample accounts* have
+well-known test keys, and are identified by number.
+
 Source: Ethereum Yellow Paper, 4.2 and appendix B; EIP-2, EIP-155, EIP-2718, EIP-2930, EIP-1559, EIP-7702.
 """
 
@@ -31,37 +35,39 @@ def rlp(item: Plain) -> bytes:
     return _prefix(len(body), 0xC0) + body
 
 
-def _prefix(length: int, kind: int) -> bytes:
+def _prefix(length: int, offset: int) -> bytes:
     if length < 56:
-        return bytes([kind + length])
+        return bytes([offset + length])
     size = length.to_bytes((length.bit_length() + 7) // 8)
-    return bytes([kind + 55 + len(size)]) + size
+    return bytes([offset + 55 + len(size)]) + size
 
 
 @dataclass(frozen=True)
 class Order:
-    """An unencoded transaction of the sample account `signer`; bytes are given in hex.
-
-    `data` is followed by `zeros` and `ones` bytes, or replaced by `action`: RLP of text, numbers and 0x-prefixed bytes.
-    Envelopes before EIP-1559 use only `cap`; `chain` 0 means no chain id, as before EIP-155. Items of `access` are an
-    address and its slots; those of `grants` a signer, chain, address and nonce.
-    """
+    """An unencoded transaction of the sample account `signer`; bytes are given in hex."""
 
     signer: int = 0
     envelope: int = DYNAMIC_FEE
+    # The chain id; 0 means none, as before EIP-155.
     chain: int = 1
     nonce: int = 0
+    # The maximum priority fee and maximum fee, in wei per gas. Envelopes before EIP-1559 use `cap` as gas price.
     tip: int = 0
     cap: int = 0
     gas: int = 21_000
     to: str = ""
     value: int = 0
+    # The payload is `data`, followed by `zeros` bytes 0x00 and `ones` bytes 0x01.
     data: str = ""
     zeros: int = 0
     ones: int = 0
+    # If not empty, its RLP is the payload instead. It may nest text, numbers and 0x-prefixed bytes.
     action: tuple[Any, ...] = ()
+    # The access list: (address, *storage slots) each.
     access: tuple[Any, ...] = ()
+    # (signer, chain id, address, nonce) each.
     grants: tuple[Any, ...] = ()
+    # One of `TWISTS`, or empty for a correct encoding.
     twist: str = ""
 
     @property
@@ -71,7 +77,7 @@ class Order:
 
     @property
     def payload(self) -> bytes:
-        """The data."""
+        """The transaction's data field."""
         if self.action:
             return rlp(_plain(self.action))
         return bytes.fromhex(self.data) + bytes(self.zeros) + b"\x01" * self.ones
@@ -83,7 +89,7 @@ class Order:
 
     @property
     def lent(self) -> tuple[Any, ...]:
-        """The grants, if it can carry any."""
+        """The authorisations that are encoded: `grants` in a set-code transaction, and otherwise none."""
         return self.grants if self.envelope == SET_CODE else ()
 
     def encode(self) -> bytes:
@@ -96,12 +102,13 @@ class Order:
             body = [self.chain, *body, slots]
         if self.envelope == SET_CODE:
             body.append([_grant(*grant) for grant in self.lent])
-        kind = bytes([self.envelope]) if self.envelope else b""
+        type_prefix = bytes([self.envelope]) if self.envelope else b""
         unsigned = [*body, self.chain, 0, 0] if not self.envelope and self.chain else body
-        v, r, s = self._sign(keccak256(kind + rlp(unsigned)))
-        return kind + rlp([*body, v, r, s]) + b"\x00" * (self.twist == "trailing")
+        v, r, s = self._sign(keccak256(type_prefix + rlp(unsigned)))
+        return type_prefix + rlp([*body, v, r, s]) + b"\x00" * (self.twist == "trailing")
 
     def _sign(self, digest: bytes) -> tuple[int, int, int]:
+        """Return (v, r, s), malformed if `twist` concerns the signature."""
         parity, r, s = sign(self.signer, digest)
         match self.twist:
             case "high-s":
@@ -115,7 +122,10 @@ class Order:
         return parity + (35 + 2 * self.chain if self.chain else 27), r, s
 
     def is_readable(self, raw: bytes, chain: int, kinds: Collection[int], *, unprotected: bool = False) -> bool:
-        """Return whether it is a well-formed transaction of one of these kinds for that chain."""
+        """Return whether this order, encoded as `raw`, is well-formed for that chain and has an envelope in `kinds`.
+
+        With `unprotected`, a legacy transaction may lack a chain id.
+        """
         if self.chain != chain and not (unprotected and self.chain == 0 and self.envelope == LEGACY):
             return False
         fits = self.nonce <= NONCE_MAX and self.gas < 2**64 and max(self.tip, self.cap, self.value) < 2**256
@@ -129,8 +139,8 @@ def sign(signer: int, digest: bytes) -> tuple[int, int, int]:
 
 
 def _grant(signer: int, chain: int, address: str, nonce: int) -> list[Plain]:
-    said: list[Plain] = [chain, bytes.fromhex(address), nonce]
-    return [*said, *sign(signer, keccak256(b"\x05" + rlp(said)))]
+    fields: list[Plain] = [chain, bytes.fromhex(address), nonce]
+    return [*fields, *sign(signer, keccak256(b"\x05" + rlp(fields)))]
 
 
 def _plain(item: Any) -> Plain:

@@ -1,8 +1,11 @@
 """Base class of ledger reference models: simple, slow implementations of the documented rules.
 
-A *setting* is a genesis, and a *case* a sequence of blocks of *orders* (unencoded transactions). A model predicts the
-results of `decode`, `admit`, `execute` and queries, without the ledger's code. A new ledger's model is optional: the
-ledger exam needs none.
+A *ledger* is the application that executes transactions. A model predicts the results of its `decode`, `admit` (to the
+mempool), `execute` and queries, without the ledger's code; `run_schedule` compares the two. The model also draws the
+test input. A *case* is a genesis, called its *setting*, and a sequence of blocks of *orders* (unencoded transactions).
+
+For each block, callers use `begin`, `take` for each order, `settle` and `finish`. A new ledger's model is optional: the
+ledger's conformance tests need none.
 """
 
 from abc import ABC, abstractmethod
@@ -15,9 +18,9 @@ from raclette.chain.presets import sample_key
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
 
-# The sample accounts of a case. The last one never has anything in genesis.
+# The number of sample accounts (well-known test keys) in a case. The last one never has anything in genesis.
 ACCOUNTS = 5
-# What a block has no room for.
+# Results of `Model.take`: the block lacks the gas for the order, or the order is invalid at this position.
 FULL = "full"
 REFUSED = "refused"
 REWARDS = (0, 0, 1, 2, 10**18, 2**128)
@@ -45,7 +48,7 @@ class Block(NamedTuple):
 
 
 class Reading(NamedTuple):
-    """Expected result of `decode`."""
+    """Expected result of `decode`. Transactions without a nonce exclude each other by a shared key in `conflicts`."""
 
     sender: bytes
     nonce: int | None
@@ -55,7 +58,11 @@ class Reading(NamedTuple):
 
 
 class Standing(NamedTuple):
-    """Expected result of `admit`."""
+    """Expected result of `admit`.
+
+    `funds` is the most that the sender's pending transactions may cost together, and `cost` the most that this one can
+    cost. A `futile` transaction could be included, but would fail.
+    """
 
     next_nonce: int | None
     funds: int
@@ -90,7 +97,7 @@ class Model(ABC):
     """Reference model of one chain of a ledger. `refuses` is true if genesis is invalid."""
 
     refuses = False
-    # So many transactions that find no room end a block.
+    # The proposer ends a block after this many transactions did not fit.
     patience = 1
     # The fewest and the most blocks of a case.
     blocks = (2, 4)
@@ -101,6 +108,7 @@ class Model(ABC):
         self.setting = setting
         self.base_fee, self.gas_limit = setting.base_fee, setting.gas_limit
         self.block = Block(0, 0, bytes(20), 0)
+        # Gas used in the current block, and the total money that exists.
         self.used = 0
         self.supply = 0
         # Situations that the case has reached, for the coverage of a hunt.
@@ -153,7 +161,7 @@ class Model(ABC):
         """Return state entries whose format is documented; None marks a key that must be absent."""
         return {}
 
-    # What is the same everywhere
+    # Block processing that all ledgers share
 
     def begin(self, block: Block) -> None:
         """Begin the next block."""
@@ -170,7 +178,7 @@ class Model(ABC):
         return done
 
     def settle(self) -> set[int]:
-        """Apply what follows the block's last order; return the places in the block of those that fail only now."""
+        """Apply what follows the block's last order; return the indexes in the block of orders that fail only now."""
         return set()
 
     def finish(self) -> None:
@@ -189,12 +197,12 @@ class Model(ABC):
     def draw_block(self, random: Random) -> Block:
         """Draw the next block's time, beneficiary and reward."""
         time = self.block.timestamp + random.choice((0, 1, 12))
-        whose = random.choice((bytes(20), address(0), address(1), b"\x99" * 20))
-        return Block(self.block.number + 1, time, whose, random.choice(REWARDS))
+        beneficiary = random.choice((bytes(20), address(0), address(1), b"\x99" * 20))
+        return Block(self.block.number + 1, time, beneficiary, random.choice(REWARDS))
 
     @abstractmethod
     def draw_order(self, random: Random) -> Any:
-        """Draw an order that is valid in the current state, or just invalid."""
+        """Draw an order that is valid in the current state, or narrowly invalid."""
 
 
 def address(account: int) -> bytes:

@@ -1,4 +1,9 @@
-"""The trial `permissions`: the trials of the checker `permissions` on block 0 of each ledger with senders, in turn."""
+"""The trial `permissions`: a comparison of each ledger's access control with a model, on the state of block 0.
+
+A genesis can restrict who may send, deploy contracts or connect. The comparisons (`Trials`) are those of the
+simulator's checker `permissions`; each yields a text for every mismatch. `trials.py` calls `step` repeatedly, and
+`claim(condition, checker name, failure message)` asserts.
+"""
 
 from dataclasses import replace
 from itertools import chain, cycle
@@ -18,11 +23,12 @@ from raclette.sim.config import SimConfig, make_genesis
 from raclette.sim.usage.attempts import sign_attempt
 from raclette.sim.usage.plan import CONTRACT_KINDS, MEMBERS, Attempt, Usage
 
-# (ledger, whether its genesis turns on optional contracts)
+# (ledger, whether its genesis turns on optional contracts). Ledgers of unspent outputs have no senders to restrict.
 _CHAINS = (
     *((name, False) for name in BUILT_IN if traits_of(name).model != "outputs"),
     *((name, True) for name in BUILT_IN if traits_of(name).optional_contracts),
 )
+# Blocks of random attempts that each step executes.
 _BLOCKS = 2
 
 
@@ -34,21 +40,22 @@ class PermissionTrial:
         self._chains = cycle(_CHAINS)
 
     def step(self) -> None:
-        """Try the next ledger."""
+        """Check the next ledger's stored permissions, queries, mempool admission and execution of blocks."""
         random, (name, adds_contracts) = self._random, next(self._chains)
-        known = [SEND, *([DEPLOY] if adds_contracts or traits_of(name).contracts else []), CONNECT]
-        restricted = tuple(one for one in known if random.chance(3, 4)) or (SEND,)
+        permissions = [SEND, *([DEPLOY] if adds_contracts or traits_of(name).contracts else []), CONNECT]
+        restricted = tuple(permission for permission in permissions if random.chance(3, 4)) or (SEND,)
         usage = Usage(restricted=restricted, by_alloc=random.chance(1, 2))
         genesis = make_genesis(SimConfig(ledger=name, nodes=1, accounts=2, usage=usage), [bytes(NODE_ID_BYTES)])
         if adds_contracts:
             genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, CONTRACTS: True})
-        ledger, lists = ledger_of(genesis), PermissionModel(genesis).first
+        ledger, holders = ledger_of(genesis), PermissionModel(genesis).first
         state = DictState(ledger.genesis(genesis.alloc))
-        first = Header(bytes(32), 0, genesis.timestamp, gas_limit=genesis.gas_limit, base_fee=genesis.base_fee)
-        trials = Trials(genesis, ledger, state, next_context(ledger, first), lists)
+        header = Header(bytes(32), 0, genesis.timestamp, gas_limit=genesis.gas_limit, base_fee=genesis.base_fee)
+        trials = Trials(genesis, ledger, state, next_context(ledger, header), holders)
         kinds = CONTRACT_KINDS if DEPLOY in restricted else ()
+        # If deploying is restricted, each test account tries each kind of contract transaction.
         attempts = (Attempt(0, 0, member, kind) for member in range(MEMBERS) for kind in kinds)
         creations = [ledger.decode(sign_attempt(attempt, genesis, 0)) for attempt in attempts]
         blocks = (trials.block(random, restricted) for _ in range(_BLOCKS))
-        wrong = next(chain(wrong_lists(state, lists), trials.queries(), trials.admission(creations), *blocks), "")
-        self._claim(not wrong, "permissions", f"{name}: {wrong}")
+        mismatch = next(chain(wrong_lists(state, holders), trials.queries(), trials.admission(creations), *blocks), "")
+        self._claim(not mismatch, "permissions", f"{name}: {mismatch}")

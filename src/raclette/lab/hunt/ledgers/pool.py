@@ -1,6 +1,12 @@
 """Reference model of the mempool: two lists, from which everything else is recomputed.
 
-Source: `chain/mempool.py` and the reasons that its limits give.
+`run_pool_schedule` compares it with `chain/mempool.py`, whose documented limits are the source of these rules.
+
+- A *lane* is one sender's transactions by nonce, and its *tail* has the highest. A *loose* transaction has no nonce.
+- A transaction is *pending* if no nonce is missing before it.
+- *Rivals* exclude each other: they have the same sender and nonce, or share a conflict key, such as a spent coin.
+- A *held* transaction depends on another in the pool, and waits outside the lanes until that one has left.
+- `Sent` is a test transaction: `raw` has its bytes, and `reading` its decoded fields.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -27,7 +33,7 @@ class PoolRules(Protocol):
 
 
 class Waiting(NamedTuple):
-    """A pooled transaction; `since` is its arrival time (ns) and `place` its arrival number."""
+    """A pooled transaction, with its maximum `cost`, its arrival number `place` and its arrival time `since` (ns)."""
 
     sent: Sent
     cost: int
@@ -50,22 +56,26 @@ class Waiting(NamedTuple):
 
 def size_of(transactions: Iterable[Waiting]) -> int:
     """Return the bytes of these transactions."""
-    return sum(len(one.sent.raw) for one in transactions)
+    return sum(len(entry.sent.raw) for entry in transactions)
 
 
 def _without(transactions: Iterable[Waiting], gone: Iterable[Waiting]) -> list[Waiting]:
-    places = {one.place for one in gone}
-    return [one for one in transactions if one.place not in places]
+    arrival_numbers = {entry.place for entry in gone}
+    return [entry for entry in transactions if entry.place not in arrival_numbers]
 
 
 def _lane_of(member: Waiting, transactions: Iterable[Waiting]) -> dict[int, Waiting]:
     if member.is_loose:
         return {0: member}
-    return {one.nonce: one for one in transactions if one.sender == member.sender}
+    return {entry.nonce: entry for entry in transactions if entry.sender == member.sender}
 
 
 class PoolModel:
-    """Mempool model on the chain of `model`. `held` wait for others in the pool; `evicted` have made room."""
+    """Mempool model on the chain of `model`.
+
+    `all` has the transactions in lanes, so not the `held` ones. `evicted` collects those that were removed to make
+    room, until the caller clears it.
+    """
 
     def __init__(self, limits: MempoolLimits, model: PoolRules) -> None:
         self._limits = limits
@@ -74,17 +84,17 @@ class PoolModel:
         self.held: list[Waiting] = []
         self.evicted: list[Waiting] = []
         self._arrivals = 0
-        self._next: dict[bytes, int] = {}
+        self._nonces_before: dict[bytes, int] = {}
 
     def __len__(self) -> int:
         return len(self.all) + len(self.held)
 
     def __contains__(self, raw: bytes | None) -> bool:
-        return any(one.sent.raw == raw for one in (*self.all, *self.held))
+        return any(entry.sent.raw == raw for entry in (*self.all, *self.held))
 
     def end(self, sender: bytes) -> int:
         """Return the sender's first missing nonce."""
-        nonces, end = {one.nonce for one in self.all if one.sender == sender}, self._model.next_nonce(sender)
+        nonces, end = {entry.nonce for entry in self.all if entry.sender == sender}, self._model.next_nonce(sender)
         while end in nonces:
             end += 1
         return end
@@ -93,22 +103,27 @@ class PoolModel:
         """Return whether no gap precedes the transaction."""
         return one.is_loose or one.nonce < self.end(one.sender)
 
-    def _floor(self, one: Waiting) -> int:
+    def _lowest_price(self, entry: Waiting) -> int:
         """Return the lowest price among this transaction and its direct predecessors, which must be mined first."""
-        lane, nonce, floor = _lane_of(one, self.all), one.nonce, self._pays(one)
+        lane, nonce, floor = _lane_of(entry, self.all), entry.nonce, self._price(entry)
         while nonce in lane:
-            floor = min(floor, self._pays(lane[nonce]))
+            floor = min(floor, self._price(lane[nonce]))
             nonce -= 1
         return floor
 
-    def _pays(self, one: Waiting) -> int:
-        price = self._model.price(one.sent)
+    def _price(self, entry: Waiting) -> int:
+        """Return the price per gas in the next block, or -1 if that block cannot include the transaction."""
+        price = self._model.price(entry.sent)
         return -1 if price is None else price
 
     # Adding
 
     def add(self, sent: Sent, now: int, *, relayed: bool = False) -> bool:
-        """Try to add a transaction; return whether it was accepted."""
+        """Try to add a transaction; return whether it was accepted.
+
+        Unlike a client's transaction, one that a peer has `relayed` may pay less than the base fee, or be *futile*:
+        sure to fail when executed.
+        """
         limits, fee, standing = self._limits, self._model.price(sent), self._model.admit(sent)
         if sent.raw in self or len(sent.raw) > limits.transaction_bytes_max or standing is None:
             return False
@@ -118,10 +133,14 @@ class PoolModel:
         new = Waiting(sent, standing.cost, self._arrivals, now)
         if self._model.awaited(sent) is not None:
             return self._hold(new)
-        rivals = [one for one in self.all if _are_rivals(one, new)]
-        if (standing.futile and not relayed) or len(rivals) > 1 or not all(self._outbids(fee, one) for one in rivals):
+        rivals = [entry for entry in self.all if _are_rivals(entry, new)]
+        if (
+            (standing.futile and not relayed)
+            or len(rivals) > 1
+            or not all(self._outbids(fee, entry) for entry in rivals)
+        ):
             return False
-        own = [one for one in _without(self.all, rivals) if one.sender == new.sender]
+        own = [entry for entry in _without(self.all, rivals) if entry.sender == new.sender]
         if not new.is_loose and not self._fits_lane(new, own, standing):
             return False
         displaced = self._displace(new, own)
@@ -133,28 +152,33 @@ class PoolModel:
         return True
 
     def _hold(self, new: Waiting) -> bool:
-        """Keep a transaction for a pooled one that it depends on. It evicts none."""
+        """Hold a transaction if its dependency is pooled and there is room without eviction; return whether it was."""
         limits, held = self._limits, [*self.held, new]
         if self._model.awaited(new.sent) not in self or self._overflows([*self.all, *held]):
             return False
-        if len(held) > limits.held_max or sum(one.sender == new.sender for one in held) > limits.held_sender_max:
+        if len(held) > limits.held_max or sum(entry.sender == new.sender for entry in held) > limits.held_sender_max:
             return False
         self.held = held
         return True
 
     def _outbids(self, fee: int, rival: Waiting) -> bool:
-        return fee > self._pays(rival) and 100 * fee >= self._pays(rival) * (100 + self._limits.price_bump)
+        return fee > self._price(rival) and 100 * fee >= self._price(rival) * (100 + self._limits.price_bump)
 
     def _fits_lane(self, new: Waiting, own: Sequence[Waiting], standing: Standing) -> bool:
+        """Return whether the nonce is in range, and the sender can pay for `new` and its `own` other transactions."""
         is_near = self._model.next_nonce(new.sender) <= new.nonce <= self.end(new.sender) + self._limits.gap_max
-        return is_near and sum(one.cost for one in (*own, new)) <= standing.funds
+        return is_near and sum(entry.cost for entry in (*own, new)) <= standing.funds
 
     def _closes_gap(self, new: Waiting, later: Waiting) -> bool:
+        """Return whether `new` has its sender's first missing nonce, for which `later` waits."""
         return not new.is_loose and self.end(new.sender) == new.nonce < later.nonce
 
     def _displace(self, new: Waiting, own: Sequence[Waiting]) -> list[Waiting] | None:
-        """Return the sender's later nonces that leave its share to a missing one; None if the share is exceeded."""
-        staying, displaced = sorted(own, key=lambda one: one.nonce), []
+        """Return which of the sender's `own` transactions must go to keep the per-sender limits; None to refuse `new`.
+
+        The highest nonces go first, and only if `new` closes a gap before them.
+        """
+        staying, displaced = sorted(own, key=lambda entry: entry.nonce), []
         while len(staying) >= self._limits.sender_count_max or size_of((*staying, new)) > self._limits.sender_bytes_max:
             if not staying or not self._closes_gap(new, staying[-1]):
                 return None
@@ -168,8 +192,10 @@ class PoolModel:
         """Return the displaced transactions and the worst tails that make room; None if one of those must stay."""
         leaving, rest = list(displaced), self.all
         while self._overflows([*_without(self.all, (*rivals, *leaving)), *self.held, new]):
-            tails = [one for one in rest if one.nonce == max(_lane_of(one, rest))]
-            worst = min(tails, key=lambda one: (self.is_pending(one), self._floor(one), -one.place), default=None)
+            tails = [entry for entry in rest if entry.nonce == max(_lane_of(entry, rest))]
+            worst = min(
+                tails, key=lambda entry: (self.is_pending(entry), self._lowest_price(entry), -entry.place), default=None
+            )
             if worst is None or worst in rivals or not self._gives_way(worst, new):
                 return None
             rest = _without(rest, [worst])
@@ -177,45 +203,56 @@ class PoolModel:
         return leaving
 
     def _gives_way(self, tail: Waiting, new: Waiting) -> bool:
-        """Return whether a tail is not minable, or pays less than a minable one; the sender's own only for a gap."""
+        """Return whether `tail` may be evicted for `new`.
+
+        The tail of the same lane goes only if `new` closes a gap. Another goes if it is not pending, or if `new` would
+        be pending and pays more.
+        """
         if tail.sender == new.sender and not tail.is_loose:
             return self._closes_gap(new, tail)
         is_minable = new.is_loose or new.nonce <= self.end(new.sender)
-        return not self.is_pending(tail) or (is_minable and self._floor(tail) < self._pays(new))
+        return not self.is_pending(tail) or (is_minable and self._lowest_price(tail) < self._price(new))
 
     # Removing
 
     def drop(self, is_gone: Callable[[Waiting], bool]) -> None:
         """Forget the transactions that `is_gone` selects."""
-        self.all = [one for one in self.all if not is_gone(one)]
-        self.held = [one for one in self.held if not is_gone(one)]
+        self.all = [entry for entry in self.all if not is_gone(entry)]
+        self.held = [entry for entry in self.held if not is_gone(entry)]
 
     def expire(self, now: int) -> None:
         """Drop transactions older than `age_max`."""
-        self.drop(lambda one: now - one.since > self._limits.age_max)
+        self.drop(lambda entry: now - entry.since > self._limits.age_max)
 
     def remember(self) -> None:
         """Record each sender's next nonce before a block."""
-        self._next = {one.sender: self._model.next_nonce(one.sender) for one in self.all if not one.is_loose}
+        self._nonces_before = {
+            entry.sender: self._model.next_nonce(entry.sender) for entry in self.all if not entry.is_loose
+        }
 
     def follow(self, included: Iterable[bytes], spent: Iterable[bytes]) -> None:
-        """Drop a block's transactions and their rivals, and recheck the first one of each sender whose nonce moved."""
+        """Drop a block's transactions and their rivals, and recheck the first one of each sender whose nonce moved.
+
+        `included` has the block's raw transactions, and `spent` their conflict keys. Call `remember` before the block.
+        """
         raws, keys = set(included), set(spent)
-        self.drop(lambda one: one.sent.raw in raws)
-        self.all = [one for one in self.all if keys.isdisjoint(one.sent.reading.conflicts) and not self._is_stale(one)]
+        self.drop(lambda entry: entry.sent.raw in raws)
+        self.all = [
+            entry for entry in self.all if keys.isdisjoint(entry.sent.reading.conflicts) and not self._is_stale(entry)
+        ]
         self._release()
 
-    def _is_stale(self, one: Waiting) -> bool:
-        if one.is_loose or (following := self._model.next_nonce(one.sender)) == self._next[one.sender]:
+    def _is_stale(self, entry: Waiting) -> bool:
+        if entry.is_loose or (following := self._model.next_nonce(entry.sender)) == self._nonces_before[entry.sender]:
             return False
-        return one.nonce < following or (one.nonce == following and self._model.admit(one.sent) is None)
+        return entry.nonce < following or (entry.nonce == following and self._model.admit(entry.sent) is None)
 
     def _release(self) -> None:
         """Offer each held transaction again whose dependency has left the pool."""
-        while ready := [one for one in self.held if self._model.awaited(one.sent) not in self]:
+        while ready := [entry for entry in self.held if self._model.awaited(entry.sent) not in self]:
             self.held = _without(self.held, ready)
-            for one in ready:
-                self.add(one.sent, one.since)
+            for entry in ready:
+                self.add(entry.sent, entry.since)
 
     def revert(self, block: Sequence[Sent], now: int) -> None:
         """Take back the transactions of an undone block; try those that found no room once more."""
@@ -227,14 +264,16 @@ class PoolModel:
 
     def order(self) -> list[bytes]:
         """Return the inclusion order: the best-paying executable transaction first, the older one on a tie."""
-        rest = [one for one in self.all if self._pays(one) >= self._model.base_fee]
-        rest.sort(key=lambda one: (-self._pays(one), one.place))
-        due = {one.sender: self._model.next_nonce(one.sender) for one in rest if not one.is_loose}
+        rest = [entry for entry in self.all if self._price(entry) >= self._model.base_fee]
+        rest.sort(key=lambda entry: (-self._price(entry), entry.place))
+        next_nonces = {entry.sender: self._model.next_nonce(entry.sender) for entry in rest if not entry.is_loose}
         taken: list[bytes] = []
-        while best := next((one for one in rest if one.is_loose or one.nonce == due[one.sender]), None):
+        while best := next(
+            (entry for entry in rest if entry.is_loose or entry.nonce == next_nonces[entry.sender]), None
+        ):
             rest.remove(best)
             taken.append(best.sent.raw)
-            due[best.sender] = best.nonce + 1
+            next_nonces[best.sender] = best.nonce + 1
         return taken
 
 

@@ -1,6 +1,9 @@
-"""The trial `pool`: a mempool and its model on a toy ledger.
+"""The trial `pool`: a random comparison of the real mempool with its reference model, on a toy ledger.
 
-Its transactions need no signature and have few different sizes, fees and costs, so each limit is often met exactly.
+`trials.py` calls `step` repeatedly; `PoolComparison` applies each operation to both and asserts through `claim`. Toy
+transactions need no signature and have few different sizes, fees and costs, so each limit is often met exactly. They
+either have nonces, or spend coins as in a UTXO ledger. A `Sent` is one transaction: its `order` (here an `_Order`), its
+`raw` bytes and its `reading` (decoded fields).
 """
 
 from collections import Counter
@@ -21,7 +24,7 @@ _SENDERS = (b"a", b"b", b"c", b"d")
 _SIZES, _FEES, _COSTS = (4, 4, 5, 6, 9), (0, 1, 2, 2, 2, 3, 4, 6), (0, 1, 1, 2, 3, 4)
 # Coins that transactions without nonces compete for.
 _COINS = 10
-# A sender's funds vary by so much, as its transactions are confirmed.
+# A sender's funds are the initial ones less its spending modulo this number, so they vary but never run out.
 _FUNDS_SPREAD = 7
 _HEAD, _STATE = Header(bytes(32), 0, 0), DictState({})
 
@@ -37,7 +40,10 @@ class _Order(NamedTuple):
 
 
 class _ToyRules:
-    """The state after the `confirmed` transactions. Implements `PoolRules`; its base fee is below `base_fees`."""
+    """The toy ledger's state after the `confirmed` transactions, as `PoolRules` for the model.
+
+    Each sender starts with `funds`. The base fee cycles through `range(base_fees)` as transactions are confirmed.
+    """
 
     def __init__(self, funds: int, base_fees: int) -> None:
         self._funds, self._base_fees = funds, base_fees
@@ -80,7 +86,7 @@ class _ToyRules:
 
 
 class _ToyLedger:
-    """The same rules, as far as a mempool asks a `Ledger`."""
+    """Adapter of the same rules for the real mempool, with only the methods of `Ledger` that it calls."""
 
     def __init__(self, rules: _ToyRules) -> None:
         self._rules = rules
@@ -108,11 +114,12 @@ class _ToyLedger:
 
 
 def _decoded(sent: Sent) -> Transaction:
+    """Convert for the real mempool; the result's `detail` is `sent`."""
     return Transaction(sent.raw, keccak256(sent.raw), *sent.reading, sent)
 
 
 def _draw_limits(random: Random, *, expires: bool) -> dict[str, int]:
-    """Draw most of the limits within reach; the others keep their defaults, so that they hide none."""
+    """Draw small mempool limits. About a third keep their defaults, so that no limit always masks another."""
     limits = {
         "count_max": random.between(3, 7),
         "bytes_max": random.between(14, 32),
@@ -138,27 +145,29 @@ class PoolTrial:
         self._has_parents = not self._has_nonces and random.chance(2, 3)
         self._senders = _SENDERS[: random.between(2, len(_SENDERS))]
         self._rules = _ToyRules(random.choice((_FUNDS_SPREAD, 100)), random.choice((1, 1, 4)))
-        # A released transaction keeps its age but not its place, so it may expire late.
+        # A transaction that waited for its parent keeps its age but joins the end of the pool's order, so it may expire
+        # late. Runs with parents therefore do not test expiry.
         limits = _draw_limits(random, expires=not self._has_parents)
-        self._both = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, claim)
-        self._made: list[Sent] = []
+        # The mempool and its model; `_pools.waiting` is the model.
+        self._pools = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, claim)
+        self._transactions: list[Sent] = []
         self._blocks: list[list[Sent]] = []
 
     def step(self) -> None:
         """Make one random step."""
         self._now += 1
-        random, both = self._random, self._both
+        random, pools = self._random, self._pools
         match random.below(16):
             case 0 | 1:
                 self._extend()
             case 2 if self._blocks:
                 self._revert()
             case 3:
-                both.expire(_STATE, self._now)
-            case 4 if self._made:
-                both.discard(_decoded(random.choice(self._made[-6:])), _STATE)
-            case 5 if self._made:
-                self._offer(random.choice(self._made[-6:]))
+                pools.expire(_STATE, self._now)
+            case 4 if self._transactions:
+                pools.discard(_decoded(random.choice(self._transactions[-6:])), _STATE)
+            case 5 if self._transactions:
+                self._offer(random.choice(self._transactions[-6:]))
             case _:
                 self._offer(self._make())
 
@@ -167,26 +176,27 @@ class PoolTrial:
         random, sender = self._random, self._random.choice(self._senders)
         nonce, coins, parent = None, [], None
         if self._has_nonces:
-            nonce = max(0, self._both.waiting.end(sender) + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
+            nonce = max(0, self._pools.waiting.end(sender) + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
         else:
             numbers = random.sample(range(_COINS), random.choice((0, 1, 1, 2)))
+            # The window of coins moves on as they are spent, so that unspent ones remain.
             coins = [b"%d" % (len(self._rules.spent) + number) for number in numbers]
-        if self._has_parents and self._made and random.chance(1, 2):
-            pooled = (*self._both.waiting.all, *self._both.waiting.held)
-            parent = random.choice([self._made[-1], *(one.sent for one in pooled)]).raw
+        if self._has_parents and self._transactions and random.chance(1, 2):
+            pooled = (*self._pools.waiting.all, *self._pools.waiting.held)
+            parent = random.choice([self._transactions[-1], *(entry.sent for entry in pooled)]).raw
         reading = Reading(sender, nonce, random.choice(_FEES), 1, tuple(coins))
         order = _Order(reading, random.choice(_SIZES), random.choice(_COSTS), random.chance(1, 10), parent)
-        self._made.append(Sent(order, (b"%d" % len(self._made)).ljust(order.size), reading))
-        return self._made[-1]
+        self._transactions.append(Sent(order, (b"%d" % len(self._transactions)).ljust(order.size), reading))
+        return self._transactions[-1]
 
     def _offer(self, sent: Sent) -> None:
-        self._both.arrive([(sent, _decoded(sent))], _STATE, self._now, relayed=self._random.chance(1, 2))
+        self._pools.arrive([(sent, _decoded(sent))], _STATE, self._now, relayed=self._random.chance(1, 2))
 
     def _extend(self) -> None:
         """Add a block of a few recent transactions, which the pool may lack, and of its best ones."""
-        random, model = self._random, self._both.waiting
-        by_raw = {sent.raw: sent for sent in self._made}
-        recent = [sent for sent in self._made[-8:] if random.chance(1, 4)]
+        random, model = self._random, self._pools.waiting
+        by_raw = {sent.raw: sent for sent in self._transactions}
+        recent = [sent for sent in self._transactions[-8:] if random.chance(1, 4)]
         model.remember()
         block = []
         for sent in (*recent, *(by_raw[raw] for raw in model.order()[: random.below(4)])):
@@ -194,10 +204,10 @@ class PoolTrial:
                 self._rules.toggle(sent)
                 block.append(sent)
         self._blocks.append(block)
-        self._both.follow(_HEAD, list(map(_decoded, block)), _STATE)
+        self._pools.follow(_HEAD, list(map(_decoded, block)), _STATE)
 
     def _revert(self) -> None:
         block = self._blocks.pop()
         for sent in block:
             self._rules.toggle(sent)
-        self._both.revert(_HEAD, [(sent, _decoded(sent)) for sent in block], _STATE, self._now)
+        self._pools.revert(_HEAD, [(sent, _decoded(sent)) for sent in block], _STATE, self._now)

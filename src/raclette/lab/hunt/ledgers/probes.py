@@ -1,8 +1,9 @@
 """Probes for missing limits: input that is cheap to send, but costly or fatal for a node.
 
-Each is a class of input with a size: deep values, odd numbers, tiny outputs, many elections, look-alike choices, a
-full roll. The checks need no model: a ledger must accept or refuse, and a payment's writes must not depend on its
-receiver.
+Each *probe* gives a ledger (the application that executes transactions) one class of input with a size: deep values,
+odd arguments, tiny outputs, many elections, look-alike choices, or a full *roll* (validator registry). The randomised
+tests of ledgers run a few for each seed. A probe needs no model: it fails if it raises `Unbounded`, or if the ledger
+raises anything but a refusal.
 """
 
 from collections.abc import Callable, Mapping
@@ -37,7 +38,7 @@ CHAIN = 21057
 MONEY = 10**18
 # Bytes by which a payment may write more to an owner of many outputs than to one of few: numbers become longer.
 LONGER_MAX = 64
-# Numbers that no user's action expects.
+# Arguments that the author of a custom ledger's action does not expect.
 _ODD: tuple[Any, ...] = (-1, 0, 2**31, 10**15, 10**17, 10**79, "\ud800", "", None, [], {"a": [0]}, True)
 
 
@@ -57,7 +58,7 @@ class Probe:
         return f"probe {self.name} {self.size}"
 
 
-def _decide(ledger: Ledger, raw: bytes, state: DictState) -> bool:
+def _succeeds(ledger: Ledger, raw: bytes, state: DictState) -> bool:
     """Admit, propose and verify a transaction; return whether a block contains it as successful."""
     context = BlockContext(1, 1, bytes(20), 0, GAS_LIMIT_DEFAULT)
     try:
@@ -65,16 +66,16 @@ def _decide(ledger: Ledger, raw: bytes, state: DictState) -> bool:
         ledger.admit(transaction, state)
     except Refused:
         return False
-    done = ledger.execute(context, [transaction], DictState(dict(state.entries)), strict=False)
+    proposed = ledger.execute(context, [transaction], DictState(dict(state.entries)), strict=False)
     try:
-        checked = ledger.execute(context, [transaction], DictState(dict(state.entries)), strict=True)
+        verified = ledger.execute(context, [transaction], DictState(dict(state.entries)), strict=True)
     except InvalidBlock:
         return False
-    return bool(done.included) and checked.receipts[0].succeeded
+    return bool(proposed.included) and verified.receipts[0].succeeded
 
 
 def _walk(entry: Entry, past: Past) -> bool:
-    """Act as a user's rule that needs four calls for each level of a value."""
+    """Act as a user's validation rule that needs four stack frames for each nesting level of a value."""
 
     def enter(level: int) -> int:
         return look(level) if level else 0
@@ -94,11 +95,11 @@ def _walk(entry: Entry, past: Past) -> bool:
 def _deep(size: int) -> None:
     """Submit `size` nested lists to a rule that walks them."""
     ledger = Data(CHAIN, parameters={"rule": "walk"}, rule=_walk)
-    _decide(ledger, sign_entry(sample_key(0), chain_id=CHAIN, data=b"[" * size + b"]" * size), DictState({}))
+    _succeeds(ledger, sign_entry(sample_key(0), chain_id=CHAIN, data=b"[" * size + b"]" * size), DictState({}))
 
 
 class _Own(OwnLedger):
-    """A custom ledger whose actions do not validate their arguments."""
+    """A custom ledger whose actions do not validate their arguments. `book` is its state, and `who` the sender."""
 
     name = "own"
 
@@ -122,28 +123,31 @@ def _odd(size: int) -> None:
     """Submit the action and unusual argument that `size` selects."""
     actions = ("date", "repeat", "sum", "keep")
     action = [actions[size % len(actions)], _ODD[size // len(actions) % len(_ODD)]]
-    _decide(_Own(CHAIN), sign_action(sample_key(0), chain_id=CHAIN, nonce=0, action=action), DictState({}))
+    _succeeds(_Own(CHAIN), sign_action(sample_key(0), chain_id=CHAIN, nonce=0, action=action), DictState({}))
 
 
 def _dust(size: int) -> None:
-    """Pay `size` outputs of 1 to one owner, then one more; each transaction's hash begins with a zero byte."""
+    """Check that a payment writes hardly more bytes after its receiver got `size` outputs of 1 than before."""
     payer, owner = sample_key(0), sample_key(1).address
     ledger = Coins(CHAIN, parameters={"indexBySize": True})
     state = DictState(ledger.genesis({text_of(0): {"balance": MONEY}}))
     purse = Coin(genesis_hash(payer.address), 0, Output(MONEY, lock_to(payer.address)))
-    written = []
+    bytes_written = []
     for number, count in enumerate((1, size, 1), 1):
         raw, fee = b"", 0
+        # Raise the fee until the hash begins with a zero byte, so that all outputs share a hash prefix.
         while not raw or keccak256(raw)[0]:
             fee += 1
-            rest = Output(purse.output.amount - count - fee, lock_to(payer.address))
-            raw = sign_spend(CHAIN, [purse], [Output(1, lock_to(owner))] * count + [rest], [[payer]])
-        purse, before = Coin(keccak256(raw), count, rest), dict(state.entries)
+            change = Output(purse.output.amount - count - fee, lock_to(payer.address))
+            raw = sign_spend(CHAIN, [purse], [Output(1, lock_to(owner))] * count + [change], [[payer]])
+        purse, before = Coin(keccak256(raw), count, change), dict(state.entries)
         context = BlockContext(number, number, bytes(20), 0, GAS_LIMIT_DEFAULT)
         ledger.execute(context, [ledger.decode(raw)], state, strict=True)
-        written.append(sum(len(value) for key, value in state.entries.items() if before.get(key) != value))
-    if written[2] > written[0] + LONGER_MAX:
-        raise Unbounded(f"a payment to an owner of {size + 1} outputs writes {written[2]} bytes, before {written[0]}")
+        bytes_written.append(sum(len(value) for key, value in state.entries.items() if before.get(key) != value))
+    if bytes_written[2] > bytes_written[0] + LONGER_MAX:
+        raise Unbounded(
+            f"a payment to an owner of {size + 1} outputs writes {bytes_written[2]} bytes, before {bytes_written[0]}"
+        )
 
 
 def _elections(size: int) -> None:
@@ -153,15 +157,15 @@ def _elections(size: int) -> None:
         for number in range(size)
     ]
     ledger = Poll(CHAIN, parameters={"elections": listed, "keepFailed": True, "rules": 2})
-    state = DictState(ledger.genesis({text_of(place): {"balance": 1} for place in (0, 1)}))
+    state = DictState(ledger.genesis({text_of(account): {"balance": 1} for account in (0, 1)}))
     election = Election(b"new", b"?", (b"a", b"b"), 0, 9, 0, address(1))
     raw = sign_election(sample_key(1), chain_id=CHAIN, nonce=0, action=Open(election, ()))
-    if not _decide(ledger, raw, state):
+    if not _succeeds(ledger, raw, state):
         raise Unbounded(f"{size} closed elections of one organiser keep another from opening one")
 
 
 def _full_roll(size: int) -> None:
-    """Enter the roll with the stake `size`, after accounts with the stake 1 have filled it."""
+    """Check that the stake `size` can enter a roll that is full of stakes of 1 if and only if it is greater."""
     alloc: dict[str, Any] = {
         f"0x{number:040x}": {"balance": 1, "node": f"0x{number:064x}"} for number in range(1, MEMBERS_MAX + 1)
     }
@@ -169,7 +173,7 @@ def _full_roll(size: int) -> None:
     state = DictState(ledger.genesis(alloc | {text_of(0): {"balance": size}}))
     data = entry_data(0, address(0), CHAIN)
     raw = sign_transaction(sample_key(0), chain_id=CHAIN, nonce=0, to=ROLL, data=data, gas=100_000)
-    if (enters := _decide(ledger, raw, state)) != (size > 1):
+    if (enters := _succeeds(ledger, raw, state)) != (size > 1):
         raise Unbounded(f"the stake {size} {'displaces' if enters else 'is locked out by'} a full roll of stakes of 1")
 
 
@@ -187,7 +191,7 @@ _ALIKE: tuple[Callable[[str], str], ...] = (
 
 
 def _alike(size: int) -> None:
-    """Open an election with two look-alike choices, which `size` selects."""
+    """Check that an election with two look-alike choices, which `size` selects, cannot be opened."""
     choice = "Ann Zo\u00e9 Bo"
     first, second = (_ALIKE[number % len(_ALIKE)](choice) for number in (size, size // len(_ALIKE)))
     ledger = Poll(CHAIN, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
@@ -196,7 +200,7 @@ def _alike(size: int) -> None:
     raw = sign_election(
         sample_key(0), chain_id=CHAIN, nonce=0, action=Open(Election(b"new", b"?", choices, 0, 9, 0, address(0)), ())
     )
-    if _decide(ledger, raw, state):
+    if _succeeds(ledger, raw, state):
         raise Unbounded(f"an election has the choices {choices[0].decode()!a} and {choices[1].decode()!a}")
 
 
@@ -211,7 +215,7 @@ PROBES: Mapping[str, Callable[[int], None]] = {
 
 
 def draw_probes(random: Random, turn: int) -> tuple[Probe, ...]:
-    """Draw the cheap probes, and the costly one of this turn, with sizes near the limits."""
+    """Draw the cheap probes and one costly one, with sizes near the limits. The run's number `turn` selects that."""
     deep = Probe("deep", random.choice((1, 30, 150, 250, 1_000, 8_000)))
     cheap = (deep, *(Probe(name, random.below(1 << 16)) for name in ("odd", "odd", "alike")))
     dust, roll = Probe("dust", random.between(1, 100)), Probe("roll", random.choice((1, 2, MONEY)))
@@ -224,8 +228,8 @@ def run_probe(probe: Probe) -> str | None:
     """Run a probe; return a description of its finding, or None."""
     try:
         PROBES[probe.name](probe.size)
-    except Unbounded as found:
-        return str(found)
+    except Unbounded as unbounded:
+        return str(unbounded)
     except Exception as error:
         return f"{probe.name} {probe.size}: a node stops with {type(error).__name__}"
     return None

@@ -1,6 +1,11 @@
-"""The trial `promises`: a node keeps what it has accepted from a client, whatever its head is meanwhile (REP-5).
+"""The trial `promises`: a node keeps the transactions that it has accepted from clients, across reorganisations.
 
-Accounts without money get wages on one branch and not on another, and pay rent from them. The engine is scripted.
+Such a transaction is a *promise* (rule REP-5 in spec/repetition.md). *Tenants* are accounts without money: they get
+*wages* on one branch and not on another, and pay *rents* from them. A rent that the mempool dropped for lack of funds
+must return with the wages.
+
+The trial chooses the node's head in place of a consensus engine. `trials.py` calls `step` repeatedly, and
+`claim(condition, checker name, failure message)` asserts.
 """
 
 from contextlib import suppress
@@ -21,10 +26,11 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.randomness import Random
 from raclette.store.memory import MemoryStore
 
+# The number of tenants, the number of each one's rents, and the wages in wei.
 _TENANTS, _RENTS, _WAGES = 2, 2, 10**18
-# Sweeps of 10 s: one drops a transaction, and a minute is the longest wait until it is tried again.
+# Periodic mempool sweeps (every 10 s) to wait for: one drops a transaction, which is retried within a minute.
 _SWEEPS = 7
-# A pool that evicts nothing.
+# A mempool capacity, in transactions, at which nothing is evicted.
 _ROOMY = 100
 
 
@@ -44,15 +50,16 @@ class PromiseTrial:
 
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
+        # The flags mean: a normal gas limit, and a fixed base fee.
         self._fixture = fixture = fixture_of(DEFAULT_LEDGER, False, False)
         self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, _ROOMY)))
         self._builder = builder_of(fixture, ChainLimits())
-        self._subject = NodeSubject(fixture, ChainLimits(), self._limits, MemoryStore())
+        self._node = NodeSubject(fixture, ChainLimits(), self._limits, MemoryStore())
         self._payments = [_payments(fixture.genesis.chain_id, tenant) for tenant in range(_TENANTS)]
         self._promised: set[bytes] = set()
         # Versions of one more payment, each of which replaces the one before. No block takes it.
         self._versions: list[bytes] = []
-        self._names = count()
+        self._block_ids = count()
         # The head's branch, from block 0.
         self._branch = [fixture.first]
 
@@ -64,7 +71,7 @@ class PromiseTrial:
         if self._limits.count_max == _ROOMY and self._random.chance(1, 2):
             self._raise_fee()
         if self._random.chance(1, 8):
-            self._subject = NodeSubject(self._fixture, ChainLimits(), self._limits, self._subject.store)
+            self._node = NodeSubject(self._fixture, ChainLimits(), self._limits, self._node.store)
         if self._random.chance(3, 4):
             self._wait()
 
@@ -72,17 +79,17 @@ class PromiseTrial:
         """Submit the rents that the node has never accepted."""
         for raw in [raw for _, _, rents in self._payments for raw in rents if raw not in self._promised]:
             with suppress(Refused):
-                self._subject.submit(self._fixture.decode(raw))
+                self._node.submit(self._fixture.decode(raw))
                 self._promised.add(raw)
 
     def _raise_fee(self) -> None:
         """Submit the next version, for twice the fee."""
         key, chain_id, fee = sample_key(_TENANTS), self._fixture.genesis.chain_id, 1 << len(self._versions)
         self._versions.append(sign_transfer(key, chain_id=chain_id, nonce=0, to=key.address, value=1, fee=fee))
-        self._subject.submit(self._fixture.decode(self._versions[-1]))
+        self._node.submit(self._fixture.decode(self._versions[-1]))
 
     def _fork(self) -> None:
-        """Adopt a new block on the head or on block 0."""
+        """Adopt a new block on the head or on block 0. It may pay each tenant's wages and rents, or the rival."""
         random, offered = self._random, list[Transaction]()
         for wages, rival, rents in self._payments:
             paid = (wages, *rents[: random.choice((0, 0, 1, _RENTS))])
@@ -90,21 +97,22 @@ class PromiseTrial:
         if random.chance(1, 2):
             del self._branch[1:]
         block = self._builder.build(self._branch[-1], self._plan(self._branch[-1]), offered)
-        self._subject.offer(block)
-        self._subject.adopt(block.hash)
+        self._node.offer(block)
+        self._node.adopt(block.hash)
         self._branch.append(block)
 
     def _plan(self, parent: Block) -> Plan:
-        return Plan(parent.header.timestamp + 1, b"%d" % next(self._names))
+        """Return a child's timestamp, and an id that makes the child differ from all other blocks."""
+        return Plan(parent.header.timestamp + 1, b"%d" % next(self._block_ids))
 
     def _wait(self) -> None:
         """Let the node try a proposal and sweep; then each funded promise must be executed, or pooled if it fits."""
-        subject, head = self._subject, self._branch[-1]
-        subject.chain.build(head.header, self._plan(head))
+        node, head = self._node, self._branch[-1]
+        node.chain.build(head.header, self._plan(head))
         for _ in range(_SWEEPS):
-            subject.sweep()
+            node.sweep()
         executed = {raw for block in self._branch for raw in block.transactions}
-        pooled = {transaction.raw for transaction, _ in subject.pool.waiting()}
+        pooled = {transaction.raw for transaction, _ in node.pool.waiting()}
         self._claim(pooled.issuperset(self._versions[-1:]), "ledger-pool", "an accepted replacement is lost")
         for tenant, (wages, _, rents) in enumerate(self._payments):
             lost = [nonce for nonce, raw in enumerate(rents) if raw in self._promised - executed - pooled]

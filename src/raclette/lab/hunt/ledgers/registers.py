@@ -1,5 +1,10 @@
 """Reference model of the name directory and the validator registry, which all account ledgers keep.
 
+The *directory* maps names to accounts and their public keys. The registry, or *roll*, maps node ids to accounts. An
+account changes either by a transaction to a reserved address. The ledgers' models use this module to draw such
+transactions and predict their results. *Sample* accounts and nodes have well-known test keys and are identified by
+number; `alloc` is the genesis' table of accounts, and `chain` the chain id.
+
 Source: `ledgers/bank/directory.py` and `chain/validator_registry.py`.
 """
 
@@ -16,6 +21,7 @@ from raclette.primitives.signing import Ed25519Signer, digest_of
 
 DIRECTORY = bytes(11) + b"directory"
 ROLL = bytes(16) + b"roll"
+# Gas for registering a name, and for an entry in the roll.
 GAS_REGISTRATION, GAS_ENTRY = 40_000, 20_000
 NODES = 3
 _LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789"
@@ -53,19 +59,19 @@ def is_name(text: bytes) -> bool:
 
 
 class Registers:
-    """Names and nodes of a chain."""
+    """Both tables of a chain: `names` maps an address to its name, and `nodes` a node id to its owner's address."""
 
     def __init__(self, alloc: dict[str, Any], accounts: int = ACCOUNTS) -> None:
-        """Load the names and nodes that genesis gives so many sample accounts."""
+        """Load the names and nodes that genesis gives the first `accounts` sample accounts."""
         self._accounts = range(accounts)
         self.names: dict[bytes, str] = {}
         self.nodes: dict[bytes, bytes] = {}
         for account in self._accounts:
-            given = alloc.get(text_of(account), {})
-            if "name" in given:
-                self.names[address(account)] = given["name"]
-            if "node" in given:
-                self.nodes[bytes.fromhex(given["node"][2:])] = address(account)
+            entry = alloc.get(text_of(account), {})
+            if "name" in entry:
+                self.names[address(account)] = entry["name"]
+            if "node" in entry:
+                self.nodes[bytes.fromhex(entry["node"][2:])] = address(account)
 
     def publish(self, owner: bytes, name: str) -> bool:
         """Register a name permanently; return False if it is taken or the account has one."""
@@ -75,10 +81,13 @@ class Registers:
         return True
 
     def enroll(self, owner: bytes, entered: bytes | None) -> bool:
-        """Set an account's node (one-to-one); return whether anything changed."""
+        """Set an account's node to the id `entered`, or None to remove it; return whether anything changed.
+
+        A node that belongs to another account is not taken over.
+        """
         if entered is not None and self.nodes.get(entered, owner) != owner:
             return False
-        after = {its: whose for its, whose in self.nodes.items() if whose != owner}
+        after = {node_id: account for node_id, account in self.nodes.items() if account != owner}
         if entered is not None:
             after[entered] = owner
         if after == self.nodes:
@@ -110,11 +119,11 @@ class Registers:
 def draw_entries(random: Random, alloc: dict[str, Any]) -> None:
     """Give some of the accounts a name or a node."""
     for account in range(ACCOUNTS):
-        given = alloc.get(text_of(account))
-        if given is not None and random.chance(1, 6):
-            given |= {"name": f"account-{account}", "publicKey": "0x" + sample_key(account).public_key.hex()}
-        if given is not None and account < NODES and random.chance(1, 6):
-            given["node"] = "0x" + node(account).public_key.hex()
+        entry = alloc.get(text_of(account))
+        if entry is not None and random.chance(1, 6):
+            entry |= {"name": f"account-{account}", "publicKey": "0x" + sample_key(account).public_key.hex()}
+        if entry is not None and account < NODES and random.chance(1, 6):
+            entry["node"] = "0x" + node(account).public_key.hex()
 
 
 def draw_data(random: Random, signer: int, chain: int, to: bytes) -> bytes:
@@ -122,9 +131,10 @@ def draw_data(random: Random, signer: int, chain: int, to: bytes) -> bytes:
     if to == DIRECTORY:
         key = sample_key(signer if random.chance(7, 8) else signer + 1).public_key
         return key + random.choice((*NAMES, "a", "a", "a") if random.chance(3, 4) else NO_NAMES).encode()
-    whose = address(signer if random.chance(7, 8) else signer + 1)
+    owner = address(signer if random.chance(7, 8) else signer + 1)
     if random.chance(1, 4):
         return b""
-    return entry_data(random.below(NODES), whose, chain if random.chance(7, 8) else chain + 1)[
+    # An entry has 96 bytes: node id and signature. One in twelve is cut short by a byte.
+    return entry_data(random.below(NODES), owner, chain if random.chance(7, 8) else chain + 1)[
         : 96 - random.chance(1, 12)
     ]

@@ -1,4 +1,12 @@
-"""Execution of a case on a ledger, comparing every result with the reference model."""
+"""Differential test of ledgers: run a schedule, and compare every result with the ledger's reference model.
+
+A *ledger* is the application that executes transactions. A schedule has *cases* (its field `stories`), each a genesis
+(`setting`) and blocks (`pages`) of *orders*, which are unencoded transactions. It also has self-contained checks: see
+`probes` and `trials`.
+
+A block's *terms* are its base fee and gas limit. A `Breach` is a violation, reported under a *checker's* name; in its
+message, "the rules" are the model. In breaches and logs, block n has the time n seconds.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -24,7 +32,7 @@ from raclette.primitives.units import SECOND
 from raclette.sim.log import Entry
 
 # Unexpected query arguments.
-_ODD: tuple[tuple[Any, ...], ...] = (
+_ODD_ARGUMENTS: tuple[tuple[Any, ...], ...] = (
     (),
     (None,),
     ("",),
@@ -63,13 +71,13 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
             runner = _CaseRunner(case, version, happened, sink)
             try:
                 runner.tell()
-            except Disagreement as found:
-                breaches.append(found.breach)
+            except Disagreement as disagreement:
+                breaches.append(disagreement.breach)
             digest = keccak256(digest + runner.digest)
     for probe in schedule.probes:
         happened["ledger-probed"] += 1
-        if found_out := run_probe(probe):
-            breaches.append(Breach("ledger-input", found_out, 0, 0))
+        if finding := run_probe(probe):
+            breaches.append(Breach("ledger-input", finding, 0, 0))
     for trial in schedule.trials:
         happened[f"trial:{trial.name}"] += 1
         if (breach := run_trial(trial)) is not None:
@@ -78,7 +86,10 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
 
 
 class _CaseRunner:
-    """Runner of one case."""
+    """Runner of one case, on the ledger's variant with the constructor arguments `version`.
+
+    `happened` counts events for coverage, `sink` receives the log, and `digest` hashes all transactions so far.
+    """
 
     def __init__(self, case: LedgerCase, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
         self._case, self._version, self._happened, self._sink = case, version, happened, sink
@@ -88,16 +99,16 @@ class _CaseRunner:
 
     def tell(self) -> None:
         """Run the case. Raises Disagreement."""
-        ledger = self._begin()
+        ledger = self._create_ledger()
         if ledger is None:
             return
-        self._compare(ledger)
-        self._ask_oddly(ledger)
+        self._check_state(ledger)
+        self._check_odd_queries(ledger)
         header = Header(bytes(32), 0, 0, gas_limit=self._case.setting.gas_limit, base_fee=self._case.setting.base_fee)
         limits = self._case.setting.pool
         self._pool = PoolComparison(ledger, self._model, limits, header, self._claim) if limits else None
-        for number, page in enumerate(self._case.pages, 1):
-            self._block = page.block(number)
+        for number, spec in enumerate(self._case.pages, 1):
+            self._block = spec.block(number)
             terms = terms_after(ledger, header)
             self._claim(
                 terms == (self._model.base_fee, self._model.gas_limit),
@@ -105,31 +116,31 @@ class _CaseRunner:
                 f"a block asks for {tuple(terms)}, by the rules for {(self._model.base_fee, self._model.gas_limit)}",
             )
             self._model.begin(self._block)
-            context = BlockContext(number, page.timestamp, self._block.beneficiary, *terms, page.reward, header.hash)
-            included = self._page(ledger, context, page.orders)
+            context = BlockContext(number, spec.timestamp, self._block.beneficiary, *terms, spec.reward, header.hash)
+            included = self._run_block(ledger, context, spec.orders)
             header = Header(
                 header.hash,
                 number,
-                page.timestamp,
+                spec.timestamp,
                 self._block.beneficiary,
                 gas_limit=terms.gas_limit,
                 gas_used=self._model.used,
                 base_fee=terms.base_fee,
             )
-            self._price(ledger, header)
+            self._check_next_terms(ledger, header)
             self._model.finish()
-            self._compare(ledger)
+            self._check_state(ledger)
             if self._pool is not None:
                 self._pool.follow(header, included, self._state)
         self._happened.update(self._model.happened)
 
-    def _price(self, ledger: Ledger, header: Header) -> None:
+    def _check_next_terms(self, ledger: Ledger, header: Header) -> None:
         """Compare the next block's terms for several amounts of gas used."""
-        aim = header.gas_limit // 2
-        for used in (0, aim - 1, aim, aim + 1, header.gas_limit):
-            terms, wanted = terms_after(ledger, replace(header, gas_used=used)), self._model.terms(used)
+        gas_target = header.gas_limit // 2
+        for used in (0, gas_target - 1, gas_target, gas_target + 1, header.gas_limit):
+            terms, expected = terms_after(ledger, replace(header, gas_used=used)), self._model.terms(used)
             after = f"after {used} of {header.gas_limit} gas at {header.base_fee}"
-            self._claim(terms == wanted, "ledger-terms", f"{tuple(terms)} {after}, by the rules {wanted}")
+            self._claim(terms == expected, "ledger-terms", f"{tuple(terms)} {after}, by the rules {expected}")
 
     def _claim(self, holds: bool, checker: str, detail: str) -> None:
         if not holds:
@@ -137,12 +148,12 @@ class _CaseRunner:
                 checker, f"{self._case.ledger}, block {self._block.number}: {detail}", self._block.number
             )
 
-    def _note(self, what: str, **detail: Any) -> None:
+    def _log(self, what: str, **detail: Any) -> None:
         self._happened[f"ledger-{what}"] += 1
         if self._sink is not None:
             self._sink(Entry(self._block.number * SECOND, 0, what, {"ledger": self._case.ledger, **detail}))
 
-    def _begin(self) -> Ledger | None:
+    def _create_ledger(self) -> Ledger | None:
         """Create the ledger; return None if both ledger and model refuse the genesis."""
         setting = self._case.setting
         try:
@@ -155,48 +166,49 @@ class _CaseRunner:
                 **self._version,
             )
             entries = ledger.genesis(setting.alloc)
-        except ConfigError as wrong:
-            self._claim(self._model.refuses, "ledger-genesis", f"it is refused ({wrong}); the rules accept it")
+        except ConfigError as error:
+            self._claim(self._model.refuses, "ledger-genesis", f"it is refused ({error}); the rules accept it")
             return None
         self._claim(not self._model.refuses, "ledger-genesis", "it is accepted; the rules refuse it")
         self._state = DictState(entries)
         return ledger
 
-    def _page(self, ledger: Ledger, context: BlockContext, orders: tuple[Any, ...]) -> list[Transaction]:
+    def _run_block(self, ledger: Ledger, context: BlockContext, orders: tuple[Any, ...]) -> list[Transaction]:
         """Decode, admit, propose and verify one block's orders; return the included transactions."""
-        known: list[tuple[Sent, Transaction]] = []
+        decoded: list[tuple[Sent, Transaction]] = []
         for order in orders:
-            read = self._read(ledger, order)
-            if read is not None:
-                known.append(read)
-        for sent, transaction in known:
-            self._admit(ledger, sent, transaction)
+            pair = self._check_decoding(ledger, order)
+            if pair is not None:
+                decoded.append(pair)
+        for sent, transaction in decoded:
+            self._check_admission(ledger, sent, transaction)
         if self._pool is not None:
             self._pool.expire(self._state, context.timestamp * SECOND)
-            self._pool.arrive(known, self._state, context.timestamp * SECOND)
+            self._pool.arrive(decoded, self._state, context.timestamp * SECOND)
             self._pool.waiting.remember()
         before = dict(self._state.entries)
-        transactions = [transaction for _, transaction in known]
+        transactions = [transaction for _, transaction in decoded]
+        # A proposer (not strict) skips invalid transactions; a verifier (strict) rejects the block.
         proposed = ledger.execute(context, transactions, self._state, strict=False)
-        self._judge(known, proposed)
-        checked = DictState(before)
+        self._check_execution(decoded, proposed)
+        verifier_state = DictState(before)
         try:
-            again = ledger.execute(context, proposed.included, checked, strict=True)
+            verified = ledger.execute(context, proposed.included, verifier_state, strict=True)
         except InvalidBlock as invalid:
             self._claim(False, "ledger-execution", f"what was proposed does not pass the check: {invalid}")
             return []
-        same = again.receipts == proposed.receipts and again.gas_used == proposed.gas_used
+        same = verified.receipts == proposed.receipts and verified.gas_used == proposed.gas_used
         self._claim(same, "ledger-execution", "verifying the block gives other receipts than proposing it")
         self._claim(
-            checked.entries == self._state.entries,
+            verifier_state.entries == self._state.entries,
             "ledger-execution",
             "a transaction that the proposer left out changed the state",
         )
         if proposed.refused:
-            self._refuse(ledger, context, proposed, transactions, before)
+            self._check_refusal(ledger, context, proposed, transactions, before)
         return proposed.included
 
-    def _refuse(
+    def _check_refusal(
         self,
         ledger: Ledger,
         context: BlockContext,
@@ -206,80 +218,92 @@ class _CaseRunner:
     ) -> None:
         """Check that a block with the first refused transaction in its position is invalid."""
         bad, reason = proposed.refused[0]
-        place = next(place for place, transaction in enumerate(transactions) if transaction is bad)
+        index = next(index for index, transaction in enumerate(transactions) if transaction is bad)
         try:
-            ledger.execute(context, transactions[: place + 1], DictState(before), strict=True)
+            ledger.execute(context, transactions[: index + 1], DictState(before), strict=True)
         except InvalidBlock:
             return
         self._claim(False, "ledger-execution", f"a block may contain what its proposer had to refuse ({reason})")
 
-    def _read(self, ledger: Ledger, order: Any) -> tuple[Sent, Transaction] | None:
+    def _check_decoding(self, ledger: Ledger, order: Any) -> tuple[Sent, Transaction] | None:
+        """Decode an order with model and ledger, and return both results; None if both refuse it."""
         raw = order.encode()
         self.digest = keccak256(self.digest + raw)
         reading = self._model.read(order, raw)
         try:
-            found = ledger.decode(raw)
+            decoded = ledger.decode(raw)
         except Refused as refused:
             self._claim(reading is None, "ledger-form", f"refused ({refused}), valid by the rules: {order}")
-            self._note("unreadable", reason=refused.reason)
+            self._log("unreadable", reason=refused.reason)
             return None
         if reading is None:
             self._claim(False, "ledger-form", f"accepted, against the rules: {order}")
             return None
-        said = (found.sender, found.nonce, found.fee, found.gas, found.conflicts)
-        self._claim(said == reading, "ledger-form", f"read as {_shown(said)}, by the rules {_shown(reading)}: {order}")
-        self._claim(found.raw == raw and found.hash == keccak256(raw), "ledger-form", f"another hash: {order}")
-        return Sent(order, raw, reading), found
+        actual = (decoded.sender, decoded.nonce, decoded.fee, decoded.gas, decoded.conflicts)
+        self._claim(
+            actual == reading, "ledger-form", f"read as {_shown(actual)}, by the rules {_shown(reading)}: {order}"
+        )
+        self._claim(decoded.raw == raw and decoded.hash == keccak256(raw), "ledger-form", f"another hash: {order}")
+        return Sent(order, raw, reading), decoded
 
-    def _admit(self, ledger: Ledger, sent: Sent, transaction: Transaction) -> None:
-        wanted = self._model.admit(sent)
+    def _check_admission(self, ledger: Ledger, sent: Sent, transaction: Transaction) -> None:
+        """Compare mempool admission. The ledger may refuse a futile transaction: one that is valid, but would fail."""
+        expected = self._model.admit(sent)
         try:
-            found = ledger.admit(transaction, self._state)
+            standing = ledger.admit(transaction, self._state)
         except Refused as refused:
             self._claim(
-                wanted is None or wanted.futile,
+                expected is None or expected.futile,
                 "ledger-admission",
                 f"refused ({refused}), admissible by the rules: {sent.order}",
             )
             return
-        if wanted is None:
+        if expected is None:
             self._claim(False, "ledger-admission", f"admitted, against the rules: {sent.order}")
             return
-        said = (found.next_nonce, found.funds, found.cost, found.futile is not None)
-        self._claim(said == wanted, "ledger-admission", f"{said}, by the rules {tuple(wanted)}: {sent.order}")
+        actual = (standing.next_nonce, standing.funds, standing.cost, standing.futile is not None)
+        self._claim(actual == expected, "ledger-admission", f"{actual}, by the rules {tuple(expected)}: {sent.order}")
 
-    def _judge(self, known: list[tuple[Sent, Transaction]], proposed: Execution) -> None:
+    def _check_execution(self, decoded: list[tuple[Sent, Transaction]], proposed: Execution) -> None:
         """Compare the included transactions, their results and the refusals with the model."""
-        places = {
+        receipts = {
             id(transaction): receipt for transaction, receipt in zip(proposed.included, proposed.receipts, strict=True)
         }
         refused = {id(transaction): reason for transaction, reason in proposed.refused}
-        full = gas = 0
+        not_fitting = gas = 0
         results: list[tuple[Sent, Done, Receipt]] = []
-        for sent, transaction in known:
-            taken = self._model.take(sent) if full < self._model.patience else FULL
-            full += taken == FULL
-            receipt, reason = places.get(id(transaction)), refused.get(id(transaction))
-            found = "included" if receipt is not None else REFUSED if reason is not None else FULL
-            wanted = "included" if isinstance(taken, Done) else taken
+        for sent, transaction in decoded:
+            # A proposer gives up after `patience` transactions that did not fit.
+            predicted = self._model.take(sent) if not_fitting < self._model.patience else FULL
+            not_fitting += predicted == FULL
+            receipt, reason = receipts.get(id(transaction)), refused.get(id(transaction))
+            outcome = "included" if receipt is not None else REFUSED if reason is not None else FULL
+            wanted = "included" if isinstance(predicted, Done) else predicted
             why = f" ({reason})" if reason else ""
-            self._claim(found == wanted, "ledger-execution", f"{found}{why}, by the rules {wanted}: {sent.order}")
-            self._note(found, hash=transaction.hash.hex()[:12], **({"reason": reason} if reason else {}))
-            if isinstance(taken, Done) and receipt is not None:
-                results.append((sent, taken, receipt))
+            self._claim(outcome == wanted, "ledger-execution", f"{outcome}{why}, by the rules {wanted}: {sent.order}")
+            self._log(outcome, hash=transaction.hash.hex()[:12], **({"reason": reason} if reason else {}))
+            if isinstance(predicted, Done) and receipt is not None:
+                results.append((sent, predicted, receipt))
         failed = self._model.settle()
-        for place, (sent, done, receipt) in enumerate(results):
+        for index, (sent, done, receipt) in enumerate(results):
             gas += done.gas
-            said, due = (receipt.succeeded, receipt.cumulative_gas), (done.succeeded and place not in failed, gas)
+            actual, expected = (
+                (receipt.succeeded, receipt.cumulative_gas),
+                (done.succeeded and index not in failed, gas),
+            )
             kind = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
             self._claim(receipt.type == kind, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}")
-            self._claim(said == due, "ledger-execution", f"success and gas {said}, by the rules {due}: {sent.order}")
+            self._claim(
+                actual == expected,
+                "ledger-execution",
+                f"success and gas {actual}, by the rules {expected}: {sent.order}",
+            )
         self._claim(proposed.gas_used == gas, "ledger-execution", f"{proposed.gas_used} gas, by the rules {gas}")
 
-    def _ask_oddly(self, ledger: Ledger) -> None:
+    def _check_odd_queries(self, ledger: Ledger) -> None:
         """Check that queries with unexpected arguments return a result or raise Misuse."""
         for path in dict.fromkeys(answer.path for answer in self._model.answers()):
-            for arguments in _ODD:
+            for arguments in _ODD_ARGUMENTS:
                 try:
                     ledger.query(path, arguments, self._state)
                 except Misuse:
@@ -287,23 +311,25 @@ class _CaseRunner:
                 except Exception as error:
                     self._claim(False, "ledger-state", f"{path}{arguments!r:.80} raises {error!r}")
 
-    def _compare(self, ledger: Ledger) -> None:
+    def _check_state(self, ledger: Ledger) -> None:
         """Compare the state with the model, through queries and documented records."""
         supply = ledger.supply(self._state.entries.items())
         self._claim(
             supply == self._model.supply, "ledger-state", f"{supply} of money, by the rules {self._model.supply}"
         )
         for path, arguments, expected in self._model.answers():
-            found = ledger.query(path, arguments, self._state)
+            actual = ledger.query(path, arguments, self._state)
             if path == "balance":
                 stake = ledger.stake(arguments[0], self._state)
                 self._claim(stake == expected, "ledger-state", f"a stake of {stake}, by the rules {expected}")
-            if found != expected:
+            if actual != expected:
                 shown = ", ".join(map(_shown, arguments))
-                self._claim(False, "ledger-state", f"{path}({shown}) is {found}, by the rules {expected}")
+                self._claim(False, "ledger-state", f"{path}({shown}) is {actual}, by the rules {expected}")
         for key, record in self._model.records().items():
-            have = self._state.get(key)
-            self._claim(have == record, "ledger-state", f"{key.hex()}: {_shown(have)}, by the rules {_shown(record)}")
+            stored = self._state.get(key)
+            self._claim(
+                stored == record, "ledger-state", f"{key.hex()}: {_shown(stored)}, by the rules {_shown(record)}"
+            )
 
 
 def _shown(value: Any) -> str:

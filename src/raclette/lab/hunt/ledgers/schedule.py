@@ -1,4 +1,10 @@
-"""Schedule of the tactic `ledger`: test cases, each a genesis and some blocks of orders."""
+"""Schedule of the tactic `ledger`, which tests ledgers against their reference models: the input of one seed's run.
+
+A *ledger* is the application that executes transactions. A *case* is a genesis (`setting`) and some blocks (`pages`) of
+*orders*, which are unencoded transactions. Besides cases, a schedule has self-contained checks: see `probes` and
+`trials`. A failing schedule is shrunk through `parts` and `simpler`, and stored as JSON; a `path` locates a value in
+that JSON for error messages.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
@@ -19,16 +25,17 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import accepted_are
 
 MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)
+# Ids of independent random streams of a seed.
 _STREAM, _STREAM_PROBE, _STREAM_CASES = 113, 134, 136
 ORDERS_MAX = 9
-# Orders drawn for a block that is full already.
+# Drawing of a block ends after this many orders, counted from the first that did not fit.
 _TOO_LATE = 2
 # Cases of each ledger in one run.
 _CASES = 2
 
 
 def variant_models(ledger: str) -> Mapping[str, type[Model]]:
-    """Return a ledger's further models by the parameter that selects each: `MODELS` of its `lab.variants`."""
+    """Return the models of a ledger's optional rule sets, by the genesis parameter that selects each."""
     return getattr(lab_of(ledger, "variants"), "MODELS", {})
 
 
@@ -62,7 +69,7 @@ class LedgerCase:
     def with_orders(self, kept: Sequence[Any]) -> "LedgerCase":
         """Return a copy with only these (block index, order) pairs."""
         pages = (
-            replace(page, orders=tuple(order for place, order in kept if place == number))
+            replace(page, orders=tuple(order for block_index, order in kept if block_index == number))
             for number, page in enumerate(self.pages)
         )
         return replace(self, pages=tuple(pages))
@@ -80,20 +87,21 @@ class LedgerCase:
                 yield replace(self, pages=pages)
         settings = [replace(setting, pool={})] if setting.pool else []
         settings += [replace(setting, alloc=rest) for rest in with_one_key_removed(setting.alloc)]
-        selecting = variant_models(self.ledger).keys() & setting.parameters.keys()
+        # A parameter that selects the model must stay.
+        variant_keys = variant_models(self.ledger).keys() & setting.parameters.keys()
         fewer = with_one_key_removed(setting.parameters)
-        settings += [replace(setting, parameters=rest) for rest in fewer if selecting <= rest.keys()]
+        settings += [replace(setting, parameters=rest) for rest in fewer if variant_keys <= rest.keys()]
         yield from (replace(self, setting=simple) for simple in (*settings, *_with_a_default(setting)))
         yield from (replace(self, pages=pages) for pages in with_one_replaced(self.pages, _simpler_blocks))
 
     def describe(self) -> list[str]:
         """Describe the case in lines of text."""
-        said = {name: value for name, value in codec.write(self.setting).items() if value}
-        lines = [f"{self.ledger}: {format_pairs(said)}"]
+        setting = {name: value for name, value in codec.write(self.setting).items() if value}
+        lines = [f"{self.ledger}: {format_pairs(setting)}"]
         for number, page in enumerate(self.pages, 1):
-            head = codec.write(page)
-            orders = head.pop("orders")
-            lines.append(f"  block {number}: {format_pairs(head)}".rstrip(": "))
+            values = codec.write(page)
+            orders = values.pop("orders")
+            lines.append(f"  block {number}: {format_pairs(values)}".rstrip(": "))
             lines += [f"    {format_pairs(order) or 'the plainest order'}" for order in orders]
         return lines
 
@@ -101,12 +109,12 @@ class LedgerCase:
         """Return a copy whose orders, still JSON objects, are read as those of its ledger. Raises ConfigError."""
         if self.ledger not in MODELS:
             raise ConfigError(f"{path}.ledger: accepted are {', '.join(MODELS)}")
-        kind = MODELS[self.ledger].order_type
+        order_type = MODELS[self.ledger].order_type
         return self.with_orders(
             [
-                (number, codec.read(kind, order, f"{path}.pages.{number}.orders.{place}"))
+                (number, codec.read(order_type, order, f"{path}.pages.{number}.orders.{index}"))
                 for number, page in enumerate(self.pages)
-                for place, order in enumerate(page.orders)
+                for index, order in enumerate(page.orders)
             ]
         )
 
@@ -116,20 +124,21 @@ def _simpler_blocks(page: BlockSpec) -> Iterator[BlockSpec]:
     yield from (replace(page, orders=orders) for orders in with_one_replaced(page.orders, _with_a_default))
 
 
-def _with_a_default(held: Any) -> Iterator[Any]:
+def _with_a_default(instance: Any) -> Iterator[Any]:
     """Yield copies with one field reset to its default."""
-    for one in fields(held):
-        if one.default is not MISSING and getattr(held, one.name) != one.default:
-            yield replace(held, **{one.name: one.default})
+    for attribute in fields(instance):
+        if attribute.default is not MISSING and getattr(instance, attribute.name) != attribute.default:
+            yield replace(instance, **{attribute.name: attribute.default})
 
 
 def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
     """Draw a case, running the model so that each order suits the state that it meets."""
+    # A ledger's position in this list selects its random stream.
     streams = sorted(MODELS, key=lambda name: (not traits_of(name).hunt_weight, name))
     random = Random(seed, _STREAM + streams.index(ledger))
-    kind = variant_models(ledger)[variant] if variant else MODELS[ledger]
-    setting = kind.draw_setting(random)
-    model = kind(setting)
+    model_type = variant_models(ledger)[variant] if variant else MODELS[ledger]
+    setting = model_type.draw_setting(random)
+    model = model_type(setting)
     pages: list[BlockSpec] = []
     for _ in range(0 if model.refuses else random.between(*model.blocks)):
         block = model.draw_block(random)
@@ -142,21 +151,22 @@ def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
 
 
 def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
-    late = 0
+    """Yield one block's orders, and apply them to the model until the block is full."""
+    surplus = 0
     for _ in range(random.between(1, ORDERS_MAX)):
         order = model.draw_order(random)
         yield order
         raw = order.encode()
         reading = model.read(order, raw)
-        if late or (reading is not None and model.take(Sent(order, raw, reading)) == FULL):
-            late += 1
-        if late == _TOO_LATE:
+        if surplus or (reading is not None and model.take(Sent(order, raw, reading)) == FULL):
+            surplus += 1
+        if surplus == _TOO_LATE:
             return
 
 
 @dataclass(frozen=True)
 class LedgerSchedule(Schedule):
-    """Cases for each ledger, probes, and trials. `protocol` only names the hunt."""
+    """Cases for each ledger (`stories`), probes, and trials. No consensus runs, so `protocol` is only a label."""
 
     protocol: str
     seed: int
@@ -167,8 +177,8 @@ class LedgerSchedule(Schedule):
 
     @property
     def parts(self) -> Sequence[Any]:
-        """All orders, each with the indices of its case and block; the probes and the trials."""
-        orders = [(place, *part) for place, case in enumerate(self.stories) for part in case.orders]
+        """The pieces that shrinking may remove: each (case index, block index, order), probe and trial."""
+        orders = [(index, *part) for index, case in enumerate(self.stories) for part in case.orders]
         return [*orders, *self.probes, *self.trials]
 
     def with_parts(self, kept: Sequence[Any]) -> "LedgerSchedule":
@@ -177,8 +187,8 @@ class LedgerSchedule(Schedule):
         trials = tuple(part for part in kept if isinstance(part, Trial))
         orders = [part for part in kept if not isinstance(part, Probe | Trial)]
         stories = (
-            case.with_orders([part[1:] for part in orders if part[0] == place])
-            for place, case in enumerate(self.stories)
+            case.with_orders([part[1:] for part in orders if part[0] == index])
+            for index, case in enumerate(self.stories)
         )
         kept_cases = (new for new, old in zip(stories, self.stories, strict=True) if new.orders or not old.orders)
         return replace(self, stories=tuple(kept_cases), probes=probes, trials=trials)
@@ -197,30 +207,33 @@ class LedgerSchedule(Schedule):
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
         schedule = super().from_json(protocol, {"seed": 0, **values} if isinstance(values, Mapping) else values, path)
-        typed = (case.with_typed_orders(f"{path}.stories.{place}") for place, case in enumerate(schedule.stories))
+        typed = (case.with_typed_orders(f"{path}.stories.{index}") for index, case in enumerate(schedule.stories))
         return replace(schedule, stories=tuple(typed))
 
     def check(self, path: str) -> None:
-        for place, probe in enumerate(self.probes):
+        for index, probe in enumerate(self.probes):
             if probe.name not in PROBES:
                 accepted = ", ".join(PROBES)
-                raise ConfigError(f"{path}.probes.{place}.name: {probe.name!r} is unknown; accepted are {accepted}")
-        for place, trial in enumerate(self.trials):
+                raise ConfigError(f"{path}.probes.{index}.name: {probe.name!r} is unknown; accepted are {accepted}")
+        for index, trial in enumerate(self.trials):
             if trial.name not in TRIALS:
-                raise ConfigError(f"{path}.trials.{place}.name: {trial.name!r}; {accepted_are(trial.name, TRIALS)}")
+                raise ConfigError(f"{path}.trials.{index}.name: {trial.name!r}; {accepted_are(trial.name, TRIALS)}")
 
 
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
     """Draw the cases of this seed; they differ by protocol, so that hunts do not repeat each other."""
-    own = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
-    turn, random = turn_of("ledger", seed), Random(own, _STREAM_CASES)
-    if only := ledger_of_seed(seed):
-        ledgers = [only]
-        trials = draw_trials(own, has_election=ELECTIONS in traits_of(only).capabilities)
+    salted_seed = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
+    # `turn` numbers this tactic's runs, so that costly probes and trials can rotate.
+    turn, random = turn_of("ledger", seed), Random(salted_seed, _STREAM_CASES)
+    if only_ledger := ledger_of_seed(seed):
+        ledgers = [only_ledger]
+        trials = draw_trials(salted_seed, has_election=ELECTIONS in traits_of(only_ledger).capabilities)
     else:
         # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
         ledgers = sorted(BUILT_IN, key=lambda name: (traits_of(name).contracts, name))
-        trials = draw_trials(own, turn)
+        trials = draw_trials(salted_seed, turn)
     cases = tuple(draw_case(name, random.below(1 << 32)) for name in ledgers for _ in range(_CASES))
-    cases += tuple(draw_case(name, random.below(1 << 32), one) for name in ledgers for one in variant_models(name))
-    return LedgerSchedule(protocol, seed, cases, draw_probes(Random(own, _STREAM_PROBE), turn), trials)
+    cases += tuple(
+        draw_case(name, random.below(1 << 32), variant) for name in ledgers for variant in variant_models(name)
+    )
+    return LedgerSchedule(protocol, seed, cases, draw_probes(Random(salted_seed, _STREAM_PROBE), turn), trials)

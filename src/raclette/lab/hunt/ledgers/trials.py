@@ -1,4 +1,9 @@
-"""Trials of blocks, mempool, batching, bans, permissions and elections: random steps, which a seed determines."""
+"""Registry and runner of *trials*: seeded random tests of single components, such as the mempool or peer bans.
+
+They are part of each run of the tactic `ledger` (see `schedule`). A trial's class takes a random generator and an
+assertion function (`Claim`), and has a method `step`. The first failed assertion becomes a `Breach`, the report of a
+violation, which names the invariant as its *checker*.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -14,9 +19,10 @@ from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
 from raclette.lab.hunt.outcome import Breach
 from raclette.primitives.randomness import Random
 
+# Ids of independent random streams of a seed.
 _STREAM, _STREAM_ELECTION = 135, 767
-_Running = BlockTrial | PoolTrial | PromiseTrial | BatchingTrial | BanTrial | PermissionTrial | ElectionTrial
-TRIALS: Mapping[str, Callable[[Random, Claim], _Running]] = {
+_AnyTrial = BlockTrial | PoolTrial | PromiseTrial | BatchingTrial | BanTrial | PermissionTrial | ElectionTrial
+TRIALS: Mapping[str, Callable[[Random, Claim], _AnyTrial]] = {
     "blocks": BlockTrial,
     "pool": PoolTrial,
     "promises": PromiseTrial,
@@ -25,7 +31,7 @@ TRIALS: Mapping[str, Callable[[Random, Claim], _Running]] = {
     "permissions": PermissionTrial,
     "election": ElectionTrial,
 }
-# The trials of one seed, each with its steps.
+# The trials of one seed, as (name, number of steps).
 _PLAN = (
     ("blocks", 1),
     *[("pool", 80)] * 4,
@@ -34,7 +40,7 @@ _PLAN = (
     ("permissions", 3),
     ("bans", 100),
 )
-# An election costs more than all other trials together, so only one turn in so many has it.
+# An election costs more than all other trials together, so only one in this many runs has it.
 _ELECTION_ONE_IN = 3
 
 
@@ -65,7 +71,7 @@ def _claim(holds: bool, checker: str, detail: str) -> None:
 
 
 def draw_trials(seed: int, turn: int = 0, *, has_election: bool | None = None) -> tuple[Trial, ...]:
-    """Draw the trials of a seed, which is the tactic's run number `turn`. By default that decides on an election."""
+    """Draw the trials of a seed. Unless `has_election` is given, the run's number `turn` decides on an election."""
     random = Random(seed, _STREAM)
     trials = tuple(Trial(name, random.below(1 << 32), steps) for name, steps in _PLAN)
     if has_election is None:
