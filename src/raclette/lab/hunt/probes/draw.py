@@ -1,4 +1,11 @@
-"""The search of one seed: walks with probes, until a replay confirms a suspected violation or the work is done."""
+"""One seed's search for a run that violates a *lemma*: a step of a protocol's safety proof, written as a check.
+
+The search repeats *walks*, random runs with delayed messages. *Probes* branch off a walk, and give a copy of one
+replica forged or late events. A suspected violation counts only if its *schedule*, the list of events, also fails when
+replayed from genesis. The search ends then, or when its budget of work, counted in events, is spent.
+
+A *liar* is a Byzantine replica, and a replica's *seats* are its voting weight.
+"""
 
 from dataclasses import replace
 
@@ -20,14 +27,14 @@ from raclette.protocols.kit.lab.lemmas import lemmas_of
 from raclette.sim.harness.adapter import find_adapter
 
 _STREAM = 143
-# The first walk has no faults, and shows the phases of a round.
+# The first walk has no faults. The search learns from it which messages are the protocol's votes.
 _FIRST_WALK = FaultProfile(rounds=3, fault_free_rounds=3)
-# The start of a walk counts as so many events.
+# The work, in events, that is charged for setting up a walk.
 _WALK_EVENTS = 100
 
 
 def has_probes(protocol: str) -> bool:
-    """Return whether this is a custom protocol on the kit that has lemmas."""
+    """Return whether this is a custom protocol that is built on `protocols.kit` and has lemmas."""
     return has_forks(protocol) and bool(lemmas_of(protocol))
 
 
@@ -35,6 +42,7 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
     """Return the first failing run that the seed's search meets, or else its last walk."""
     search, lemmas, skipped = Search(Sampler(seed, _STREAM)), lemmas_of(protocol), ""
     sizes = range(NODES, NODES_MAX - max(ODDS.extra_replicas) + 1)
+    # The smallest committee that tolerates a liar.
     smallest = ProbeSchedule(protocol, seed, next(filter(find_adapter(protocol).liars_max, sizes), NODES))
     schedule, can_copy, unconfirmed = smallest, True, 0
     while search.work < SHARES[PROBES].events:
@@ -51,12 +59,13 @@ def draw_probes(protocol: str, seed: int) -> ProbeSchedule:
         except SuspectedViolation as suspected:
             schedule = suspected.schedule
             outcome = _replay(schedule)
+            # Violations of invariants that the user has switched off do not end the search.
             if drop_omitted(outcome).failed:
                 break
             unconfirmed += not outcome.failed
         except CannotCopy:
             can_copy, skipped = False, "probes: a replica holds an object that cannot be copied, so only walks ran"
-        except Exception as error:  # no replica's event has raised it, so it is a gap and no finding
+        except Exception as error:  # raised by the search and not by a replica, so it is no bug of the protocol
             skipped = f"probes: a walk ended early, since the search raised {type(error).__name__}: {error}"
     return replace(schedule, probes=search.probes, skipped=skipped, unconfirmed=unconfirmed)
 
@@ -69,8 +78,9 @@ def _replay(schedule: ProbeSchedule) -> Outcome:
 
 
 def _draw_committee(smallest: ProbeSchedule, random: Sampler) -> ProbeSchedule:
+    """Return an empty schedule whose committee may have more replicas than `smallest`, or unequal seats."""
     nodes = smallest.nodes + random.pick(ODDS.extra_replicas)
-    # Beside one heavy replica, the others are many without a quorum of seats, and each is light enough to lie.
+    # With one heavy replica, many light ones may still lack a quorum of seats, and each is light enough to lie.
     seats = [random.between(2, nodes)] + [1] * (nodes - 1)
     weights = tuple(random.shuffled(seats)) if random.percent(ODDS.unequal_seats_percent) else ()
     try:

@@ -1,4 +1,10 @@
-"""Single flaws in plausible messages. With several at once, the guard against one would hide the lack of another."""
+"""Mutation of a plausible consensus message, to test whether its receiver validates every field.
+
+Each call adds a single *flaw*: with several, the receiver's check for one would hide that another check is missing. A
+*word* is a signed message, and a *note* an unsigned one. The `Forger` signs for the *liars* (Byzantine replicas), whose
+ids are its `keys`; its *victim* is the receiver. A `Shape` is a field's type: a *scalar* is a number, hash or header,
+and any other field counts as a *proof*. `ODDS` has the probabilities.
+"""
 
 from typing import Any
 
@@ -18,9 +24,10 @@ from raclette.protocols.kit import Note, Word
 
 
 def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = "") -> Any:
-    """Return a liar's message with one other value, at any depth outside the field `spared`. Raises CannotForge.
+    """Return an unsigned copy of a message with one value changed, at any depth outside the field `spared`.
 
-    Fields that follow from that value may adapt.
+    A liar becomes the author of an honest word. `round` applies only to a note, since a word has its own. Raises
+    CannotForge.
     """
     random, kind, author = forger.random, type(message), b""
     if isinstance(message, Word):
@@ -39,6 +46,7 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
         if random.percent(
             ODDS.refit_after_scalar_percent if shapes[name].is_scalar else ODDS.refit_after_proof_percent
         ):
+            # Drop the later scalars, so that `fitted` draws them again to suit the changed value.
             for later in names[names.index(name) + 1 :]:
                 if later in scalars_of(kind):
                     del fields[later]
@@ -46,6 +54,7 @@ def with_flaw(forger: Forger, message: Word | Note, round: int, spared: str = ""
 
 
 def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
+    """Return a replacement for a field's value: the same with a flaw inside, zero, or a new draw."""
     if isinstance(old, Word | Note) and forger.random.percent(ODDS.inside_message_percent):
         return with_flaw(forger, old, round)
     if isinstance(old, tuple) and old and forger.random.percent(ODDS.inside_tuple_percent):
@@ -60,19 +69,23 @@ def _changed(forger: Forger, shape: Shape, old: object, round: int) -> object:
 
 def _changed_items(forger: Forger, shape: Shape, items: list[object], round: int) -> list[object]:
     """Falsify or add one item, or keep too few and perhaps pad them with repeated or unrelated ones."""
-    random, first, now = forger.random, items[0], forger.victim.round
-    if isinstance(first, Word) and first.round < now and random.percent(ODDS.new_first_word_percent):
-        head = forger.message(type(first), now)
+    random, first, victim_round = forger.random, items[0], forger.victim.round
+    # Put a current word in front of an old certificate: the receiver may check only the first word's round.
+    if isinstance(first, Word) and first.round < victim_round and random.percent(ODDS.new_first_word_percent):
+        head = forger.message(type(first), victim_round)
         return [head, *(item for item in items if isinstance(item, Word) and item.sender != head.sender)]
     if random.chance(possible_flaws(shape), possible_flaws(shape) + ODDS.shorten_weight):
-        own = [place for place, item in enumerate(items) if forger.is_own(item)]
-        place = random.choice(own if own and random.percent(ODDS.own_item_percent) else range(len(items)))
-        changed = _changed(forger, shape, items.pop(place), round)
-        items.insert(random.choice((0, place, len(items))), changed)
+        liar_indexes = [index for index, item in enumerate(items) if forger.is_own(item)]
+        index = random.choice(
+            liar_indexes if liar_indexes and random.percent(ODDS.own_item_percent) else range(len(items))
+        )
+        changed = _changed(forger, shape, items.pop(index), round)
+        items.insert(random.choice((0, index, len(items))), changed)
         return items
+    # Shorten the tuple. Items with low numbers (`magnitude`) mostly restrict the next proposal least.
     items = sorted(items, key=magnitude) if random.percent(ODDS.keep_lowest_percent) else random.shuffled(items)
-    most = max(1, len(items) - 1)
-    kept = items[: random.choice((1, most, random.between(1, most)))]
+    max_kept = max(1, len(items) - 1)
+    kept = items[: random.choice((1, max_kept, random.between(1, max_kept)))]
     missing = max(0, max(len(items), forger.network.committee.quorum) - len(kept))
     padding = random.pick(ODDS.paddings)
     if padding == "repeated":

@@ -1,4 +1,14 @@
-"""Construction of plausible messages from their declared fields, the liars' keys and the words that exist."""
+"""Forgery of plausible consensus messages for any protocol on `protocols.kit`, from their declared field types.
+
+`prober` sends them to a copy of an honest replica, the *victim*. They use only the keys of the *liars* (Byzantine
+replicas) and signatures that were already sent (`Knowledge`). `ODDS` has the probabilities.
+
+- A *word* is a signed message, a *note* an unsigned one, and a *kind* a message class. A `BlockWord` proposes a block.
+- A `Claim` is (author, digest, signature). A *draft* is a message whose signatures are still to be made.
+- A `Shape` is a field's type. *Scalars* are numbers, hashes and headers. All other fields count as *proofs*, and are
+  drawn first; each scalar is then *fitted* to them from an *origin*, such as "the round of the enclosed quorum".
+- A `Quorum` is one word with many signatures; a *certificate* here is a list of words. *Seats* are voting weight.
+"""
 
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
@@ -34,14 +44,18 @@ class CannotForge(Exception):
 
 
 class Forger:
-    """The liars of a network at one moment, facing one victim. Draws favour the block `subject`, if it is set."""
+    """Forger for one state of a network and one victim.
+
+    `keys` are the liars' node ids. Draws favour the block with the hash `subject`, if the caller sets it.
+    """
 
     def __init__(self, network: Network, victim: int, knowledge: Knowledge, random: Sampler) -> None:
         self.network, self.knowledge, self.random = network, knowledge, random
         self.victim = network.engine(victim)
-        self.keys = [network.ids[place] for place in sorted(network.liars)]
+        self.keys = [network.ids[index] for index in sorted(network.liars)]
         self.subject = b""
         self._quorums: dict[Kind, list[Quorum[Word]]] = {}
+        # Blocks by (round, parent's hash, variant).
         self._built: dict[tuple[int, bytes, int], Block] = {}
         self._candidates: dict[Hashable, tuple[list[list[Any]], list[int]]] = {}
 
@@ -58,13 +72,14 @@ class Forger:
         return {"round": round, **fields} if issubclass(kind, Word) else fields
 
     def fitted(self, kind: Kind, given: Fields, *, likeliest: bool = False) -> Fields:
-        """Add the missing scalar fields as an honest replica might."""
+        """Add the missing scalar fields as an honest replica might; with `likeliest`, from the best origin only."""
         fields = dict(given)
         for name in (name for name in scalars_of(kind) if name not in given):
             choices, weights = self._candidates_for(kind, name, fields)
             values = choices[weights.index(max(weights))] if likeliest else self.random.weighted(choices, weights)
             value = self.random.choice(values)
             if value is not None and shapes_of(kind)[name].base is Header:
+                # For a header, the drawn value is the parent's hash.
                 known = [block for block in self.knowledge.proposed if block.parent_hash == value]
                 if issubclass(kind, BlockWord) or not known:
                     value = self.block(fields.get("round", self.victim.round), value).header
@@ -76,18 +91,18 @@ class Forger:
     def _candidates_for(self, kind: Kind, name: str, fields: Fields) -> tuple[list[list[Any]], list[int]]:
         """Return the values that each origin offers for a field, and the origins' weights."""
         key = kind, name, *fields.items()
-        if (found := self._candidates.get(key)) is None:
+        if (candidates := self._candidates.get(key)) is None:
             origins = self.knowledge.origins(kind, name, fields, self.victim)
             weights = self.knowledge.model.weights(kind, name, fields, origins)
-            found = self._candidates[key] = list(origins.values()), weights
-        return found
+            candidates = self._candidates[key] = list(origins.values()), weights
+        return candidates
 
     def draft(self, kind: Kind, fields: Fields, author: bytes = b"") -> Any:
-        """Make a message for `signed`. Its author is the first liar among `author`, its round's leader, and any."""
+        """Make a draft. Its author is `author` if that is a liar, else the round's leader if it is, else any liar."""
         if not issubclass(kind, Word):
             return kind(**fields)
         authors = (author, self.network.ids[self.victim.leader(fields["round"])], self.random.choice(self.keys))
-        claim = Claim(next(one for one in authors if one in self.keys), b"", b"")
+        claim = Claim(next(node_id for node_id in authors if node_id in self.keys), b"", b"")
         if issubclass(kind, BlockWord):
             return kind(**fields, claim=claim, block=self.network.blocks.block(fields["header"].hash))
         return kind(**fields, claim=claim)
@@ -103,7 +118,7 @@ class Forger:
         return value
 
     def echo(self, value: Any, original: bytes, author: bytes) -> Any:
-        """Return a message in which a liar has signed all that `original` had, outside tuples and quorums."""
+        """Return a draft in which the liar `author` replaces the signer `original`, outside tuples and quorums."""
         if not (isinstance(value, Note) or (isinstance(value, Word) and value.sender == original)):
             return value
         fields = {name: self.echo(field, original, author) for name, field in fields_of(value).items()}
@@ -159,7 +174,7 @@ class Forger:
             quorums = self.quorums(shape.item)
             if not quorums:
                 raise CannotForge
-            fitting = [one for one in quorums if block_of(one.word) == self.subject]
+            fitting = [quorum for quorum in quorums if block_of(quorum.word) == self.subject]
             if shape.is_optional and self.subject and not fitting and random.percent(ODDS.absent_quorum_percent):
                 return None
             return random.recent(fitting if fitting and random.percent(ODDS.subject_quorum_percent) else quorums)
@@ -182,8 +197,11 @@ class Forger:
         return self.knowledge.words[kind].get(round, ()) if issubclass(kind, Word) else self.knowledge.notes[kind]
 
     def round_with(self, kind: Kind, round: int, latest_percent: int) -> int:
-        """Draw a round up to this one in which such words exist, if there is any."""
-        rounds = sorted(one for one in self.knowledge.words[kind] if one <= round) or [round, max(0, round - 1)]
+        """Draw a round up to `round` that has words of this kind; if none has, `round` or the one before."""
+        rounds = sorted(earlier for earlier in self.knowledge.words[kind] if earlier <= round) or [
+            round,
+            max(0, round - 1),
+        ]
         return rounds[-1] if self.random.percent(latest_percent) else self.random.recent(rounds)
 
     # Certificates
@@ -195,7 +213,7 @@ class Forger:
             self._quorums[kind] = []
             for _, words in sorted(self.knowledge.words[kind].items()):
                 for digest, word in {word.claim.digest: word for word in words}.items():
-                    claims = [one.claim for one in words if one.claim.digest == digest]
+                    claims = [vote.claim for vote in words if vote.claim.digest == digest]
                     claims += [Claim(key, digest, signatures.signer(key).sign(digest)) for key in self.keys]
                     votes = {committee.numbers[claim.author]: claim for claim in claims}
                     if committee.weigh(votes) >= committee.quorum:
@@ -208,7 +226,8 @@ class Forger:
         random, committee = self.random, self.network.committee
         round = self.round_with(kind, round, ODDS.latest_certificate_percent)
         sent = self.knowledge.words[kind].get(round, ())
-        honest = random.shuffled(one for one in sent if one.sender not in self.keys)
+        honest = random.shuffled(word for word in sent if word.sender not in self.keys)
+        # Honest words are taken from the front. The sorts are stable, so a later one takes precedence.
         if not committee.equal and random.percent(ODDS.fewest_seats_percent):
             honest.sort(key=lambda word: self.victim.seats_of([word]))
         if random.percent(ODDS.lowest_words_with_subject_percent if self.subject else ODDS.lowest_words_percent):
@@ -227,22 +246,26 @@ class Forger:
         return words
 
     def _items(self, item: Any, round: int) -> tuple[object, ...]:
+        """Draw a tuple with members of the type `item`. Words, or notes that each hold one, form a certificate."""
         random, shape = self.random, shape_of(item)
-        inner = shapes_of(shape.base) if issubclass(shape.base, Note) else {}
-        signed = next((name for name in inner if issubclass(inner[name].base, Word)), "")
+        note_shapes = shapes_of(shape.base) if issubclass(shape.base, Note) else {}
+        word_field = next((name for name in note_shapes if issubclass(note_shapes[name].base, Word)), "")
         items: Sequence[object]
         if issubclass(shape.base, Word):
             items = self.certificate(shape.base, round)
-        elif signed:
-            items = [self._around(word, shape.base, signed) for word in self.certificate(inner[signed].base, round)]
+        elif word_field:
+            items = [
+                self._note_holding(word, shape.base, word_field)
+                for word in self.certificate(note_shapes[word_field].base, round)
+            ]
         else:
             items = [self.value(shape, round) for _ in range(random.choice(ODDS.tuple_lengths))]
         if random.percent(ODDS.shuffled_tuple_percent):
             items = random.shuffled(items)
         return tuple(items)[: self.network.committee.size]
 
-    def _around(self, word: Word, kind: Kind, name: str) -> object:
-        """Return a note that holds this word in the field `name`, as a report with an unsigned proof does."""
+    def _note_holding(self, word: Word, kind: Kind, name: str) -> object:
+        """Return a note that holds this word in the field `name`: one that was sent, or else a new one."""
         known = (note for note in self.knowledge.notes[kind] if getattr(note, name) == word)
         return next(known, None) or kind(**self.fitted(kind, self.proofs(kind, word.round) | {name: word}))
 

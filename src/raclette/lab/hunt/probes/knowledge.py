@@ -1,4 +1,11 @@
-"""What liars learn by listening: the messages of one walk, and a model of the protocol."""
+"""What Byzantine replicas learn by listening, so that `forger` can imitate a protocol without knowing its rules.
+
+`Knowledge` has the messages of one *walk* (random run). `ProtocolModel` has statistics over all walks of a seed.
+
+- A *word* is a signed message, a *note* an unsigned one, and a *kind* a message class. A `BlockWord` proposes a block.
+- A *scalar* field is a number, hash or header. All other fields, such as quorums, count as *proofs*.
+- An *origin* is a guess at where a scalar comes from, such as "the round of the enclosed quorum, plus one".
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable
@@ -24,22 +31,25 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Replica, Word
 
-# Candidates for a scalar field by their origin, such as "the round of the quorum beside it". A header has its parent's.
+# Candidate values for a scalar field, by the origin's label. For a header, the candidates are hashes of its parent.
 Origins: TypeAlias = dict[str, list[Any]]
-# Proposed blocks whose hashes are candidates.
+# The hashes of this many of the latest proposed blocks are candidates.
 _RECENT_BLOCKS = 4
 
 
 class ProtocolModel:
-    """How honest replicas fill their messages, and who signs which. `votes` are the phases after a proposal."""
+    """How honest replicas fill their messages, and who signs which."""
 
     def __init__(self) -> None:
+        # The kinds of votes on a proposal, in order of use.
         self.votes: list[Kind] = []
+        # The kinds of words, besides proposals, that a replica has signed in a round that it did not lead.
         self.of_followers: set[Kind] = set()
         # Whether blocks are proposed on parents that are not final.
         self.is_chained = False
+        # By `_case_of` and origin: the number of candidates, and how many equalled the honest value.
         self._offered: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
-        self._taken: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
+        self._matches: defaultdict[Hashable, Counter[str]] = defaultdict(Counter)
 
     def is_of_leader(self, kind: Kind) -> bool:
         """Return whether this is a word that nobody but its round's leader has signed."""
@@ -50,16 +60,16 @@ class ProtocolModel:
         case = _case_of(kind, name, fields)
         for origin, values in origins.items():
             self._offered[case][origin] += len(values)
-            self._taken[case][origin] += values.count(value)
+            self._matches[case][origin] += values.count(value)
 
     def weights(self, kind: Kind, name: str, fields: Fields, origins: Origins) -> list[int]:
         """Return a weight for each origin, which falls steeply with the honest values that it did not explain."""
         case = _case_of(kind, name, fields)
-        taken, offered = self._taken[case], self._offered[case]
+        matches, offered = self._matches[case], self._offered[case]
         # Each origin starts with half a match in one offer.
         scale = ODDS.origin_scale
-        shares = ((scale * taken[origin] + scale // 2) // (offered[origin] + 1) for origin in origins)
-        return [1 + share**ODDS.origin_exponent for share in shares]
+        match_rates = ((scale * matches[origin] + scale // 2) // (offered[origin] + 1) for origin in origins)
+        return [1 + rate**ODDS.origin_exponent for rate in match_rates]
 
 
 def _case_of(kind: Kind, name: str, fields: Fields) -> Hashable:
@@ -78,7 +88,7 @@ class Knowledge:
         self._claims: set[Claim] = set()
 
     def record(self, value: object, sender: Replica | None = None) -> None:
-        """Record a message and all that it holds. `sender` has just sent it, following the protocol."""
+        """Record a message and all that it holds. If an engine `sender` has just sent it, also train the model."""
         if isinstance(value, tuple):
             for item in value:
                 self.record(item, sender)
@@ -112,6 +122,7 @@ class Knowledge:
             model.is_chained |= message.header.number > sender.final.number + 1
         elif isinstance(message, Word) and not sender.leads(message.round):
             model.of_followers.add(kind)
+        # Explain each scalar only by the fields that the forger draws before it.
         for name in reversed(scalars_of(kind)):
             value = fields.pop(name)
             origins = self.origins(kind, name, fields, sender)
@@ -119,36 +130,36 @@ class Knowledge:
 
     def votes(self) -> list[Kind]:
         """Return the kinds of followers' words that name the block of their round, in the order of their first use."""
-        offers = {(word.round, block_of(word)) for word in self._all_words() if isinstance(word, BlockWord)}
-        votes = (word for word in self._all_words() if (word.round, block_of(word)) in offers)
+        proposals = {(word.round, block_of(word)) for word in self._all_words() if isinstance(word, BlockWord)}
+        votes = (word for word in self._all_words() if (word.round, block_of(word)) in proposals)
         return [kind for kind in dict.fromkeys(map(type, votes)) if kind in self.model.of_followers]
 
     def _all_words(self) -> list[Word]:
         return [word for rounds in self.words.values() for words in rounds.values() for word in words]
 
     def origins(self, kind: Kind, name: str, fields: Fields, engine: Replica) -> Origins:
-        """Return the candidates for a scalar field beside these other fields, in the view of a replica."""
+        """Return the candidates for the scalar field `name`, given the other `fields` and a replica's state."""
         shape, round = shapes_of(kind)[name], fields.get("round") or engine.round
         scalars = [scalar for other, value in fields.items() for scalar in scalars_in(value, other)]
         headers = [(path, self.blocks.header(value)) for path, value in scalars if isinstance(value, bytes)]
-        found: list[tuple[str, object]] = [("absent", None)] if shape.is_optional else []
+        candidates: list[tuple[str, object]] = [("absent", None)] if shape.is_optional else []
         if shape.base is int:
             numbers = [(path, value) for path, value in scalars if isinstance(value, int)]
             for path, header in headers:
                 if header is not None and path in fields:
                     parent = self.blocks.header(header.parent_hash) or header
-                    found += [(f"height of {path}", header.number), (f"round of {path}", engine.round_of(header))]
-                    found.append((f"round below {path}", engine.round_of(parent)))
+                    candidates += [(f"height of {path}", header.number), (f"round of {path}", engine.round_of(header))]
+                    candidates.append((f"round below {path}", engine.round_of(parent)))
             for path, number in (*numbers, ("final", engine.final.number), ("nothing", 0)):
-                found += [(path, number), (f"after {path}", number + 1)]
-            found += [("current", engine.round), ("previous", max(0, round - 1))]
+                candidates += [(path, number), (f"after {path}", number + 1)]
+            candidates += [("current", engine.round), ("previous", max(0, round - 1))]
         else:
-            found += [(path, header.hash) for path, header in headers if header]
-            found += [(f"parent of {path}", header.parent_hash) for path, header in headers if header]
+            candidates += [(path, header.hash) for path, header in headers if header]
+            candidates += [(f"parent of {path}", header.parent_hash) for path, header in headers if header]
             for block in self.proposed[-_RECENT_BLOCKS:]:
-                found.append(("current" if engine.round_of(block.header) == round else "previous", block.hash))
-            found += [("final", engine.final.hash), ("genesis", self.blocks.genesis.hash), ("nothing", NO_BLOCK)]
+                candidates.append(("current" if engine.round_of(block.header) == round else "previous", block.hash))
+            candidates += [("final", engine.final.hash), ("genesis", self.blocks.genesis.hash), ("nothing", NO_BLOCK)]
         origins: Origins = {}
-        for origin, value in found:
+        for origin, value in candidates:
             origins.setdefault(origin, []).append(value)
         return origins

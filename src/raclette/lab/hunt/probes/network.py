@@ -1,4 +1,10 @@
-"""The search's world: it records its moves, skips the gate, and can be branched cheaply."""
+"""The simulated replicas on which the search for lemma violations runs; their state can be branched cheaply.
+
+A *lemma* is a step of the protocol's safety proof, written as a check. The caller chooses each *move*: one input to one
+replica, which is identified by its index, or *place*. A *liar* is a Byzantine replica. Messages are passed as objects,
+without a node's decoding and verification, so a violation here is only suspected. The moves are recorded as a
+*schedule*, which `run_schedule` replays to confirm it.
+"""
 
 from collections.abc import Iterable, Sequence
 from copy import copy
@@ -62,7 +68,9 @@ class Network(SteppedWorld):
             raise SuspectedViolation(schedule) from error
         engine = self.engine(0)
         self.committee = engine.committee
+        # The voting weight that liars may have together.
         self._tolerated = self.committee.faults if engine.parameters.bears_liars else 0
+        # Copies of replicas share the objects of these classes.
         self._copier = Copier((Network, IdealSigner, type(engine.parameters), *engine.messages))
 
     def engine(self, place: int) -> kit.Replica:
@@ -87,6 +95,7 @@ class Network(SteppedWorld):
                 self.lemmas.history_of(self[place]).faulty.add(self.ids[place])
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        """Put a message that an engine sends into `outbox`, once for each receiver."""
         for place, node_id in enumerate(self.ids):
             if place != sender.place and (not isinstance(effect, Send) or effect.peer == node_id):
                 self.outbox.append(Envelope(place, effect.message, sender.place))
@@ -101,26 +110,30 @@ class Network(SteppedWorld):
             self._serve(place, request.block_hash)
 
     def expire(self, place: int) -> None:
-        """Fire the protocol's next timer at a replica, if it has one."""
+        """Fire a replica's next timer, if it has one, ignoring the retransmission timer `REPEAT`."""
         timers = [(due, name) for name, due in self[place].timers.items() if name != REPEAT]
         if timers:
             self.give(place, min(timers)[1])
 
     def restart(self, place: int) -> None:
         """Restart a replica, whose clients then repeat their transactions."""
-        for what in (None, *self[place].chain.pool):
+        for what in (None, *self[place].chain.pool):  # the input None is the restart
             self.give(place, what)
 
     def _serve(self, place: int, block_hash: bytes) -> None:
+        """Deliver a requested block after its missing ancestors, from a liar or a replica that has it."""
         block = self.blocks.block(block_hash)
         if block is None or self[place].chain.header(block_hash):
             return
         self._serve(place, block.parent_hash)
-        holders = [one.place for one in self.instances if one.place in self.liars or one.chain.header(block_hash)]
+        holders = [
+            other.place for other in self.instances if other.place in self.liars or other.chain.header(block_hash)
+        ]
         if holders and self[place].chain.header(block.parent_hash):
             self._move(place, block, holders[0])
 
     def _move(self, place: int, what: Input, sender: int) -> None:
+        # Copy on write: the replica is still shared with the network from which this one branched.
         if self[place].world is not self:
             try:
                 self.instances[place] = self._copier.copy(self[place])

@@ -1,6 +1,16 @@
-"""The odds of the search. They decide how soon it finds a bug, but not what counts as one.
+"""Probabilities and weights of the search for violations of *lemmas*, the checked steps of a protocol's safety proof.
 
-Another value, or another order within a table, changes the run of a seed. Stored replays do not depend on them.
+They decide how soon the search finds a bug, but not what counts as one. Another value, or another order within a table,
+changes the run of a seed. Stored replays do not depend on them.
+
+- A *walk* is a random run with delayed messages. It *stalls* when only delayed messages are left.
+- A *probe* gives a copy of one replica, the *victim*, an *opening* event and perhaps further actions.
+- A *case* is a class of similar states; it gets fewer probes with each visit.
+- A *liar* is a Byzantine replica, a *lie* its forged message, and a *flaw* one wrong value in a lie.
+- A *word* is a signed message, and a *phase* all words of one class (*kind*) and round. A *report* is a follower's word
+  that is no vote, such as a view change. *Seats* are voting weight.
+- A *target*, or forbidden block, is one for which the victim's vote would break a lemma.
+- A *scalar* field is a number, hash or header; the other fields are *proofs*.
 """
 
 from collections.abc import Mapping
@@ -15,7 +25,8 @@ Action: TypeAlias = Literal["deliver", "timer", "restart", "lie", "certificate"]
 class Odds(NamedTuple):
     """The probabilities and weights of the search, by the module that uses them.
 
-    A `_percent` is a probability. A mapping gives each outcome its weight. A sequence has equally likely outcomes.
+    A `_percent` is the probability of the event that its comment states; `_percents` are choices for such a
+    probability. A mapping gives each outcome its weight. A sequence has equally likely outcomes.
     """
 
     # --- draw: the committee of a walk ---
@@ -37,9 +48,11 @@ class Odds(NamedTuple):
     # Any other walk delays all votes at one rate, and proposals and reports at that rate over the divisor.
     vote_delay_percents: tuple[int, ...] = (25, 45, 70)
     other_delay_divisor: int = 2
+    # For each replica and batch of messages: its timer fires, it restarts, or it gets delayed messages.
     timer_percents: Mapping[int, int] = {0: 2, 3: 1, 12: 1}
     restart_percents: Mapping[int, int] = {0: 3, 6: 1}
     release_percents: Mapping[int, int] = {0: 2, 15: 1}
+    # A lie that affected a victim is also sent in the walk itself.
     kept_lie_percents: Mapping[int, int] = {0: 2, 20: 1, 50: 1}
 
     # --- walk: the network ---
@@ -57,10 +70,10 @@ class Odds(NamedTuple):
 
     # --- walk and targets: the number of probes at the first visit of a case ---
 
-    # Before a leader's word arrives: for each way in which it can be false, and at most.
+    # Probes before a leader's word arrives: for each possible flaw of that word, and at most.
     leader_probes_per_flaw: int = 2
     leader_probes_max: int = 10
-    # Of a random replica, at the start of a phase and within one.
+    # Probes of a random replica, at the start of a phase and within one.
     new_phase_probes: int = 5
     same_phase_probes: int = 1
     # These probes are of that replica's next round.
@@ -70,10 +83,10 @@ class Odds(NamedTuple):
     # A forbidden block's weight, by whether the protocol proposes at its height at all.
     usual_height_weight: int = 12
     unusual_height_weight: int = 1
-    # Its factor, by whether the block that its proofs name is certified or final.
+    # A factor on that weight, by whether the block that the proposal's proofs name is certified or final.
     certified_factor: int = 3
     uncertified_factor: int = 2
-    # It gets weight * flaws / divisor probes, since a message with few fields has few ways to be false.
+    # A target gets weight * flaws / divisor probes, since a message with few fields has few possible flaws.
     target_flaws_max: int = 8
     target_divisor: int = 9
     # Cases differ in the rounds and quorums since the last final block, up to these numbers.
@@ -89,7 +102,7 @@ class Odds(NamedTuple):
     setup_percent: int = 30
     setup_actions: Mapping[Action, int] = {"restart": 3, "timer": 1, "deliver": 2}
     opening_lie_percent: int = 65
-    # A probe without that lie begins with a delivery, a restart and a timer, which a promise must outlast.
+    # A probe without an opening lie begins with a delivery, a restart and a timer, to test what the victim has stored.
     durability_percent: int = 45
     # A probe continues after its opening. A vote counts only beside others, but a refused proposal mostly stays so.
     after_accepted_lie_percent: int = 45
@@ -108,11 +121,12 @@ class Odds(NamedTuple):
 
     # --- prober and targets: the lies ---
 
-    # The weight of a leader's kind of word, by who leads. Another kind weighs its number of flaws, up to a limit.
+    # Weights for a lie's kind. A leader's kind depends on who leads; any other weighs its possible flaws, up to a
+    # limit.
     lying_leader_kind_weight: int = 7
     honest_leader_kind_weight: int = 1
     other_kind_weight_max: int = 6
-    # The round of such another kind, relative to the probe's.
+    # The round of a lie that is not a leader's word, relative to the probe's round.
     round_offsets: Mapping[int, int] = {0: 10, 1: 3, -1: 2, 2: 1}
     # A lie, or the proposal of a forbidden block, starts from a known message instead of a new one.
     copied_lie_percent: int = 40
@@ -133,7 +147,7 @@ class Odds(NamedTuple):
     # A header or hash is that of a proposed block instead of a new one.
     known_header_percent: int = 20
     known_hash_percent: int = 80
-    # A hash or quorum names the forger's `subject`.
+    # A hash or quorum names the *subject*: the block that the proofs of a target's proposal should name.
     subject_hash_percent: int = 70
     subject_quorum_percent: int = 70
     # An optional quorum is None if the subject has none.
@@ -142,14 +156,16 @@ class Odds(NamedTuple):
     latest_nested_percent: int = 50
     # It is one that a replica has sent.
     known_nested_percent: int = 40
+    # A Boolean field is True.
     true_percent: int = 50
     empty_tuple_percent: int = 8
     shuffled_tuple_percent: int = 50
-    # Of a tuple that is no certificate.
+    # The length of a tuple that is no certificate.
     tuple_lengths: tuple[int, ...] = (1, 2, 3)
 
     # --- forger: the words of a certificate ---
 
+    # The certificate is of the latest round that has such words.
     latest_certificate_percent: int = 70
     # It prefers honest words whose authors have the fewest seats.
     fewest_seats_percent: int = 60
@@ -188,7 +204,8 @@ class Odds(NamedTuple):
 
     # --- knowledge, shapes and sampler ---
 
-    # An origin of a field's value weighs 1 + (scale * share) ** exponent, by its share of matches with honest values.
+    # An *origin* is a guess at where a scalar comes from. It weighs 1 + (scale * share) ** exponent, where share is the
+    # fraction of its guesses that matched honest messages.
     origin_scale: int = 20
     origin_exponent: int = 6
     # The ways in which a tuple can be false, besides those of an item.

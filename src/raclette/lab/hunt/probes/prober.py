@@ -1,4 +1,12 @@
-"""Probes of one victim at one moment: each gives a copy of it a few lies, late messages, timers or restarts."""
+"""*Probes*: short experiments that give a copy of one replica, the *victim*, forged or late events.
+
+A *walk* (a random run, see `walk`) creates a `Prober` at states worth testing. The probes judge nothing themselves: the
+`Network` raises SuspectedViolation if the victim breaks a *lemma*, a checked step of the protocol's safety proof.
+
+A *liar* is a Byzantine replica, a *lie* its forged message, and a *draft* a lie before signing. A *word* is a signed
+message, a *note* an unsigned one, and a *kind* a message class. A *phase* is the messages of one kind and round.
+Replicas are identified by index. `ODDS` has the probabilities.
+"""
 
 from collections import Counter
 from collections.abc import Hashable, Sequence
@@ -17,11 +25,11 @@ from raclette.lab.hunt.probes.shapes import Kind, possible_flaws, shape_of
 from raclette.lab.hunt.probes.targets import proposal_of, targets_of
 from raclette.protocols.kit import Note, Word
 
-# Actions of a probe after its opening.
+# The most actions of a probe after its first, the opening.
 _FURTHER_ACTIONS_MAX = 2
-# Messages of one delivery: the newest ones.
+# One delivery has at most this many messages, the newest ones.
 _DELIVERED_MAX = 12
-# Forging a lie, and signing it and copying its victim, take about as long as so many events.
+# Estimated work, in events: of forging a lie, and of starting a probe (signing the lie and copying the victim).
 _LIE_EVENTS, _PROBE_EVENTS = 1, 4
 
 
@@ -36,7 +44,10 @@ class Search:
     visits: Counter[Hashable] = field(default_factory=Counter)
 
     def budget(self, case: Hashable, first: int) -> int:
-        """Return the probes for a case: `first`, divided by the root of its visits and rounded at random."""
+        """Count a visit of `case`, a class of similar states, and return how many probes to run there.
+
+        That is `first` at the first visit, and in general `first` / sqrt(visits), rounded up or down at random.
+        """
         self.visits[case] += 1
         root_in_tenths = isqrt(100 * self.visits[case])
         hundredths = 1_000 * first // root_in_tenths
@@ -44,7 +55,11 @@ class Search:
 
 
 class Prober:
-    """Probes in a round whose leader lies if it may. `accepted` collects the lies that changed the victim."""
+    """Probes of one victim in one round, on a branch of the network. `waiting` are the undelivered messages.
+
+    As many other replicas as the protocol tolerates become liars, the round's leader first. `accepted` collects the
+    opening lies that made the victim send or store something.
+    """
 
     def __init__(
         self,
@@ -60,7 +75,7 @@ class Prober:
         self.network = network = network.branch()
         leader = network.engine(victim).leader(round)
         candidates = leader, *self._random.shuffled(range(len(network.ids)))
-        network.corrupt(place for place in candidates if place != victim)
+        network.corrupt(index for index in candidates if index != victim)
         self._leader_lies = leader in network.liars
         if network.engine(victim).round < round and self._random.percent(ODDS.catch_up_percent):
             self._act(network, self._random.pick(ODDS.catch_up_actions))
@@ -74,11 +89,11 @@ class Prober:
         """Run probes that mostly begin with a lie, of this kind or any."""
         for _ in range(count):
             with suppress(CannotForge):
-                lies = self.network.liars and (kind or self._random.percent(ODDS.opening_lie_percent))
-                self._probe(self._forge(kind or self._any_kind(), self._round) if lies else None)
+                opens_with_lie = self.network.liars and (kind or self._random.percent(ODDS.opening_lie_percent))
+                self._probe(self._forge(kind or self._any_kind(), self._round) if opens_with_lie else None)
 
     def probe_targets(self) -> None:
-        """Run probes that begin with the proposal of a forbidden block, each with another one."""
+        """Run probes that each open with a different proposal of a block for which a vote would break a lemma."""
         for target in targets_of(self._forger, self._round) if self._leader_lies else ():
             self._forger.subject = target.subject
             flaws = min(ODDS.target_flaws_max, max(possible_flaws(shape_of(kind)) for kind in target.kinds))
@@ -108,9 +123,9 @@ class Prober:
 
     def _open_with_lie(self, network: Network, draft: Word | Note) -> int:
         """Send the lie, and return the probability in percent that the probe continues."""
-        lie, place = self._forger.signed(draft), self._victim
-        self._send(network, place, lie)
-        if network.outbox or network[place].disk.journal != self.network[place].disk.journal:
+        lie, index = self._forger.signed(draft), self._victim
+        self._send(network, index, lie)
+        if network.outbox or network[index].disk.journal != self.network[index].disk.journal:
             self.accepted.append(lie)
             return ODDS.after_accepted_lie_percent
         is_vote = type(lie) in self._search.model.of_followers
@@ -131,8 +146,8 @@ class Prober:
         victim = self._forger.victim
         # A note without a handler is only a record.
         kinds: Sequence[Any] = victim.messages
-        heard = [one for one in kinds if issubclass(one, Word) or hasattr(victim, "on_" + one.kind.replace("-", "_"))]
-        kind: Kind = self._random.weighted(heard, map(self._weight_of, heard))
+        handled = [cls for cls in kinds if issubclass(cls, Word) or hasattr(victim, "on_" + cls.kind.replace("-", "_"))]
+        kind: Kind = self._random.weighted(handled, map(self._weight_of, handled))
         return kind
 
     def _weight_of(self, kind: Kind) -> int:
@@ -141,6 +156,7 @@ class Prober:
         return min(ODDS.other_kind_weight_max, possible_flaws(shape_of(kind)))
 
     def _forge(self, kind: Kind, round: int) -> Any:
+        """Return a lie of this kind, new or copied from a known message, and mostly with flaws. Raises CannotForge."""
         random, forger = self._random, self._forger
         self._search.work += _LIE_EVENTS
         if not self._search.model.is_of_leader(kind):
@@ -154,8 +170,8 @@ class Prober:
             lie = with_flaw(forger, lie, round)
         return lie
 
-    def _send(self, network: Network, place: int, lie: Word | Note) -> None:
-        network.give(place, self._forger.signed(lie), sender_of(network, lie))
+    def _send(self, network: Network, index: int, lie: Word | Note) -> None:
+        network.give(index, self._forger.signed(lie), sender_of(network, lie))
 
     # Actions
 
@@ -174,11 +190,11 @@ class Prober:
             case _:
                 assert_never(action)
 
-    def _lie(self, network: Network, place: int) -> None:
-        round = max(self._round, network.engine(place).round)
-        self._send(network, place, self._forge(self._any_kind(), round))
+    def _lie(self, network: Network, index: int) -> None:
+        round = max(self._round, network.engine(index).round)
+        self._send(network, index, self._forge(self._any_kind(), round))
 
-    def _send_certificate(self, network: Network, place: int) -> None:
+    def _send_certificate(self, network: Network, index: int) -> None:
         """Deliver the words of a certificate one by one; the first, a liar's, may be false."""
         kinds = [kind for kind in self._forger.victim.messages if kind in self._search.model.of_followers]
         if not kinds:
@@ -187,17 +203,19 @@ class Prober:
         if self._random.percent(ODDS.flawed_certificate_percent):
             words[0] = with_flaw(self._forger, words[0], self._round)
         for word in words:
-            self._send(network, place, word)
+            self._send(network, index, word)
 
-    def _deliver(self, network: Network, place: int) -> None:
+    def _deliver(self, network: Network, index: int) -> None:
         """Deliver honest messages that are on their way, mostly of one phase, until the replica's round ends."""
-        envelopes = [one for one in self._waiting if one.receiver == place and one.sender not in network.liars]
+        envelopes = [
+            queued for queued in self._waiting if queued.receiver == index and queued.sender not in network.liars
+        ]
         if envelopes and self._random.percent(ODDS.one_phase_percent):
             phase = self._random.recent(list(dict.fromkeys(map(phase_of, envelopes))))
             envelopes = [envelope for envelope in envelopes if phase_of(envelope) == phase]
-        round = network.engine(place).round
+        round = network.engine(index).round
         for envelope in self._random.shuffled(envelopes[-_DELIVERED_MAX:]):
-            if network.engine(place).round == round:
+            if network.engine(index).round == round:
                 network.give(*envelope)
 
 

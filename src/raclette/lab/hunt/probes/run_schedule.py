@@ -1,4 +1,11 @@
-"""Execution of a probe schedule from genesis, with all of the protocol's checkers. An impossible step is left out."""
+"""Replay of a recorded list of events (a *schedule*) from genesis, with all of the protocol's invariant checkers.
+
+The search in `draw` only suspects violations; this replay confirms them. It trusts no step: one that neither the
+network nor a *liar* (Byzantine replica) could cause is skipped, and listed as *unplayed*.
+
+A *place* is a replica's index. A `Word` is a signed message, a `Note` an unsigned one, and a `Claim` a signature with
+its author and digest. The `Story` is a summary of the run for people. An *excuse* is the reason for a skipped check.
+"""
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Broadcast, Publish, Send
@@ -24,7 +31,7 @@ class _Impossible(Exception):
 
 
 def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. An exception in a step is a breach, and ends the story."""
+    """Run the schedule. An exception in a step ends the run, and is reported as a violation (`Breach`)."""
     world = _ReplayWorld(schedule, sink)
     breaches: tuple[Breach, ...] = ()
     try:
@@ -61,33 +68,37 @@ class _ReplayWorld(SteppedWorld):
         self.unplayed: list[str] = []
         self.played = [False] * len(schedule.steps)
         self.undecodable = 0
-        # When each (sender, receiver, frame) was first sent.
+        # When each (sender, receiver, message in hex) was first sent, in ns.
         self._sent: dict[tuple[int, int, str], int] = {}
-        self._public: set[Claim] = set()
+        # The signatures that honest replicas have sent, which liars may therefore reuse.
+        self._sent_signatures: set[Claim] = set()
 
     def play(self) -> None:
         for replica in self.replicas:
             replica.start()
+        # The story counts rounds from 1, wherever the protocol starts.
         self.story.rounds_before = self.replicas[0].engine.round - 1
         for number, step in enumerate(self.schedule.steps):
             try:
-                what = self._input_of(step)
-            except (_Impossible, PeerFault) as why:
-                self.unplayed.append(f"{step}: {why}")
-                self.undecodable += isinstance(why, DecodeError)
+                event = self._input_of(step)
+            except (_Impossible, PeerFault) as reason:
+                self.unplayed.append(f"{step}: {reason}")
+                self.undecodable += isinstance(reason, DecodeError)
                 continue
             self.played[number] = True
-            self._narrate(step, what)
+            self._narrate(step, event)
             sent = self._sent.get((step.sender, step.place, step.data), 0)
-            self.apply(Move(step.time, step.place, what, step.sender), sent)
+            self.apply(Move(step.time, step.place, event, step.sender), sent)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
-        self._public.update(effect.message.claims())
+        """Record the signatures of a message that an engine sends."""
+        self._sent_signatures.update(effect.message.claims())
         if isinstance(effect.message, Word):
             self.story.sign(sender.place, effect.message)
         super().say(sender, effect)
 
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
+        """Only record that the message was sent; it arrives if a later step says so."""
         self._sent.setdefault((sender.place, receiver.place, sender.engine.encode(message).hex()), self.now)
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -96,16 +107,18 @@ class _ReplayWorld(SteppedWorld):
         )
         super().on_finalize(replica, block, certificate)
 
-    def _narrate(self, step: Step, what: Input) -> None:
+    def _narrate(self, step: Step, event: Input) -> None:
+        """Add a restart or a liar's message to the story."""
         round = self[step.place].engine.round - self.story.rounds_before
-        if what is None:
+        if event is None:
             self.story.tell(round, "restart", step.place)
-        elif step.sender in self.liars and isinstance(what, Note):
-            self.story.send(round, step.sender, what)
-        elif step.sender in self.liars and isinstance(what, Word):
-            self.story.sign(self.ids.index(what.sender), what)
+        elif step.sender in self.liars and isinstance(event, Note):
+            self.story.send(round, step.sender, event)
+        elif step.sender in self.liars and isinstance(event, Word):
+            self.story.sign(self.ids.index(event.sender), event)
 
     def _input_of(self, step: Step) -> Input:
+        """Decode a step's input, which is None for a restart. Raises _Impossible or PeerFault."""
         if step.action == RECEIVE:
             return self._message_of(step)
         if step.action == FETCH:
@@ -122,14 +135,14 @@ class _ReplayWorld(SteppedWorld):
         return bytes.fromhex(step.data) if step.action == SUBMIT else None
 
     def _message_of(self, step: Step) -> Message:
-        """Decode and verify a frame, as a node's gate does, and check that its sender could have sent it."""
+        """Decode and verify a message, as a real node does, and check that its sender could have sent it."""
         message: Message = self[step.place].engine.decode(bytes.fromhex(step.data))
         if step.sender not in self.liars and (step.sender, step.place, step.data) not in self._sent:
             raise _Impossible("the sender is honest and has not sent it")
         for claim in message.claims():
             if not self.signatures.holds(claim):
                 raise _Impossible("a signature is invalid")
-            if claim not in self._public and self.ids.index(claim.author) not in self.liars:
+            if claim not in self._sent_signatures and self.ids.index(claim.author) not in self.liars:
                 raise _Impossible("it holds an honest signature that was never sent")
         if not (step.block and carries_block(message)):
             return message

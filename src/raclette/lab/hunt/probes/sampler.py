@@ -1,4 +1,4 @@
-"""The kinds of draws that the search needs."""
+"""Weighted and biased random draws, for the search for protocol bugs in this package."""
 
 from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,7 +15,7 @@ class Sampler(Random):
     """Seeded draws, in integers only."""
 
     def percent(self, share: int) -> bool:
-        """Return True in so many of a hundred draws."""
+        """Return True with a probability of `share` percent."""
         return self.below(100) < share
 
     def weighted(self, items: Sequence[T], weights: Iterable[int]) -> T:
@@ -33,7 +33,7 @@ class Sampler(Random):
         return self.choice(items[-window:])
 
     def shuffled(self, items: Iterable[T]) -> list[T]:
-        """Return the items in any order."""
+        """Return a new list of the items in random order."""
         order = list(items)
         self.shuffle(order)
         return order

@@ -1,4 +1,9 @@
-"""Schedules of the tactic `probes`: a committee, its liars, and each event of its honest replicas."""
+"""Schedules of the tactic `probes`: a committee, its liars, and each event of its honest replicas.
+
+That tactic searches for violations of a protocol's safety proof by *probes*: it gives copies of replicas forged or late
+events. A *schedule* is the resulting run as data, which can be replayed, shrunk and stored as JSON. A *liar* is a
+Byzantine replica, a *place* is a replica's index, and its *seats* are its voting weight.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -18,7 +23,7 @@ _TEXTS = {
     SUBMIT: "gets a transaction",
     RESTART: "restarts",
 }
-# Steps that a description lists: the last ones.
+# A description lists at most this many steps, the last ones.
 _LISTED_MAX = 8
 
 
@@ -43,13 +48,15 @@ class Step:
 
 @dataclass(frozen=True)
 class ProbeSchedule(Schedule):
-    """Inputs of a run. `probes` counts those of the search that made it, and `skipped` names a gap in that search."""
+    """Inputs of a run, and statistics of the search that found it."""
 
     protocol: str
     seed: int
     nodes: int
+    # The seats of each replica; empty if each has one.
     weights: tuple[int, ...] = ()
     liars: tuple[int, ...] = ()
+    # The number of probes that the search ran, and why it skipped some of its work, if it did.
     probes: int = 0
     skipped: str = ""
     steps: tuple[Step, ...] = ()

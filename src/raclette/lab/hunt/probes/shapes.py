@@ -1,4 +1,9 @@
-"""The declared fields of kit messages, in the form that the forger reads."""
+"""Reflection on the message classes of `protocols.kit`, so that `forger` can fill the messages of any protocol.
+
+A `Word` is a signed message of a round, a `Note` an unsigned message, and a `Quorum` one word with a quorum's
+signatures. A *scalar* field is a number, hash or header. All other fields count as *proofs*; the forger draws them
+first, and derives the scalars from them. `told(kind)` lists the names of a class's encoded fields.
+"""
 
 from collections.abc import Callable, Iterator
 from functools import cache
@@ -25,7 +30,7 @@ def _cached(function: Callable[[A], R]) -> Callable[[A], R]:
 
 
 class Shape(NamedTuple):
-    """A field's type: the class of its values, what a tuple or quorum holds, and a declared size or limit."""
+    """A field's type: its class `base`, the type `item` in a tuple or quorum, and a declared length or limit, or 0."""
 
     base: type
     item: Any = None
@@ -92,12 +97,15 @@ def fields_of(message: Word | Note) -> Fields:
 
 
 def magnitude(value: object) -> int:
-    """Return the sum of a value's numbers. Among reports, those that forbid least mostly have the lowest."""
+    """Return the sum of the numbers in a value.
+
+    Among view-change messages, a low sum mostly means an old lock or none, which restricts the next proposal least.
+    """
     return sum(number for _, number in scalars_in(value) if isinstance(number, int))
 
 
 def scalars_in(value: object, path: str = "") -> Iterator[tuple[str, int | bytes]]:
-    """Yield the numbers and hashes at any depth of a value, each after the names of the fields that lead to it."""
+    """Yield (dotted path of field names, value) for the numbers and hashes at any depth of a value."""
     if type(value) is int or (type(value) is bytes and len(value) == len(NO_BLOCK)):
         yield path, value
     elif isinstance(value, Header):

@@ -1,4 +1,10 @@
-"""Blocks for which the lemmas forbid a replica's vote, and proposals that ask for that vote."""
+"""Blocks for which the lemmas forbid a replica's vote, and proposals that ask for that vote.
+
+A *lemma* is a step of the protocol's safety proof, written as a check of each *word* (signed message). `prober` sends
+these proposals from a Byzantine leader to a copy of an honest replica, the *victim*, which must not vote for them. A
+*kind* is a message class. A `BlockWord` proposes a new block; a leader's other words may propose an earlier one again.
+A word's *proofs* are the fields that justify it, such as quorums.
+"""
 
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple
@@ -11,19 +17,18 @@ from raclette.lab.hunt.probes.shapes import Fields, Kind, block_field, block_of,
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Word
 
-# Earlier blocks that are tried, as parents and to be proposed again.
+# At most this many of the latest proposed blocks are tried, as parents and to be proposed again.
 _BLOCKS_MAX = 4
 
 
 class Target(NamedTuple):
-    """A forbidden block, the kinds of words that can propose it, and the block that their proofs should name.
-
-    Targets of the same `case` test much the same.
-    """
+    """A forbidden block, and the `kinds` of words that can propose it."""
 
     header: Header
     kinds: list[Kind]
+    # The hash that the proposal's proofs should name: that of a new block's parent, or of an earlier block itself.
     subject: bytes
+    # Targets of the same case test much the same, so a frequent case gets fewer attempts. A higher weight gives more.
     case: Hashable
     weight: int
 
@@ -33,25 +38,29 @@ def targets_of(forger: Forger, round: int) -> Iterator[Target]:
     victim, model, final = forger.victim, forger.knowledge.model, forger.victim.final
     if not model.votes or victim.round > round:
         return
-    vote = model.votes[0]
-    earlier = [one.header for one in forger.knowledge.proposed if victim.round_of(one.header) < round][-_BLOCKS_MAX:]
+    vote_kind = model.votes[0]
+    earlier = [block.header for block in forger.knowledge.proposed if victim.round_of(block.header) < round][
+        -_BLOCKS_MAX:
+    ]
     earlier = [header for header in earlier if header.number > final.number]
-    certified = sum(victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote))
+    open_quorums = sum(victim.round_of(final) < quorum.word.round < round for quorum in forger.quorums(vote_kind))
     for header in (*(forger.block(round, parent.hash).header for parent in (final, *earlier)), *earlier):
         is_new, is_next = header not in earlier, header.parent_hash == final.hash
-        leading = [kind for kind in victim.messages if model.is_of_leader(kind)]
-        kinds = [kind for kind in leading if issubclass(kind, BlockWord) == is_new]
-        if kinds and (broken := _broken_by_vote(forger, vote, round, header)):
+        leader_kinds = [kind for kind in victim.messages if model.is_of_leader(kind)]
+        kinds = [kind for kind in leader_kinds if issubclass(kind, BlockWord) == is_new]
+        if kinds and (broken := _broken_by_vote(forger, vote_kind, round, header)):
             subject = header.parent_hash if is_new else header.hash
-            has_quorum = subject in (final.hash, *(block_of(one.word) for one in forger.quorums(vote)))
+            has_quorum = subject in (final.hash, *(block_of(quorum.word) for quorum in forger.quorums(vote_kind)))
+            # Only a chained protocol proposes on parents that are not final.
             weight = ODDS.usual_height_weight if is_next or model.is_chained else ODDS.unusual_height_weight
             weight *= ODDS.certified_factor if has_quorum else ODDS.uncertified_factor
-            case = (*broken, is_new, is_next, has_quorum, min(certified, ODDS.case_quorums_max))
+            case = (*broken, is_new, is_next, has_quorum, min(open_quorums, ODDS.case_quorums_max))
             # A block that is wrong in several ways would need several missing guards.
             yield Target(header, kinds, subject, case, weight // len(broken))
 
 
 def _broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> list[str]:
+    """Return the names of the lemmas that the victim would break by voting for this block. No replica runs."""
     try:
         fields = forger.fitted(kind, forger.proofs(kind, round) | _naming(kind, header), likeliest=True)
     except CannotForge:
@@ -63,6 +72,7 @@ def _broken_by_vote(forger: Forger, kind: Kind, round: int, header: Header) -> l
 
 
 def _naming(kind: Kind, header: Header) -> Fields:
+    """Return the field by which a message of this kind names the block; empty if it has no such field."""
     name = block_field(kind)
     return {name: header if shapes_of(kind)[name].base is Header else header.hash} if name else {}
 

@@ -1,4 +1,8 @@
-"""A world of engines in which nothing happens unless it is ordered. The search and the replay both build on it."""
+"""A simulation of consensus engines in which the caller chooses every event: no timer fires by itself.
+
+The search for violations (`network`) and their replay (`run_schedule`) both build on it. A *schedule* describes the
+committee, its *liars* (Byzantine replicas) and the events of a run. A *place* is a replica's index.
+"""
 
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
@@ -20,7 +24,7 @@ Input: TypeAlias = Message | Block | str | bytes | None
 
 
 class Move(NamedTuple):
-    """A step of a schedule, decoded."""
+    """One input to the replica `place`, at least `time` ns into the run. `sender` matters for messages and blocks."""
 
     time: int
     place: int
@@ -40,17 +44,22 @@ class SteppedWorld(EngineWorld):
         self.requests: list[Fetch] = []
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
+        """Only record when the timer is due; a move fires it."""
         replica.timers[name] = self.now + delay
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         self.requests.append(effect)
 
     def apply(self, move: Move, sent: int = 0) -> None:
-        """Give a replica its input. A timer may fire late, as in a paused process, but never early."""
+        """Give a replica its input. A timer may fire late, as in a paused process, but never early.
+
+        `sent` is the time (ns) at which a message was sent; 0 means now.
+        """
         replica, sender = self[move.place], self[move.sender]
         self.now = max(self.now, self.start_time + move.time)
         match move.what:
             case None:
+                # The crash loses no write.
                 replica.crash(len(replica.disk.journal))
                 replica.start()
             case str(name):
