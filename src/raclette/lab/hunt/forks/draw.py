@@ -1,6 +1,11 @@
-"""Drawing of fork schedules: quiet rounds, rounds with delays, the decision, and time for a second one.
+"""Random drawing of *schedules*, the faults of a simulated run, that try to make a BFT protocol fork.
 
-A value that is repeated in a tuple is drawn that much more often.
+A run has quiet rounds, *troubled* rounds with delays, the *decision* (one replica finalises a block and is cut off),
+and time for the others to finalise a rival block.
+
+The *liar* is the one Byzantine replica. It copies honest *words* (signed messages), and forges *lies*. A *phase* is a
+kind of message, such as "prevote", and a *report* states what its sender knows, as in a view change. A *place* is a
+replica's index, and its *seats* are its voting weight. A value that is repeated in a tuple is drawn more often.
 """
 
 from collections.abc import Iterator
@@ -31,8 +36,8 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
 
 _STREAM, _VARIANT_STREAM = 141, 142
-# Replicas beyond the fewest that bear a liar. The fewest are cheapest, but there all usual formulas for a quorum agree.
-# They differ most at two more, 3f + 3.
+# Replicas beyond the fewest that tolerate a liar. The fewest are cheapest, but there all usual formulas for a quorum
+# agree. They differ most at two more, 3f + 3.
 _FURTHER_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
 # The first round with delays: mostly at once, or after the up to three blocks that a chained protocol needs for a lock.
 _FIRST_ROUNDS = (1, 1, 2, 3, 4)
@@ -40,8 +45,8 @@ _FIRST_ROUNDS = (1, 1, 2, 3, 4)
 _TROUBLED_ROUNDS = (0, 1, 1, 2, 2, 2, 3, 4, 5)
 # Delays in such a round. A second one mostly stops the round before the first matters.
 _DELAYS = (0, 1, 1, 1, 1, 1, 1, 2)
-# How long a delay lasts. What arrives one to three rounds late tests the rules for old quorums.
-_LASTING = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
+# How long a delay lasts, in rounds. What arrives one to three rounds late tests the rules for old quorums.
+_DURATIONS = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
 # A message that arrives this late in a round comes after its votes.
 _LATE_MS = 60
 # Honest replicas that still hear a delayed phase: none, so that only the liar has its quorum; one, which is then locked
@@ -53,7 +58,10 @@ _LATER_TURNS = 3
 
 
 def has_forks(protocol: str) -> bool:
-    """Return whether this is a custom protocol on the kit; built-in ones have invariants that fire before a fork."""
+    """Return whether this tactic applies: to custom protocols that are built on `protocols.kit`.
+
+    Built-in protocols have invariants that fire before a fork.
+    """
     entry = find_protocol(protocol)
     return entry.own is not None and entry.is_of_kit
 
@@ -65,7 +73,7 @@ def draw_forks(protocol: str, seed: int) -> ForkSchedule:
 
 
 class _Draw:
-    """The draws of one seed."""
+    """The draws of one seed. `adapter` and `profile` describe the protocol: its tolerance, messages and timers."""
 
     def __init__(self, protocol: str, seed: int) -> None:
         self.protocol, self.seed, self.random = protocol, seed, Random(seed, _STREAM)
@@ -73,13 +81,14 @@ class _Draw:
         # The second phase, the votes on a proposal, yields the first quorum.
         self.first_vote = self.adapter.phases[:2][-1]
         self.committee = committee = self._committee()
-        bearable = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
+        tolerated = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
         # A fork without a liar is the plainer finding, so a fifth of the runs have none.
-        has_liar = bearable and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
-        self.liar = self.random.choice(bearable) if has_liar else NO_LIAR
+        has_liar = tolerated and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
+        self.liar = self.random.choice(tolerated) if has_liar else NO_LIAR
         self.honest = tuple(place for place in range(committee.size) if place != self.liar)
 
     def schedule(self) -> ForkSchedule:
+        """Draw the basic schedule, and perhaps vary it with delays that end at a timer, or with a false value."""
         random, schedule = Random(self.seed, _VARIANT_STREAM), replace(self._search_for_fork(), brief=True)
         # Delays in several rounds seek rival locks. Few runs reach those, and a further fault would mostly spoil them.
         if len({step.round for step in schedule.steps if isinstance(step, Delay)}) > 1:
@@ -88,23 +97,29 @@ class _Draw:
         # A message that arrives just after a timer tests what a replica may still sign then.
         if timers and random.chance(1, 8):
             timer = random.choice(timers)
-            steps = tuple(replace(one, until=FOREVER, timer=timer) if isinstance(one, Delay) else one for one in steps)
+            steps = tuple(
+                replace(step, until=FOREVER, timer=timer) if isinstance(step, Delay) else step for step in steps
+            )
         if self.liar != NO_LIAR and random.chance(1, 3):
             steps = tuple(self._with_one_lie(random, steps))
         return replace(schedule, steps=steps)
 
     def _with_one_lie(self, random: Random, steps: tuple[Step, ...]) -> Iterator[Step]:
-        """Yield the steps with one falsehood in every round. A quarter of these runs have a perfect network."""
-        false, falsehood = random.choice(list(self.profile.messages)), random.below(1 << 16)
-        further = () if issubclass(self.profile.messages[false], BlockWord) else (false,)
+        """Yield the steps so that the liar falsifies one kind of message in every round.
+
+        A quarter of these runs drop all delays and restarts.
+        """
+        false_kind, seed = random.choice(list(self.profile.messages)), random.below(1 << 16)
+        further = () if issubclass(self.profile.messages[false_kind], BlockWord) else (false_kind,)
         is_perfect = random.chance(1, 4)
         for step in steps:
             if isinstance(step, Propose):
-                yield replace(step, also=tuple(dict.fromkeys(step.also + further)), false=false, falsehood=falsehood)
+                yield replace(step, also=tuple(dict.fromkeys(step.also + further)), false=false_kind, falsehood=seed)
             elif not is_perfect:
                 yield step
 
     def _search_for_fork(self) -> ForkSchedule:
+        """Draw the basic schedule: delays, restarts and the liar's messages."""
         random, committee = self.random, self.committee
         first = random.choice(_FIRST_ROUNDS)
         troubled = range(first, first + random.choice(_TROUBLED_ROUNDS))
@@ -115,10 +130,10 @@ class _Draw:
         # A bare quorum decides in a quarter of the runs, and in most where a wrong formula would give another quorum.
         has_usual_size = committee.equal and committee.quorum == 2 * committee.faults + 1
         if not heals_early and random.chance(1 if has_usual_size else 3, 4):
-            steps.append(Delay(troubled.stop, self.first_vote, self._all_but(_ENOUGH)))
+            steps.append(Delay(troubled.stop, self.first_vote, self._draw_missing(_ENOUGH)))
         steps += [*self._restarts(troubled), *self._lies(rounds, troubled)]
         decides = random.choice((first, troubled.stop))
-        # A lock is tested best if all quorums of the decided block are hidden, and reports only if they are not.
+        # Hiding all quorums of the decided block tests locks best, but reports are tested only without that.
         hides = random.chance(1, 6 if any(map(is_report, self.profile.words.values())) else 2)
         weights = () if committee.equal else committee.weights
         return ForkSchedule(
@@ -126,7 +141,7 @@ class _Draw:
         )
 
     def _committee(self) -> Committee:
-        """Draw the replicas. One run in eight has unequal seats, which finds a protocol that counts heads."""
+        """Draw the replicas. One run in eight has unequal seats, to expose a protocol that ignores voting weights."""
         sizes = range(NODES, NODES_MAX - max(_FURTHER_NODES) + 1)
         fewest = next((nodes for nodes in sizes if self.adapter.liars_max(nodes)), NODES)
         nodes = fewest + self.random.choice(_FURTHER_NODES)
@@ -141,18 +156,19 @@ class _Draw:
         random = self.random
 
         def draw() -> tuple[str, int, int, int]:
+            """Return (phase, number of hearers, duration, milliseconds into the round in which the delay ends)."""
             # Locks and reports come from the first quorum, so most delays hit it.
             phase = self.first_vote if random.chance(2, 3) else random.choice(self.adapter.phases)
-            return phase, random.choice(hearers), random.choice(_LASTING), random.choice((0, _LATE_MS))
+            return phase, random.choice(hearers), random.choice(_DURATIONS), random.choice((0, _LATE_MS))
 
-        usual = draw()
+        common = draw()
         for round in rounds:
             for _ in range(random.choice(_DELAYS)):
-                phase, hearing, lasting, ms = usual if random.chance(2, 3) else draw()
+                phase, hearing, duration, ms = common if random.chance(2, 3) else draw()
                 # A view change that loses all its messages never ends; without one sender, it rests on the others.
                 senders = () if phase in self.profile.fault_free_phases else (random.choice(self.honest),)
-                until = round + lasting if lasting > 0 else lasting
-                yield Delay(round, phase, self._all_but(hearing), until, ms, senders)
+                until = round + duration if duration > 0 else duration
+                yield Delay(round, phase, self._draw_missing(hearing), until, ms, senders)
 
     def _restarts(self, troubled: range) -> Iterator[Restart]:
         """Yield restarts. They cost time and find only forgotten state, so most runs have none."""
@@ -161,26 +177,26 @@ class _Draw:
             yield Restart(DECISION, "", self.honest)
         if random.chance(1, 6):
             round = random.between(troubled.start, troubled.stop)
-            yield Restart(round, random.choice(self.adapter.phases), self._some())
+            yield Restart(round, random.choice(self.adapter.phases), self._some_honest())
 
     def _lies(self, rounds: int, troubled: range) -> Iterator[Propose]:
         """Yield the liar's steps in each round."""
-        random, usual = self.random, self.profile.fault_free_phases
+        random, fault_free = self.random, self.profile.fault_free_phases
         for round in range(1, rounds + 1) if self.liar != NO_LIAR else ():
             # A lie replaces the liar's copies of that kind, and a fork needs its votes: most lies are reports.
-            also = tuple(kind for kind in self.profile.words if random.chance(1 if kind in usual else 12, 16))
+            also = tuple(kind for kind in self.profile.words if random.chance(1 if kind in fault_free else 12, 16))
             # Two proposals in a round seldom give a quorum for either, so it equivocates only amid delays.
-            some = self._some() if round in troubled and random.chance(1, 4) else self.honest
-            groups = some, tuple(place for place in self.honest if place not in some)
+            receivers = self._some_honest() if round in troubled and random.chance(1, 4) else self.honest
+            groups = receivers, tuple(place for place in self.honest if place not in receivers)
             yield from (Propose(round, random.below(1 << 16), group, also) for group in groups if group)
 
-    def _all_but(self, hearers: int) -> tuple[int, ...]:
-        """Draw the honest replicas that miss a phase which so many hear."""
+    def _draw_missing(self, hearers: int) -> tuple[int, ...]:
+        """Draw the honest replicas that miss a phase: all but `hearers`, which is a number or `_ENOUGH`."""
         order, committee = self.random.sample(self.honest, len(self.honest)), self.committee
         if hearers == _ENOUGH:
             spare = committee.seats - committee.quorum
             hearers = next(count for count in range(len(order) + 1) if committee.weigh(order[count:]) <= spare)
         return tuple(sorted(order[hearers:]))
 
-    def _some(self) -> tuple[int, ...]:
+    def _some_honest(self) -> tuple[int, ...]:
         return tuple(sorted(self.random.sample(self.honest, self.random.between(1, len(self.honest)))))

@@ -1,7 +1,12 @@
-"""Drawing of a liar's messages during a run, from what it has heard by then.
+"""Drawing of the forged messages (*lies*) of a Byzantine replica (the *liar*), from what it has heard in a run.
 
 Fields that are drawn alone seldom fit together, and the first check refuses them. So all fields of a message are filled
 around one *rival* block, and each departs from that only now and then. `falsified` may then replace any one value.
+
+A *word* is a signed message, a *note* an unsigned one, and a `BlockWord` a proposal. A *report* is a word that states
+what its sender knows, as in a view change. `told(kind)` lists a message class's fields. The results are `Say` steps of
+a *schedule*, the run's input: JSON values that refer to blocks, quorums and honest words by names such as "block 2"
+(see `knowledge`). A schedule counts rounds from 1; the protocol's rounds are `rounds_before` higher.
 
 `probes.forger` cannot replace this generator. The step `propose` of replay files and written attacks stores only seeds,
 so every draw here and in `falsify` is part of that format, and must keep its order. Add new kinds of lies to `probes`.
@@ -37,7 +42,7 @@ def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Ite
 
 
 def _plausible(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
-    """Yield messages whose fields fit together."""
+    """Yield a proposal if the liar may propose, and the kinds in `step.also`, each with fields that fit together."""
     random, engine = Random(step.choice), liar.replica.engine
     round = liar.knowledge.rounds_before + step.round
     blocks = {name: header for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)}
@@ -53,7 +58,7 @@ def _plausible(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> It
     if engine.may_propose(liar.replica.number, round):
         for kind in _proposal_kinds(liar, random, parent):
             with suppress(CannotSay):
-                yield Say(step.round, kind.kind, step.places, _Around(liar, random, round, parent).fields(kind))
+                yield Say(step.round, kind.kind, step.places, _FieldDraw(liar, random, round, parent).fields(kind))
                 break
     # The latest other block may have no quorum, or be the one that the liar has just proposed.
     latest = [name for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)][-1]
@@ -73,24 +78,24 @@ def _proposal_kinds(liar: Liar, random: Random, parent: str) -> list[type[Word]]
 
 
 def is_report(kind: type) -> bool:
-    """Return whether a word without a block may hold a quorum or none, as one that tells what its sender knows."""
-    inner_types = (inner for one in field_types(kind).values() for inner in get_args(one))
+    """Return whether this class of words is a report: it proposes no block, and may or may not hold a quorum."""
+    inner_types = (inner for annotation in field_types(kind).values() for inner in get_args(annotation))
     return not issubclass(kind, BlockWord) and any(get_origin(inner) is Quorum for inner in inner_types)
 
 
 def _needs_quorum(kind: type) -> bool:
-    return any(get_origin(one) is Quorum for one in field_types(kind).values())
+    return any(get_origin(annotation) is Quorum for annotation in field_types(kind).values())
 
 
 def _report(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
     """Draw a message about the rival. Half of the reports deny knowing any block instead."""
     if issubclass(kind, Note):
-        return _Certificate(liar, random, round, rival).fields(kind)
-    return _Report(liar, random, round, GENESIS if is_report(kind) and random.chance(1, 2) else rival).fields(kind)
+        return _CertificateDraw(liar, random, round, rival).fields(kind)
+    return _ReportDraw(liar, random, round, GENESIS if is_report(kind) and random.chance(1, 2) else rival).fields(kind)
 
 
-class _Around:
-    """The fields of a proposal for the protocol's `round`, on the block with the name `block`."""
+class _FieldDraw:
+    """Draws of the fields of a proposal for the protocol's `round`, on the block with the name `block`."""
 
     def __init__(self, liar: Liar, random: Random, round: int, block: str) -> None:
         self.liar, self.known, self.random, self.round = liar, liar.knowledge, random, round
@@ -107,15 +112,15 @@ class _Around:
 
     def value(self, name: str, kind: Any) -> Any:
         """Draw the value of one field."""
-        origin, inner = get_origin(kind), get_args(kind)
+        origin, arguments = get_origin(kind), get_args(kind)
         if kind == Hash:
             return self.block
         if origin is Quorum:
-            return self._quorum(inner[0])
+            return self._quorum(arguments[0])
         if origin is Annotated:
-            return bytes(inner[1]).hex() if inner[0] is bytes else self.value(name, inner[0])
-        if origin is tuple and isinstance(inner[0], type) and issubclass(inner[0], Word):
-            return self._forwarded(inner[0])
+            return bytes(arguments[1]).hex() if arguments[0] is bytes else self.value(name, arguments[0])
+        if origin is tuple and isinstance(arguments[0], type) and issubclass(arguments[0], Word):
+            return self._forwarded(arguments[0])
         if origin is not None:  # a tuple, or an optional value
             try:
                 item = self.value(name, present_type(kind))
@@ -151,40 +156,40 @@ class _Around:
         """Draw words of one round to forward: the liar's own, then those that report least."""
         random, committee, heard = self.random, self.liar.replica.engine.committee, self.known.words_of(kind)
         # Votes must be for the block, and reports need not be; the types do not say which these are.
-        about = {name: word for name, word in heard.items() if subject_of(word) == self.header.hash}
-        heard = about if about and random.chance(1, 2) else heard
+        for_block = {name: word for name, word in heard.items() if subject_of(word) == self.header.hash}
+        heard = for_block if for_block and random.chance(1, 2) else heard
         if not heard:
             return []
         round = _mostly_last(random, sorted({word.round for word in heard.values()}))
-        names = sorted((name for name in heard if heard[name].round == round), key=lambda name: _reported(heard[name]))
+        names = sorted((name for name in heard if heard[name].round == round), key=lambda name: _rank(heard[name]))
         own: list[Any] = []
         with suppress(CannotSay):
             own = [{"round": self.named(round), **_report(self.liar, random, round, self.block, kind)}]
-        least = [name for name in names if _reported(heard[name]) == _reported(heard[names[0]])]
+        lowest = [name for name in names if _rank(heard[name]) == _rank(heard[names[0]])]
         selections = (
             (own + names)[: committee.quorum],  # just enough, without the highest
             (own + names)[: committee.size],  # all, which a correct protocol accepts
-            (own + least)[: committee.size],  # only the lowest, even if they are too few
-            ((own + least) * committee.size)[: committee.size],  # the same, filled up by repeating authors
+            (own + lowest)[: committee.size],  # only the lowest, even if they are too few
+            ((own + lowest) * committee.size)[: committee.size],  # the same, filled up by repeating authors
         )
         return random.choice(selections)
 
 
-class _Report(_Around):
-    """The fields of a word that votes for the block or reports it; genesis stands for no block."""
+class _ReportDraw(_FieldDraw):
+    """Draws of the fields of a word that votes for the block or reports it; genesis stands for no block."""
 
     def fields(self, kind: type) -> dict[str, Any]:
         # The numbers follow the proof, which is therefore drawn first.
         fields = super().fields(kind)
-        proven = [quorum.word.round for name, quorum in self.known.quorums.items() if name in fields.values()]
-        claimed = max(proven, default=0)
-        # The last round beats every true report. Half of the claims with a proof name it too.
-        if self.block != GENESIS and (not proven or self.random.chance(1, 2)):
-            claimed = self.round - 1
+        proven_rounds = [quorum.word.round for name, quorum in self.known.quorums.items() if name in fields.values()]
+        claimed_round = max(proven_rounds, default=0)
+        # Claiming the previous round outranks honest reports. Half of the words with a proof claim it too.
+        if self.block != GENESIS and (not proven_rounds or self.random.chance(1, 2)):
+            claimed_round = self.round - 1
         for name in fields:
             # A few numbers keep their free draw, since they may be neither height nor round.
             if field_types(kind)[name] is int and self.random.chance(7, 8):
-                fields[name] = self.known.height if self.known.is_height.get(name) else self.named(claimed)
+                fields[name] = self.known.height if self.known.is_height.get(name) else self.named(claimed_round)
         return fields
 
     def value(self, name: str, kind: Any) -> Any:
@@ -195,8 +200,8 @@ class _Report(_Around):
         return [*proofs][-1] if proofs and self.random.chance(1, 3) else super().value(name, kind)
 
 
-class _Certificate(_Report):
-    """The fields of a note that tells how the last round ended, whether or not an honest replica agrees."""
+class _CertificateDraw(_ReportDraw):
+    """Draws of the fields of a note that says how the last round ended, whether or not an honest replica agrees."""
 
     def _forwarded(self, kind: type[Word]) -> list[Any]:
         round = self.round - 1
@@ -204,8 +209,8 @@ class _Certificate(_Report):
         return [own, *(name for name, word in self.known.words_of(kind).items() if word.round == round)]
 
 
-def _reported(word: Word) -> tuple[int, ...]:
-    """Return how much a word reports: the latest round that it proves, then its numbers."""
+def _rank(word: Word) -> tuple[int, ...]:
+    """Return a sort key for how much a word reports: the latest round that it proves, then its numbers."""
     numbers = (value for name in told(type(word)) if isinstance(value := getattr(word, name), int))
     return max((quorum.word.round for quorum in quorums_in(word)), default=0), *numbers
 

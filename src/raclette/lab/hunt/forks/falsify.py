@@ -1,6 +1,9 @@
-"""One false value in a liar's message, drawn from the declared type of its field.
+"""Mutation of one value in a message of the *liar* (Byzantine replica), to test the receiver's validation.
 
-Messages are in the form in which a schedule writes them.
+The new value is drawn from the field's declared type, here called `kind`. Messages are in the JSON form of replay
+files: a message is a dict, a tuple a list, bytes are hex, and a round is "round 3". Blocks, quorums and honest
+replicas' *words* (signed messages) are names, such as "block 2" (see `knowledge`); "child of block 2" is a new block.
+Replay files store only the seed, so the order of the draws must not change.
 """
 
 from collections.abc import Iterator
@@ -19,7 +22,7 @@ from raclette.protocols.kit.field_encodings import field_types
 _SHIFTS = (-1, 1, 10, 1 << 32)
 
 
-class _Place(NamedTuple):
+class _Slot(NamedTuple):
     """The value `holder[key]`, and its declared type."""
 
     holder: Any
@@ -30,46 +33,49 @@ class _Place(NamedTuple):
 def falsified(liar: Liar, random: Random, kind: type, fields: dict[str, Any]) -> dict[str, Any]:
     """Return the fields with one value replaced, at any depth."""
     fields = deepcopy(fields)
-    place, inner = None, _inside(fields, kind)
-    # The draw goes down level by level, so that a long tuple does not take most lies.
-    while inner and (place is None or random.chance(1, 3)):
-        place = random.choice(inner)
-        inner = _inside(place.holder[place.key], place.kind)
-    if place is not None:
-        value = place.holder[place.key]
-        others = [other for other in _values(liar, random, place.kind, value) if other != value]
-        place.holder[place.key] = random.choice(others or [value])
+    slot, children = None, _slots_in(fields, kind)
+    # Descend level by level, so that the members of a long tuple do not get most of the mutations.
+    while children and (slot is None or random.chance(1, 3)):
+        slot = random.choice(children)
+        children = _slots_in(slot.holder[slot.key], slot.kind)
+    if slot is not None:
+        value = slot.holder[slot.key]
+        others = [other for other in _replacements(liar, random, slot.kind, value) if other != value]
+        slot.holder[slot.key] = random.choice(others or [value])
     return fields
 
 
-def _inside(value: Any, kind: Any) -> list[_Place]:
-    """Return the fields or members of a value. What others have signed is a name, and has none."""
+def _slots_in(value: Any, kind: Any) -> list[_Slot]:
+    """Return the fields or members of a value. A name, such as that of an honest replica's word, has none."""
+    # Unwrap optional and annotated types.
     while get_origin(kind) not in (None, tuple):
         kind = present_type(kind)
     if isinstance(value, list):
-        return [_Place(value, index, get_args(kind)[0]) for index in range(len(value))]
-    return [_Place(value, name, field_types(kind)[name]) for name in value] if isinstance(value, dict) else []
+        return [_Slot(value, index, get_args(kind)[0]) for index in range(len(value))]
+    return [_Slot(value, name, field_types(kind)[name]) for name in value] if isinstance(value, dict) else []
 
 
-def _values(liar: Liar, random: Random, kind: Any, value: Any) -> Iterator[Any]:
+def _replacements(liar: Liar, random: Random, kind: Any, value: Any) -> Iterator[Any]:
     """Yield what may replace a value of this type: one that the liar has seen, one near or far from it, or nothing."""
-    known, origin, inner = liar.knowledge, get_origin(kind), get_args(kind)
+    known, origin, arguments = liar.knowledge, get_origin(kind), get_args(kind)
     if kind == Hash:
         yield from (NO_BLOCK, random.choice(list(known.blocks)))
     elif kind is Header:
+        # A new block stays a new block, on another parent.
         yield from (CHILD_OF * str(value).startswith(CHILD_OF) + name for name in known.blocks)
     elif origin is Quorum:
-        yield from known.quorums_of(inner[0])
+        yield from known.quorums_of(arguments[0])
     elif origin is Annotated:
-        yield from ["ff" * inner[1]] if inner[0] is bytes else _values(liar, random, inner[0], value)
+        yield from ["ff" * arguments[1]] if arguments[0] is bytes else _replacements(liar, random, arguments[0], value)
     elif origin is tuple:
-        yield from _tuples(liar, random, inner[0], value or [])
-    elif origin is not None:
-        yield from (None, *_one_of(random, _values(liar, random, present_type(kind), value)))
+        yield from _tuples(liar, random, arguments[0], value or [])
+    elif origin is not None:  # an optional value
+        yield from (None, *_one_of(random, _replacements(liar, random, present_type(kind), value)))
     elif kind is int:
-        *unit, number = str(value or 0).split()
+        # The value is a plain number, or text such as "round 3".
+        *round_prefix, number = str(value or 0).split()
         shifted = (max(0, int(number) + shift) for shift in _SHIFTS)
-        yield from (0, known.height, *(f"round {one}" if unit else one for one in shifted))
+        yield from (0, known.height, *(f"round {new}" if round_prefix else new for new in shifted))
     elif issubclass(kind, IntEnum):
         yield from (member.value for member in kind)
     else:
@@ -80,10 +86,11 @@ def _tuples(liar: Liar, random: Random, kind: Any, members: list[Any]) -> Iterat
     """Yield the tuple with a member lost, exchanged or repeated, and the empty one."""
     index, size = random.below(max(1, len(members))), liar.replica.engine.committee.size
     before, member, after = members[:index], members[index : index + 1], members[index + 1 :]
-    other = _one_of(random, _values(liar, random, kind, member[0] if member else None))
+    other = _one_of(random, _replacements(liar, random, kind, member[0] if member else None))
     yield from ([], before + after, before + other + after, member * size, (members * size)[:size])
 
 
 def _one_of(random: Random, values: Iterator[Any]) -> list[Any]:
+    """Return a list of one random value, or an empty list if there is none."""
     choices = list(values)
     return [random.choice(choices)] if choices else []

@@ -1,7 +1,9 @@
-"""The blocks, quorums and signed words that a liar has heard, under the names by which a schedule refers to them.
+"""The blocks, quorums and *words* (signed messages) that the *liar*, a simulated Byzantine replica, has heard.
 
-The names are "genesis", "block 2" (proposed in round 2), "quorum of prevote 2" and "timeout 2 of r1". A second thing
-with the same name gets " #2".
+They are kept under the names by which a *schedule*, the script of an attack, refers to them: "genesis", "block 2"
+(proposed in round 2), "quorum of prevote 2" and "timeout 2 of r1". A second thing with the same name gets " #2".
+
+A `BlockWord` is a proposal. A word's `claim` is (author, digest, signature); equal words have equal digests.
 """
 
 from collections.abc import Hashable
@@ -18,6 +20,7 @@ from raclette.protocols.kit.words import UNSIGNED, quorums_in, told
 from raclette.sim.harness.world import Replica
 
 T = TypeVar("T")
+# In a schedule, NO_BLOCK is the zero hash, and CHILD_OF before a block's name asks for a new block on it.
 GENESIS, NO_BLOCK, CHILD_OF = "genesis", "no block", "child of "
 
 
@@ -31,18 +34,22 @@ def subject_of(word: Word) -> bytes:
 
 
 class Knowledge:
-    """What `replica` has heard, oldest first. The protocol's rounds are `rounds_before` above those of the names."""
+    """What `replica` has heard, oldest first."""
 
     def __init__(self, replica: Replica) -> None:
         self._chain, self._committee = replica.chain, replica.engine.committee
+        # Names count rounds from 1. Adding this offset, which the caller sets, gives the protocol's round.
         self.rounds_before = 0
         self.blocks: dict[str, Header] = {GENESIS: replica.chain.genesis}
         self.quorums: dict[str, Quorum[Any]] = {}
         self.words: dict[str, Word] = {}
-        # The height on which the last speaker works, and whether a field has always held its speaker's height.
+        # The height that the sender of the latest word is deciding.
         self.height = 1
+        # By field name: whether the field has always equalled its sender's height, and so probably means a height.
         self.is_height: dict[str, bool] = {}
+        # The identities (hash, digest or claim) of all that has a name.
         self._named: set[Hashable] = set()
+        # Signatures by the word's digest and the signer's index.
         self._votes: dict[bytes, dict[int, Claim]] = {}
 
     def hear(self, word: Word, height: int) -> None:
@@ -86,8 +93,9 @@ class Knowledge:
         self._add(self.quorums, name, quorum.votes[0].digest, quorum)
 
     def _add(self, things: dict[str, T], name: str, identity: Hashable, thing: T) -> None:
+        """Store a thing under the first free form of `name`, unless its `identity` has a name already."""
         if identity in self._named:
             return
         self._named.add(identity)
         names = (name if number == 1 else f"{name} #{number}" for number in count(1))
-        things[next(one for one in names if one not in things)] = thing
+        things[next(candidate for candidate in names if candidate not in things)] = thing

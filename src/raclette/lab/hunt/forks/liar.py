@@ -1,7 +1,11 @@
-"""A Byzantine replica that hears everything, signs what others sign, and says what a schedule spells out.
+"""The *liar*: a simulated Byzantine replica that hears everything, signs what others sign, and forges messages.
 
-It builds its messages from their declared fields, with its own key and the signatures that it has heard. It uses its
-engine only to sign.
+A *schedule*, the script of an attack, gives each forged message as JSON (`Say`), with names such as "block 2" for what
+the liar has heard (see `knowledge`). This module turns that form into a message, with the liar's key and the signatures
+that it has heard. The liar's consensus engine only signs and encodes.
+
+A `Word` is a signed message, a `Note` an unsigned one, and a `BlockWord` a proposal. `told(kind)` lists a message
+class's fields. A schedule counts rounds from 1; the protocol's rounds are `rounds_before` higher.
 """
 
 from collections.abc import Mapping
@@ -29,11 +33,11 @@ class CannotSay(Exception):
 
 
 class Liar:
-    """The messages of the Byzantine `replica`. `kinds` has the protocol's messages, and `built` its own blocks."""
+    """Maker of the messages of `replica`. `kinds` has the message classes by name, `built` its own blocks' hashes."""
 
     def __init__(self, replica: Replica) -> None:
         self.replica, self.knowledge = replica, Knowledge(replica)
-        self.kinds: dict[str, type[Word | Note]] = {one.kind: one for one in replica.engine.messages}
+        self.kinds: dict[str, type[Word | Note]] = {cls.kind: cls for cls in replica.engine.messages}
         self.built: set[bytes] = set()
 
     def echo(self, word: Word) -> Word:
@@ -47,8 +51,8 @@ class Liar:
         try:
             message: Word | Note = self._build(self.kinds[step.phase], step.fields, step.round)
             self.replica.engine.encode(message)  # refuses a tuple that is too long
-        except Misuse as wrong:
-            raise CannotSay(str(wrong)) from None
+        except Misuse as error:
+            raise CannotSay(str(error)) from None
         if isinstance(message, BlockWord):
             self.knowledge.add_block(message)
         return message
@@ -75,7 +79,7 @@ class Liar:
         chain, header = self.replica.chain, _look_up(self.knowledge.blocks, name.removeprefix(CHILD_OF))
         if not name.startswith(CHILD_OF):
             return chain.block(header.hash) or Block(header, ())
-        # Another beneficiary makes it another block.
+        # A new beneficiary each time gives each block another hash, even on the same parent.
         beneficiary = len(self.built).to_bytes(20)
         draft = Draft(header.timestamp, beneficiary, extra_data=extra_data(self.replica.node_id, round))
         block = chain.build(header, draft)
@@ -83,20 +87,20 @@ class Liar:
         return block
 
     def _value(self, kind: Any, written: Any, round: int) -> Any:
-        """Return the value of a field of this type, as a schedule writes it."""
-        origin, inner, known = get_origin(kind), get_args(kind), self.knowledge
+        """Convert `written`, a value in the schedule's JSON form, to the field type `kind`. Raises CannotSay."""
+        origin, arguments, known = get_origin(kind), get_args(kind), self.knowledge
         if kind == Hash:
             hashes = {NO_BLOCK: bytes(32)} | {name: header.hash for name, header in known.blocks.items()}
             return _look_up(hashes, written)
         if origin is Quorum:
-            return _look_up(known.quorums_of(inner[0]), written)
+            return _look_up(known.quorums_of(arguments[0]), written)
         if origin is Annotated:
-            return self._value(inner[0], written, round)
+            return self._value(arguments[0], written, round)
         if origin is tuple:
             if not isinstance(written, list):
                 raise CannotSay(f"{written!r} is not a list")
-            return tuple(self._value(inner[0], item, round) for item in written)
-        if origin is not None:
+            return tuple(self._value(arguments[0], item, round) for item in written)
+        if origin is not None:  # an optional value
             return None if written is None else self._value(present_type(kind), written, round)
         if issubclass(kind, Note | Word) and isinstance(written, Mapping):
             return self._build(kind, written, round)
@@ -105,6 +109,7 @@ class Liar:
         return _look_up(known.blocks, written) if kind is Header else self._plain(kind, written)
 
     def _plain(self, kind: type, written: Any) -> Any:
+        """Convert a number, Boolean, enum value, hex string or round such as "round 3". Raises CannotSay."""
         try:
             if kind is int and isinstance(written, str) and written.startswith("round "):
                 written = self.knowledge.rounds_before + int(written.removeprefix("round "))
@@ -119,7 +124,7 @@ class Liar:
 
 def present_type(optional: Any) -> Any:
     """Return X for the type `X | None`."""
-    return next(one for one in get_args(optional) if one is not NoneType)
+    return next(member for member in get_args(optional) if member is not NoneType)
 
 
 def _look_up(things: Mapping[str, T], name: Any) -> T:

@@ -1,4 +1,10 @@
-"""Execution of a fork schedule: its rounds, then a healed network, which must make progress without the liar."""
+"""Execution of a fork schedule: its rounds, then a healed network, which must make progress without the liar.
+
+A *schedule* lists the faults of a simulated run that tries to make a BFT protocol fork. The *liar* is its Byzantine
+replica. At the *decision*, one replica finalises a block and is cut off. The `world` is the simulation, and the
+`adapter` supplies what is specific to the protocol, such as its invariant checkers. An *excuse* records why a check was
+skipped or relaxed, and the *story* is a summary of the run for people.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -19,18 +25,19 @@ from raclette.sim.harness.world import Checker, Violation
 _TURNS_AFTER_DECISION = 2
 # Turns of each leader within which a perfect network must finalise a block.
 _TURNS_TO_GROW = 3
-# Timeouts after which a run is long. Adaptive timeouts have then grown, and recovery would cost more than the run.
-_LONG = 12
+# A run is long after this many initial timeouts. Adaptive timeouts have then grown, and recovery would cost more than
+# the run.
+_LONG_RUN_TIMEOUTS = 12
 
 
 def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule with the protocol's checkers. An exception in the run is a breach, and ends the story."""
+    """Run the schedule. An exception ends the run, and is reported as a violation (`Breach`)."""
     adapter, situations = find_adapter(schedule.protocol), ReachedSituations()
     world = _world_of(schedule, [*adapter.checkers(), situations], sink)
     breaches: tuple[Breach, ...] = ()
     try:
-        unit = _run_rounds(world, schedule)
-        is_long = world.elapsed_ms > _LONG * unit
+        timeout_ms = _run_rounds(world, schedule)
+        is_long = world.elapsed_ms > _LONG_RUN_TIMEOUTS * timeout_ms
         if is_long and schedule.brief:
             world.excuse("liveness: not asked after a long search for a fork")
         else:
@@ -59,7 +66,7 @@ def _with_steps(outcome: Outcome, world: ForkWorld) -> Outcome:
 
 
 def spell_out(schedule: ForkSchedule) -> ForkSchedule:
-    """Return the schedule with the liar's drawn messages written out."""
+    """Rerun a failing schedule, and return it with the liar's actual messages in place of the seeds that drew them."""
     world = _world_of(schedule, find_adapter(schedule.protocol).checkers(), None)
     # The run is known to fail, by a violation or by any exception of the protocol.
     with suppress(Exception):
@@ -72,6 +79,7 @@ def _world_of(schedule: ForkSchedule, checkers: Sequence[Checker], sink: Sink | 
     factory, ids = find_adapter(schedule.protocol).factory(), [replica_id(place) for place in range(schedule.nodes)]
     parameters = parameters_of(schedule.protocol, schedule.nodes, schedule.weights)
     world = ForkWorld(factory, parameters, ids, seed=schedule.seed, liars=schedule.lies, checkers=checkers, sink=sink)
+    # Without `wire`, honest messages are passed as objects instead of being encoded and verified.
     world.wire, world.parameters = False, WithDefaults(parameters, schedule.protocol, parameters)
     return world
 
@@ -79,32 +87,32 @@ def _world_of(schedule: ForkSchedule, checkers: Sequence[Checker], sink: Sink | 
 def _run_rounds(world: ForkWorld, schedule: ForkSchedule) -> int:
     """Run until the network heals, and return the protocol's first timeout in milliseconds."""
     world.begin(schedule)
-    unit = find_adapter(schedule.protocol).unit_ms(world.parameters)
-    # Timeouts double, so a round may last as long as all before it; three first ones cover a timer for each phase.
-    while _run_round(world, 3 * unit + 2 * world.elapsed_ms) and world.round <= schedule.rounds:
+    timeout_ms = find_adapter(schedule.protocol).unit_ms(world.parameters)
+    # Timeouts double, so a round may last as long as all before it. Three initial timeouts allow one for each phase.
+    while _run_round(world, 3 * timeout_ms + 2 * world.elapsed_ms) and world.round <= schedule.rounds:
         if world.decision is not None and world.round > world.decision.round + _TURNS_AFTER_DECISION * schedule.nodes:
             break
     _check_growth(world, schedule)
     world.end()
-    return unit
+    return timeout_ms
 
 
 def _check_growth(world: ForkWorld, schedule: ForkSchedule) -> None:
-    """Check that a bearable liar alone, on a perfect network, has not kept blocks from becoming final."""
+    """Check that a tolerated liar alone, on a perfect network, has not kept blocks from becoming final."""
     committee = world.replicas[0].engine.committee
     is_perfect = not any(isinstance(step, Delay | Restart) for step in schedule.steps)
     if not is_perfect or world.decision is not None or committee.weigh(world.liars) > committee.faults:
         return
-    rounds = schedule.rounds - world.grown_in
-    # A liar leads as many rounds in a row as it has seats.
-    turn = max(schedule.nodes, committee.weigh(world.liars))
-    if rounds >= _TURNS_TO_GROW * turn and find_adapter(schedule.protocol).unsettled(world):
+    rounds_without_block = schedule.rounds - world.grown_in
+    # A liar leads as many rounds in a row as it has seats (voting weight).
+    rotation = max(schedule.nodes, committee.weigh(world.liars))
+    if rounds_without_block >= _TURNS_TO_GROW * rotation and find_adapter(schedule.protocol).unsettled(world):
         detail = f"on a perfect network, no block became final in rounds {world.grown_in + 1} to {schedule.rounds}"
         raise Violation("liveness", detail)
 
 
 def _outlast_timeouts(world: ForkWorld, adapter: Adapter) -> None:
-    """Wait for progress through two rounds whose timeouts have doubled throughout the run."""
+    """Submit a last transaction, and wait for progress through two rounds whose timeouts have kept doubling."""
     world.submit(LAST)
     world.run_until(lambda: not adapter.unsettled(world), 6 * world.elapsed_ms)
 

@@ -1,4 +1,13 @@
-"""Schedules of the tactic `forks`. Rounds count from 1, also where the protocol takes them from the clock."""
+"""Schedules of the tactic `forks`: the faults (*steps*) of a simulated run that tries to make a BFT protocol fork.
+
+A schedule is drawn from a seed (`draw`) or read from JSON, and a failing one is shrunk through `simpler`. Rounds count
+from 1, also where the protocol takes them from the clock.
+
+- A *place* is a replica's index, and its *seats* (`weights`) are its voting weight.
+- A *word* is a signed message, and a *phase* the name of a message class, such as "prevote".
+- The *liar* is the Byzantine replica. By default it sends *copies*: each honest word but proposals, signed by itself.
+- At the *decision*, one replica finalises a block and is cut off; see `ForkSchedule`.
+"""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -46,10 +55,11 @@ def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee
 
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """One phase of a round, and all that carries its words, reaches the `places` only `ms` into the round `until`.
+    """A delay of one phase of a round, and of all messages that carry its words, on the way to the `places`.
 
-    With `senders`, that holds only for what these replicas send. With `timer`, the delay ends just after a timer
-    of that name, which one of the places has set in the round, is due.
+    They arrive `ms` milliseconds into the round `until`, or at the DECISION, or never (FOREVER). With `senders`, only
+    messages of these replicas are delayed. With `timer`, the delay ends just after a timer of that name, which one of
+    the places has set in the round, is due.
     """
 
     round: int
@@ -69,7 +79,10 @@ class Delay:
 
 @dataclass(frozen=True, slots=True)
 class Restart:
-    """The `places` restart once they have sent this phase of a round, or at the decision and in each later round."""
+    """A restart of the `places` once they have sent this phase of a round.
+
+    If `round` is DECISION, they restart at the decision and in each later round instead.
+    """
 
     round: int
     phase: str
@@ -86,10 +99,10 @@ class Restart:
 
 @dataclass(frozen=True, slots=True)
 class Propose:
-    """The liar sends the `places` a proposal if it leads the round, and `also` messages of these kinds.
+    """The liar sends the `places` a proposal if it leads the round, and in any case messages of the phases in `also`.
 
-    It draws their fields from `choice` during the run. A finding has the resulting steps of `Say` instead.
-    Messages of the kind `false` get one false value, which the seed `falsehood` draws.
+    It draws their fields from the seed `choice` during the run; the report of a failure has the resulting `Say` steps
+    instead. Messages of the phase named by `false` get one false value, drawn from the seed `falsehood`.
     """
 
     round: int
@@ -107,7 +120,7 @@ class Propose:
 
 @dataclass(frozen=True, slots=True)
 class Say:
-    """Early in the round, the liar sends the `places` a message with these fields, instead of its copies of it."""
+    """Early in the round, the liar sends the `places` a message with these fields, and no copies of that phase."""
 
     round: int
     phase: str
@@ -120,7 +133,7 @@ class Say:
 
 @dataclass(frozen=True, slots=True)
 class Silence:
-    """The liar sends the `places` no copies of the words of so many `rounds`, or only none of one `phase`."""
+    """The liar sends the `places` no copies for `rounds` rounds from `round` on: of one `phase`, or if empty of any."""
 
     round: int
     places: tuple[int, ...]
@@ -155,10 +168,10 @@ def phases_of(step: Step) -> tuple[str, ...]:
 
 @dataclass(frozen=True)
 class ForkSchedule(Schedule):
-    """Inputs of a run, which heals after `rounds`.
+    """Inputs of a run, whose faults end (the network *heals*) after `rounds`.
 
     The *decision* is the first block that becomes final from the round `decides` on. Its replica is cut off, and no
-    vote for its branch arrives any more; with `hides`, no quorum or report of such votes either. Delays of later
+    vote for its branch arrives any more; with `hides`, no message that reports such votes either. Delays of later
     rounds have no effect, unless they name senders. A `brief` run saves time: if it was long, it does not check
     progress after healing.
     """
@@ -172,6 +185,7 @@ class ForkSchedule(Schedule):
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
     nodes: int = NODES
     weights: tuple[int, ...] = ()
+    # Free text that heads the description.
     about: str = ""
     brief: bool = False
     parts_field = "steps"

@@ -1,4 +1,8 @@
-"""Stored attacks on the kit's examples. The hunt plays them first against a subclass, such as a course's solution."""
+"""Stored attacks on the example protocols in `protocols.kit.examples`.
+
+An attack is a `ForkSchedule` in a JSON file: scripted faults that expose a known bug. If a user's protocol subclasses
+an example, as a course's solution does, the randomised tests play that example's attacks as their first seeds.
+"""
 
 from contextlib import suppress
 from functools import cache
@@ -16,12 +20,13 @@ ATTACKS = Path(examples.__file__).with_name("attacks")
 
 
 def stored_attacks(protocol: str) -> tuple[ForkSchedule, ...]:
-    """Return the attacks on the example that the protocol extends; each has its place as its seed."""
+    """Return the attacks on the example that the protocol extends; each has its index in the result as its seed."""
     return _read(find_protocol(protocol))
 
 
 @cache
 def _read(protocol: Protocol) -> tuple[ForkSchedule, ...]:
+    # `make_engine` may be a class. Each of its bases that is an example names a folder by its module.
     engine = protocol.module.make_engine
     modules = (base.__module__.rpartition(".") for base in (engine.__mro__ if isinstance(engine, type) else ()))
     folders = [ATTACKS / name for package, _, name in modules if package == examples.__name__]

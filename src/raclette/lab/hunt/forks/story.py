@@ -1,4 +1,9 @@
-"""A run told round by round, with letters for blocks."""
+"""The *story* of a simulated consensus run: a summary for people, with one line per event and letters for blocks.
+
+A line has the round, the replicas and what they did, such as "round 2   r0, r1   prevote A". A *place* is a replica's
+index. A *word* is a signed message, whose `claim` is its signature, and a *note* an unsigned message or stored record.
+Either may *carry* words in its fields, which `told` lists. A `BlockWord` is a proposal.
+"""
 
 from collections.abc import Sequence
 from string import ascii_uppercase
@@ -26,21 +31,22 @@ class _Event(NamedTuple):
 
 
 class Story:
-    """Who signed and finalised what. The protocol's rounds are `rounds_before` above those of the schedule.
+    """Record of who signed and finalised what. `ids` are the replicas' node ids, by place.
 
-    If a message carries one of several words that would have the same name, these are numbered as versions.
+    The story counts rounds from 1, as do the arguments `round`; the rounds in words are `rounds_before` higher. If a
+    message carries one of several words that would have the same `_Name`, these are numbered as versions.
     """
 
     def __init__(self, ids: Sequence[bytes]) -> None:
         self._ids, self.rounds_before = ids, 0
-        self._blocks: dict[bytes, str] = {}
+        self._letters: dict[bytes, str] = {}
         self._events: list[_Event] = []
         # The signed words of each name, in the order of first occurrence, and the names of carried words.
         self._versions: dict[_Name, list[Claim]] = {}
         self._carried: set[_Name] = set()
 
     def tell(self, round: int, what: str, *places: int) -> None:
-        """Add an event, or more replicas to it."""
+        """Add an event. Events with the same round and text share a line."""
         self._events.append(_Event(round, places, what))
 
     def sign(self, place: int, word: Word) -> None:
@@ -49,13 +55,13 @@ class Story:
         versions = self._versions.setdefault(self._name(word), [])
         if word.claim not in versions:
             versions.append(word.claim)
-        what = self._about(word)
+        what = self._label(word)
         if isinstance(word, BlockWord):
-            what += f" ({word.header.hash.hex()[:8]}) on {self._blocks.get(word.header.parent_hash, 'genesis')}"
+            what += f" ({word.header.hash.hex()[:8]}) on {self._letters.get(word.header.parent_hash, 'genesis')}"
         self._events.append(_Event(word.round - self.rounds_before, (place,), what, word))
 
     def keep(self, round: int, place: int, note: Note) -> None:
-        """Add a stored note that names a block, such as a lock. The others hold quorums that the story has told."""
+        """Add a note that a replica has stored, such as a lock, if it has a field for a block's hash."""
         for name in hashes_of(type(note))[:1]:
             self._add_carried(note)
             self._events.append(_Event(round, (place,), f"store {note.kind} {self._letter(getattr(note, name))}", note))
@@ -66,15 +72,15 @@ class Story:
         self._events.append(_Event(round, (place,), note.kind, note))
 
     def lose(self, place: int, word: Word) -> None:
-        """Add a message that is kept from a replica."""
-        self.tell(word.round - self.rounds_before, f"miss {self._about(word)}", place)
+        """Add a message that is withheld from a replica."""
+        self.tell(word.round - self.rounds_before, f"miss {self._label(word)}", place)
 
     def finalise(self, round: int, place: int, header: Header) -> None:
         """Add a final block."""
         self.tell(round, f"{self._letter(header.hash)} is FINAL at height {header.number}", place)
 
     def lines(self) -> tuple[str, ...]:
-        """Return the story's beginning."""
+        """Return the first `_LINES_MAX` lines, in order of first occurrence."""
         merged: dict[tuple[int, str], set[int]] = {}
         for round, places, what, message in self._events:
             details = "" if message is None else self._version(message) + self._details(message)
@@ -83,7 +89,7 @@ class Story:
         return tuple(f"round {round:<3} {names(tuple(sorted(who))):<15} {what}" for (round, what), who in first)
 
     def _add_carried(self, message: Word | Note) -> None:
-        """Add the words inside a message. The false value is often in one that a liar sends nowhere else."""
+        """Add the words inside a message. A Byzantine replica's false value is often only in one of these."""
         for word in carried_by(message):
             if word.claim != UNSIGNED:
                 name = self._name(word)
@@ -92,7 +98,7 @@ class Story:
                     self.sign(self._ids.index(word.sender), word)
 
     def _name(self, word: Word) -> _Name:
-        return word.sender, word.round, self._about(word)
+        return word.sender, word.round, self._label(word)
 
     def _version(self, message: Word | Note) -> str:
         """Return the suffix that tells a word from others of its name; empty if it needs none."""
@@ -101,7 +107,8 @@ class Story:
         versions = self._versions[name]
         return f" (version {versions.index(message.claim) + 1})" if len(versions) > 1 else ""
 
-    def _about(self, word: Word) -> str:
+    def _label(self, word: Word) -> str:
+        """Return a word's kind, and the letter of its block if it names one."""
         subject = subject_of(word)
         return f"{word.kind} {self._letter(subject)}" if subject else word.kind
 
@@ -114,14 +121,15 @@ class Story:
         if isinstance(value, int):
             return f"{name} {value}"
         if isinstance(value, Quorum):
-            return f"with the quorum of {self._about(value.word)} of round {value.word.round - self.rounds_before}"
+            return f"with the quorum of {self._label(value.word)} of round {value.word.round - self.rounds_before}"
         if isinstance(value, Word) and value.claim != UNSIGNED:
             author, round = self._ids.index(value.sender), value.round - self.rounds_before
-            return f"r{author}'s {self._about(value)} of round {round}{self._version(value)}"
+            return f"r{author}'s {self._label(value)} of round {round}{self._version(value)}"
         if isinstance(value, Note):
             return self._details(value).removeprefix(", ")
         return ", ".join(filter(None, (self._field(name, item) for item in value))) if isinstance(value, tuple) else ""
 
     def _letter(self, block_hash: bytes) -> str:
-        again, letter = divmod(len(self._blocks), len(ascii_uppercase))
-        return self._blocks.setdefault(block_hash, ascii_uppercase[letter] + str(again or ""))
+        """Return a block's letter, assigned at first use: A to Z, then A1 and so on."""
+        cycle, index = divmod(len(self._letters), len(ascii_uppercase))
+        return self._letters.setdefault(block_hash, ascii_uppercase[index] + str(cycle or ""))

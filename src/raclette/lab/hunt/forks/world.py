@@ -1,4 +1,15 @@
-"""The network of a fork schedule, which decides on each message as it arrives."""
+"""The simulated network that tries to make a BFT protocol fork, by applying a `ForkSchedule` to each message.
+
+At the *decision*, one replica is the first to finalise a block. It is cut off, and messages that would lead the others
+to that block are dropped, so that a flawed protocol finalises another. At the end the network *heals*.
+
+- A *word* is a signed message, and its `claim` the signature. A *note* is unsigned; a `BlockWord` is a proposal.
+- The *liar* is the Byzantine replica. It *echoes* (copies and signs) honest words, and sends scheduled *lies*.
+- A *place* is a replica's index, and a *phase* a kind of message. The *story* is a summary of the run for people.
+- The schedule counts rounds from 1; the protocol's rounds are `story.rounds_before` higher.
+
+A message passes three hooks of `EngineWorld`: `say` when sent, `deliver` for each receiver, and `receive` on arrival.
+"""
 
 from collections import Counter
 from collections.abc import Hashable
@@ -33,10 +44,12 @@ from raclette.protocols.kit.words import carried_by, words_in
 from raclette.sim.harness.fallback_adapter import profile_of
 from raclette.sim.harness.world import EngineWorld, Replica
 
-# The liar's vote reaches those who voted alike first, since a replica counts only one.
+# Delay of an echo to all but the word's author. A replica counts only one vote of the liar, and so gets the one that
+# matches its own first.
 _ECHO_NS = 20 * MILLISECOND
 # The time after which all connected replicas have entered a new round.
 _ENTERED_NS = 30 * MILLISECOND
+# The reason to report for a step that never takes effect, by its class.
 _UNPLAYED = {
     Delay: "no such message was on its way",
     Restart: "the run did not get there",
@@ -48,7 +61,7 @@ _UNPLAYED = {
 class _Decision(NamedTuple):
     header: Header
     round: int
-    # The latest words of its proof.
+    # The digest of the latest word in the block's proof of finality; empty if that has no words.
     proof: frozenset[bytes]
 
 
@@ -68,18 +81,22 @@ class ForkWorld(EngineWorld):
         self._delays = [step for step in schedule.steps if isinstance(step, Delay)]
         self._restarts = [step for step in schedule.steps if isinstance(step, Restart)]
         self._silences = [step for step in schedule.steps if isinstance(step, Silence)]
+        # Delayed messages, as the arguments of `receive`.
         self._held: list[tuple[Replica, Replica, Message, bytes, int]] = []
+        # Keys of the messages sent in this round, and the signatures of all recorded words.
         self._sent: set[Hashable] = set()
-        self._words: set[Hashable] = set()
+        self._recorded: set[Hashable] = set()
+        # By place: the notes that the replica had stored at its last word.
         self._notes: dict[int, list[Note]] = {}
         self._headers: dict[bytes, Header] = {}
-        self._honest, self._began = self.replicas, self.now
+        # `_honest` loses the replica that is cut off at the decision.
+        self._honest, self._round_start = self.replicas, self.now
         self.said: list[Say] = []
         self._tried: list[Step] = []
         # Steps that have had no effect so far, and why.
         self._unplayed = [(step, _UNPLAYED[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED]
         # The (round, phase, receiver) in which a lie replaces the liar's copies, since a replica keeps the first word.
-        self._lied = {
+        self._replaced_echoes = {
             (step.round, phase, place)
             for step in schedule.steps
             if isinstance(step, Propose | Say)
@@ -108,7 +125,7 @@ class ForkWorld(EngineWorld):
         failed = [step for step, _ in self._unplayed]
         return tuple(step in self._tried and step not in failed for step in self.schedule.steps)
 
-    def _played(self, step: Step) -> None:
+    def _mark_played(self, step: Step) -> None:
         self._tried.append(step)
         self._unplayed = [(other, why) for other, why in self._unplayed if other is not step]
 
@@ -119,12 +136,12 @@ class ForkWorld(EngineWorld):
         self.settle(absent=self.liars)
 
     def follow_rounds(self) -> None:
-        """Take the steps of a round that has just begun."""
+        """If a new round has begun, submit a transaction and schedule that round's steps. The caller polls this."""
         round = max(replica.engine.round for replica in self._honest) - self.story.rounds_before
         if round <= self.round:
             return
         before, self.round = self.round, round
-        self._began = self.now
+        self._round_start = self.now
         self._sent.clear()
         transaction = b"tx %d" % round
         self.submit(transaction, to=[replica.place for replica in self._honest])
@@ -140,11 +157,12 @@ class ForkWorld(EngineWorld):
     # Sending
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        """Send a message; let the liar hear and echo a word, and trigger the restarts that wait for it."""
         super().say(sender, effect)
         word = effect.message
         if not isinstance(word, Word) or not (self.is_healed or sender in self._honest):
             return
-        is_new = word.claim not in self._words
+        is_new = word.claim not in self._recorded
         self._record(sender, word)
         if self.is_healed:
             return
@@ -153,8 +171,8 @@ class ForkWorld(EngineWorld):
                 self._liar.knowledge.hear(word, sender.engine.final.number + 1)
             self._echo(self._liar, sender, word)
         for step in self._restarts:
-            if is_new and sender.place in step.places and self._is_of(step, word):
-                self._played(step)
+            if is_new and sender.place in step.places and self._matches(step, word):
+                self._mark_played(step)
                 self.at(0, partial(self._restart, sender))
 
     def _echo(self, liar: Liar, sender: Replica, word: Word) -> None:
@@ -164,8 +182,8 @@ class ForkWorld(EngineWorld):
         for replica in self._honest:
             silences = [step for step in self._silences if step.covers(round, word.kind, replica.place)]
             for step in silences:
-                self._played(step)
-            if not silences and (round, word.kind, replica.place) not in self._lied:
+                self._mark_played(step)
+            if not silences and (round, word.kind, replica.place) not in self._replaced_echoes:
                 self._record(liar.replica, echo)
                 self.at(0 if replica is sender else _ECHO_NS, partial(self.deliver, liar.replica, replica, echo))
 
@@ -173,7 +191,7 @@ class ForkWorld(EngineWorld):
         liar = self._liar
         if liar is None or self.is_healed:
             return
-        self._played(step)
+        self._mark_played(step)
         for lie in draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]:
             try:
                 message = liar.say(lie)
@@ -197,17 +215,17 @@ class ForkWorld(EngineWorld):
         super().fetch(replica, effect)
 
     def _record(self, sender: Replica, word: Word) -> None:
-        if word.claim in self._words:
+        if word.claim in self._recorded:
             return
-        self._words.add(word.claim)
+        self._recorded.add(word.claim)
         if isinstance(word, BlockWord):
             self._headers[word.header.hash] = word.header
         if self.sink is not None:
-            self._tell_notes(sender)
+            self._narrate_notes(sender)
             self.story.sign(sender.place, word)
 
-    def _tell_notes(self, replica: Replica) -> None:
-        """Tell the notes that a replica has stored since its last word."""
+    def _narrate_notes(self, replica: Replica) -> None:
+        """Add to the story the notes that a replica has stored since its last word."""
         notes = [note for kind in replica.engine.messages for note in replica.engine.kept_notes(kind)]
         for note in notes:
             if note not in self._notes.get(replica.place, ()):
@@ -218,16 +236,17 @@ class ForkWorld(EngineWorld):
         """Send each message once in a round; retransmissions would only cost time."""
         if not self.is_healed:
             content = message.claims() or (sender.place, repr(message))
-            copy = receiver.place, receiver.boots, message.kind, content
-            if not receiver.honest or copy in self._sent or self.drops(sender, receiver, message):
+            key = receiver.place, receiver.boots, message.kind, content
+            if not receiver.honest or key in self._sent or self.drops(sender, receiver, message):
                 return
-            self._sent.add(copy)
+            self._sent.add(key)
         super().deliver(sender, receiver, message)
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
-        """Let replicas retransmit more seldom the longer a round lasts, for the same reason. End timed delays."""
+        """Set a timer, and schedule the end of the delays that wait for it."""
+        # To save time, replicas retransmit less often the longer a round lasts.
         if name == REPEAT and not self.is_healed:
-            delay = max(delay, (self.now - self._began) // 2)
+            delay = max(delay, (self.now - self._round_start) // 2)
         super().timer(replica, name, delay)
         round = replica.engine.round - self.story.rounds_before
         for step in self._delays:
@@ -237,13 +256,14 @@ class ForkWorld(EngineWorld):
     # Receiving
 
     def receive(self, sender: Replica, receiver: Replica, message: Message, peer: bytes, sent: int) -> None:
+        """Drop an arriving message that reveals the decision, hold one that a delay covers, and pass on the rest."""
         if not self.is_healed:
             words = [message] if isinstance(message, Word) else []
-            # The liar's proposals arrive, whatever they reveal.
+            # The words inside a liar's message are not examined, so that its proposals can use withheld quorums.
             carried = list(carried_by(message)) if sender.honest else []
             if self.drops(sender, receiver, message):
                 return
-            if self._tells_decision(message, words, carried):
+            if self._reveals_decision(message, words, carried):
                 for word in words:
                     self.story.lose(receiver.place, word)
                 return
@@ -252,10 +272,10 @@ class ForkWorld(EngineWorld):
                 for step in self._delays
                 if receiver.place in step.places
                 and (not step.senders or sender.place in step.senders)
-                and any(self._is_of(step, word) for word in (*words, *carried))
+                and any(self._matches(step, word) for word in (*words, *carried))
             ]
             for step in delays:
-                self._played(step)
+                self._mark_played(step)
             if delays:
                 self.tally["withheld-phases"] += 1
                 for word in words:
@@ -264,10 +284,11 @@ class ForkWorld(EngineWorld):
                 return
         super().receive(sender, receiver, message, peer, sent)
 
-    def _is_of(self, step: Delay | Restart, word: Word) -> bool:
+    def _matches(self, step: Delay | Restart, word: Word) -> bool:
         return word.kind == step.phase and word.round == self.story.rounds_before + step.round
 
     def _release(self, step: Delay) -> None:
+        """End a delay. All held messages arrive again, and those that another delay covers are held again."""
         if step in self._delays and not self.is_healed:
             self._delays.remove(step)
             self.story.tell(self.round, f"the delayed {step.phase} of round {step.round} arrives")
@@ -285,6 +306,7 @@ class ForkWorld(EngineWorld):
     # The decision
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
+        """Record a final block. If it is the decision, cut its replica off."""
         is_first = all(other.height < block.number for other in self._honest if other is not replica)
         self.grown_in = self.round
         self.story.finalise(self.round, replica.place, block.header)
@@ -309,12 +331,12 @@ class ForkWorld(EngineWorld):
             return
         steps = [step for step in self._restarts if step.round == DECISION]
         for step in steps:
-            self._played(step)
+            self._mark_played(step)
         for replica in self._honest:
             if any(replica.place in step.places for step in steps):
                 self._restart(replica)
 
-    def _tells_decision(self, message: Message, words: list[Word], carried: list[Word]) -> bool:
+    def _reveals_decision(self, message: Message, words: list[Word], carried: list[Word]) -> bool:
         """Return whether a message would lead its receiver to the decided block."""
         if self.decision is None:
             return False
@@ -326,7 +348,7 @@ class ForkWorld(EngineWorld):
         return any(self._is_decided(subject_of(word)) for word in hidden)
 
     def _is_proposal_or_vote(self, word: Word) -> bool:
-        """Return False for a report, which only a view change sends, or which proves what it says."""
+        """Return whether the word is a proposal, or a plain vote: used in fault-free rounds, and carrying no proof."""
         return isinstance(word, BlockWord) or (word.kind in self._fault_free and len(word.claims()) == 1)
 
     def _is_decided(self, block_hash: bytes) -> bool:
