@@ -1,4 +1,9 @@
-"""A schedule of `undo`: a ledger, limits, and steps (`exams.ledger.branches`)."""
+"""Schedule of the tactic `undo`, the randomised test of reorganisations: the input of one seed's run.
+
+It has a ledger (the application that executes transactions), limits, and the steps that one node goes through, which
+`exams.ledger.branches` defines. A failing schedule is shrunk by removing steps and through `simpler`, and stored as
+JSON. `codec.write` returns the fields of a dataclass that differ from their defaults.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -14,6 +19,7 @@ from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
 
+# The classes of steps, by their names in JSON.
 KINDS: Mapping[str, type[Any]] = {
     kind.__name__.lower(): kind
     for kind in (
@@ -34,7 +40,7 @@ KINDS: Mapping[str, type[Any]] = {
 
 @dataclass(frozen=True)
 class UndoSchedule(Schedule):
-    """Inputs of an `undo` run; see `world.fixture_of` for `narrow` and `moving`."""
+    """Inputs of an `undo` run. `narrow` gives blocks very little gas; `moving` lets the base fee follow demand."""
 
     protocol: str
     seed: int
@@ -53,18 +59,18 @@ class UndoSchedule(Schedule):
             yield replace(self, ledger=DEFAULT_LEDGER)
         if self.narrow or self.moving:
             yield replace(self, narrow=False, moving=False)
-        for name, ordinary in (("limits", ChainLimits()), ("pool", MempoolLimits())):
-            given = getattr(self, name)
-            for key in codec.write(given):
-                yield replace(self, **{name: replace(given, **{key: getattr(ordinary, key)})})
-        yield from self.with_one_simpler(_lighter)
+        for name, defaults in (("limits", ChainLimits()), ("pool", MempoolLimits())):
+            current = getattr(self, name)
+            for key in codec.write(current):
+                yield replace(self, **{name: replace(current, **{key: getattr(defaults, key)})})
+        yield from self.with_one_simpler(_simpler_steps)
 
     def describe(self) -> list[str]:
-        tight = {**codec.write(self.limits), **codec.write(self.pool)}
+        changed_limits = {**codec.write(self.limits), **codec.write(self.pool)}
         return [
             f"one node on the ledger {self.ledger}" + ", little gas in a block" * self.narrow,
-            "limits " + (format_pairs(tight, ", ") or "by default"),
-            *(f"{number:>3}  {_words(step)}" for number, step in enumerate(self.steps)),
+            "limits " + (format_pairs(changed_limits, ", ") or "by default"),
+            *(f"{number:>3}  {_describe_step(step)}" for number, step in enumerate(self.steps)),
         ]
 
     def to_json(self) -> dict[str, Any]:
@@ -75,14 +81,15 @@ class UndoSchedule(Schedule):
             raise ConfigError(f"{path}.ledger: {self.ledger!r} is unknown; accepted are {', '.join(SAMPLES)}")
 
 
-def _lighter(step: Any) -> Iterator[Step]:
+def _simpler_steps(step: Any) -> Iterator[Step]:
+    """Yield copies of a step with one transaction fewer in `numbers`, or one option of `Make` reset to its default."""
     yield from (replace(step, numbers=rest) for rest in with_one_removed(getattr(step, "numbers", ())))
-    plain: Mapping[str, Any] = {"late": False, "own": False, "most": 0}
-    for name, value in plain.items():
+    defaults: Mapping[str, Any] = {"late": False, "own": False, "most": 0}
+    for name, value in defaults.items():
         if getattr(step, name, value) != value:
             yield replace(step, **{name: value})
 
 
-def _words(step: Step) -> str:
+def _describe_step(step: Step) -> str:
     values = codec.write(step)
     return f"{type(step).__name__.lower():<8} {format_pairs(values)}".rstrip()

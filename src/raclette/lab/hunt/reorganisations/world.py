@@ -1,4 +1,9 @@
-"""Fixtures of the tactic `undo`: a node with a scripted engine, its genesis, transactions and a block builder."""
+"""Fixtures of the tactic `undo`: a node with a scripted engine, its genesis, transactions and a block builder.
+
+That tactic is the randomised test of reorganisations. A script replaces the node's consensus engine, so that the test
+decides which blocks the node adopts and finalises. The *ledger*, which executes transactions, and the rest of the node
+are real.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -36,15 +41,16 @@ from raclette.sim.bad_clients import AttackAccounts, attacks_of
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.store.memory import MemoryStore
 
+# The number of paying accounts, and of sets of accounts for adversarial transactions.
 ACCOUNTS, ATTACKS_PLAYED = 3, 2
-# Transactions of each of the workloads, which spend the same money at another price each.
+# Transactions in each workload. There is one workload for each of `PRICES`, and all spend the same money.
 COUNT = 8
 PRICES = (7, 10, 1_000)
-# No account can pay for more than its own three or four of one workload.
+# The largest payment, in wei. An account can afford its few payments of one workload, but hardly more.
 VALUE_MAX = 3 * SAMPLE_BALANCE // 10
 # The rule in genesis' `config.ledger` by which the base fee follows the demand.
 MOVES = "movingBaseFee"
-# Blocks with little gas have room for so many of the largest transactions.
+# A `narrow` block has gas for this many of the largest transactions.
 FEW = 2
 # The peer that relays transactions.
 PEER = bytes((0xA0, 1)) * (NODE_ID_BYTES // 2)
@@ -52,7 +58,10 @@ PEER = bytes((0xA0, 1)) * (NODE_ID_BYTES // 2)
 
 @dataclass(frozen=True)
 class Fixture:
-    """Genesis and client transactions of a chain; immutable, and shared by all runs of a process."""
+    """Genesis and client transactions of a chain; immutable, and shared by all runs of a process.
+
+    `first` is block 0 and `state` its state. `clients` are the transactions, and `decode` is a caching decoder.
+    """
 
     genesis: Genesis
     first: Block
@@ -69,7 +78,7 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
     load = Workload(count=COUNT, mischief=ATTACKS_PLAYED)
-    # Headers have the fewest restrictions where a block needs only a nonce. That protocol's engine never runs here.
+    # Take a protocol whose blocks need only a nonce, since it restricts headers least. Its engine never runs here.
     protocol = next(name for name in PROTOCOLS if PROTOCOLS[name].declared.draft is not None)
     genesis = make_genesis(SimConfig(protocol=protocol, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
     genesis = replace(genesis, alloc=with_nodes(genesis.alloc, ids[:ACCOUNTS]))
@@ -78,11 +87,11 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     if narrow:
         gas = FEW * max(transaction.gas for transaction in fixture_of(ledger, False, moving).clients)
         genesis = replace(genesis, gas_limit=gas)
-    own = ledger_of(genesis)
-    first, state = make_genesis_block(genesis, own, root_of_state)
-    decode = DecodeMemo(own.decode)
+    application = ledger_of(genesis)
+    first, state = make_genesis_block(genesis, application, root_of_state)
+    decode = DecodeMemo(application.decode)
     clients = []
-    for raw in dict.fromkeys(_raws(genesis)):
+    for raw in dict.fromkeys(_raw_transactions(genesis)):
         try:
             clients.append(decode(raw))
         except Refused:
@@ -91,6 +100,7 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
 
 
 def _with_moving_fee(genesis: Genesis) -> Genesis:
+    """Return the genesis with a base fee that follows demand, or unchanged if its ledger lacks that rule."""
     moving = replace(genesis, base_fee=GWEI, ledger_parameters={**genesis.ledger_parameters, MOVES: True})
     try:
         ledger_of(moving)
@@ -99,24 +109,29 @@ def _with_moving_fee(genesis: Genesis) -> Genesis:
     return moving
 
 
-def _raws(genesis: Genesis) -> list[bytes]:
+def _raw_transactions(genesis: Genesis) -> list[bytes]:
     """Return interleaved workloads that spend the same funds differently, and adversarial transactions."""
-    lists: list[Sequence[bytes]] = []
-    plain = {key: value for key, value in genesis.ledger_parameters.items() if key != MOVES}
+    workloads: list[Sequence[bytes]] = []
+    parameters = {key: value for key, value in genesis.ledger_parameters.items() if key != MOVES}
     for number, price in enumerate(PRICES):
-        dearer = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=plain)
-        lists.append(sample_transactions(dearer, Demand(COUNT, number, ACCOUNTS, value_max=VALUE_MAX)))
-    raws = [raw for each in zip(*lists, strict=True) for raw in each]
+        # With a moving base fee, the prices are about 7/9, 10/9 and 111 times its first value.
+        dearer = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=parameters)
+        workloads.append(sample_transactions(dearer, Demand(COUNT, number, ACCOUNTS, value_max=VALUE_MAX)))
+    raws = [raw for row in zip(*workloads, strict=True) for raw in row]
     for index, attack in enumerate(attacks_of(genesis.ledger)):
         accounts = AttackAccounts(index % ATTACKS_PLAYED, ACCOUNTS, genesis.chain_id)
         raws += [attempt.raw for attempt in attack(accounts, Random(index))]
-    leaves = partial(sign_transfer, chain_id=genesis.chain_id, to=ROLL_ADDRESS, value=0, fee=genesis.base_fee)
-    raws += [leaves(sample_key(account), nonce=account) for account in range(ACCOUNTS)]
+    # An empty transfer to the validator registry removes the sender's node from it.
+    deregister = partial(sign_transfer, chain_id=genesis.chain_id, to=ROLL_ADDRESS, value=0, fee=genesis.base_fee)
+    raws += [deregister(sample_key(account), nonce=account) for account in range(ACCOUNTS)]
     return raws
 
 
 class _ScriptedEngine:
-    """Engine substitute that returns scripted effects when a block arrives."""
+    """Engine substitute that returns scripted effects when a block arrives.
+
+    `orders` are the effects to return for the next block; `refused` is the error of the last invalid block.
+    """
 
     def __init__(self, engine: Engine, chain: Chain) -> None:
         self._engine, self._chain = engine, chain
@@ -138,8 +153,9 @@ class _ScriptedEngine:
 
 
 class NodeSubject:
-    """A node as `equivalence.Subject`."""
+    """The node under test, with the interface `exams.ledger.equivalence.Subject`. Reuse a `store` to restart it."""
 
+    # Acknowledged transactions must survive a restart.
     delivers = True
 
     def __init__(self, fixture: Fixture, limits: ChainLimits, pool: MempoolLimits, store: MemoryStore) -> None:
@@ -162,8 +178,8 @@ class NodeSubject:
         self.store = store
         self.node = Node(config, store)
         self.chain, self.pool, self.ledger = self.node.chain, self.node.mempool, self.node.ledger
-        self._puppet = _ScriptedEngine(self.node.engine, self.chain)
-        self.node.engine = cast(Engine, self._puppet)
+        self._script = _ScriptedEngine(self.node.engine, self.chain)
+        self.node.engine = cast(Engine, self._script)
         self._now = fixture.genesis.timestamp * SECOND
         self.node.handle(NodeStarted(self._now))
         self.node.handle(Connected(self._now, PEER))
@@ -183,29 +199,31 @@ class NodeSubject:
         self.node.handle(Fired(self._now, f"{OWNER}/sweep"))
 
     def offer(self, block: Block) -> None:
-        self._puppet.refused = None
-        self._order(block)
-        if self._puppet.refused is not None:
-            raise self._puppet.refused
+        """Give the node a block without adopting it. Raises InvalidBlock."""
+        self._script.refused = None
+        self._deliver(block)
+        if self._script.refused is not None:
+            raise self._script.refused
 
     def adopt(self, block_hash: bytes) -> None:
-        self._order(self._known(block_hash), Adopt(block_hash))
+        self._deliver(self._known_block(block_hash), Adopt(block_hash))
 
     def finalize(self, block_hash: bytes, certificate: bytes) -> None:
-        self._order(self._known(block_hash), Finalize(block_hash, certificate))
+        self._deliver(self._known_block(block_hash), Finalize(block_hash, certificate))
 
     def certify(self, block_hash: bytes, certificate: bytes) -> None:
-        self._order(self._known(block_hash), Certify(block_hash, certificate))
+        self._deliver(self._known_block(block_hash), Certify(block_hash, certificate))
 
-    def _known(self, block_hash: bytes) -> Block:
+    def _known_block(self, block_hash: bytes) -> Block:
         block = self.chain.block(block_hash)
         if block is None:
             raise InvalidBlock("unknown", block_hash.hex())
         return block
 
-    def _order(self, block: Block, *orders: Effect) -> None:
+    def _deliver(self, block: Block, *effects: Effect) -> None:
+        """Give the node a block, so that the scripted engine runs and answers with these effects."""
         self._now += MILLISECOND
-        self._puppet.orders = orders
+        self._script.orders = effects
         self.node.offer(self._now, block)
 
 
@@ -219,7 +237,7 @@ def builder_of(fixture: Fixture, limits: ChainLimits, *, pays: bool = True) -> B
             fixture.state,
             ledger_of(fixture.genesis),
             chain_id=fixture.genesis.chain_id,
-            callbacks=ChainCallbacks(_rewards(fixture).reward if pays else lambda _: 0, candidates),
+            callbacks=ChainCallbacks(_reward_engine(fixture).reward if pays else lambda _: 0, candidates),
             decode=fixture.decode,
             limits=ChainLimits(limits.transactions_max, limits.bytes_max),
         )
@@ -231,11 +249,11 @@ def builder_of(fixture: Fixture, limits: ChainLimits, *, pays: bool = True) -> B
 ENGINES: dict[bytes, Engine] = {}
 
 
-def _rewards(fixture: Fixture) -> Engine:
+def _reward_engine(fixture: Fixture) -> Engine:
     """Return a cached engine that computes block rewards."""
-    known = ENGINES.get(fixture.first.hash)
-    if known is None:
-        known = ENGINES[fixture.first.hash] = NodeSubject(
+    engine = ENGINES.get(fixture.first.hash)
+    if engine is None:
+        engine = ENGINES[fixture.first.hash] = NodeSubject(
             fixture, ChainLimits(), MempoolLimits(), MemoryStore()
         ).node.engine
-    return known
+    return engine
