@@ -1,4 +1,11 @@
-"""Execution of a gossip schedule: every honest machine must get every item in bounded time, without sync."""
+"""Execution of a gossip schedule: every honest machine must get every item in bounded time, without sync.
+
+This is a small discrete-event simulation for randomised tests. A *machine* is one node's Plumtree state machine
+(`raclette.gossip`): IHAVE announces items, GRAFT requests them, and PRUNE asks a peer only to announce. A *silent*
+machine announces items but never sends them. A *flooder* is a peer without a machine that announces invented ids.
+
+Items are represented by their ids, and nodes by index. Times are nanoseconds here, and milliseconds in the schedule.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -33,11 +40,11 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.log import Entry
 
 _STREAM = 129
-_HEARD: Mapping[Verb, Callable[..., Event]] = {Verb.IHAVE: GotIHave, Verb.GRAFT: GotGraft, Verb.PRUNE: GotPrune}
+_EVENT_OF_VERB: Mapping[Verb, Callable[..., Event]] = {Verb.IHAVE: GotIHave, Verb.GRAFT: GotGraft, Verb.PRUNE: GotPrune}
 LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)
-# Round trips and batches, beside the delays that the machine's own limits allow.
+# Time that the deadline allows for round trips and batching, besides the delays of the machine's own limits.
 SLACK_NS = 300 * MILLISECOND
-# Open announcements of one peer in a run with flooders.
+# In a run with flooders, the most announced but missing items that a machine tracks for one peer.
 SHARE = 3 * ITEMS_MAX
 
 
@@ -55,31 +62,34 @@ class Mesh:
         limits = GossipLimits(topics={self.topic: self.limits})
         self._flooders = [sha256(b"flooder %d" % number) for number in range(schedule.flooders)]
         if self._flooders:
-            # Small tables, which the flooders can fill; an equal part of one still holds all items.
+            # Make the table of missing items small enough to flood. A peer's equal share of it still holds all real
+            # items.
             links = schedule.nodes + schedule.flooders
             limits = replace(limits, missing_max=links * ITEMS_MAX, missing_peer_max=SHARE, missing_peer_min=ITEMS_MAX)
         self._machines = [Gossip(name, limits) for name in self.names]
         self._sink = sink
         self._random = Random(schedule.seed, _STREAM)
         self._index = {name: node for node, name in enumerate(self.names)}
-        # How often each link came up or broke: what was sent in between is lost. Odd while it is up.
+        # How often each link came up or broke; odd while it is up. A message is lost if this changes in flight.
         self._sessions: Counter[frozenset[int]] = Counter()
         # How many breaks keep a link down.
         self._broken: Counter[frozenset[int]] = Counter()
+        # How often each (node, timer name) was set. Only the latest setting fires.
         self._timers: Counter[tuple[int, str]] = Counter()
+        # A heap of (due time, sequence number, action).
         self._events: list[tuple[int, int, Callable[[], None]]] = []
-        self._count = 0
+        self._sequence = 0
         for a in range(schedule.nodes):
             for b in range(a):
                 self._connect(frozenset((a, b)))
         for node in schedule.honest:
             for flooder in self._flooders:
-                self._tell(node, PeerUp(0, flooder))
+                self._handle(node, PeerUp(0, flooder))
 
     def later(self, delay: int, action: Callable[[], None]) -> None:
         """Schedule an action in `delay` ns."""
-        self._count += 1
-        heappush(self._events, (self.now + delay, self._count, action))
+        self._sequence += 1
+        heappush(self._events, (self.now + delay, self._sequence, action))
 
     def run_until(self, time: int) -> None:
         """Run all events up to `time`."""
@@ -91,7 +101,7 @@ class Mesh:
     def publish(self, node: int, item: bytes) -> None:
         """Publish a client's item at this machine."""
         self.had[node][item] = self.now
-        self._tell(node, Publish(self.now, self.topic, (item,)))
+        self._handle(node, Publish(self.now, self.topic, (item,)))
 
     def flood(self, real: tuple[bytes, ...]) -> None:
         """Let the flooders announce the `real` items and invented ones, now and in each later period."""
@@ -100,7 +110,7 @@ class Mesh:
         for flooder in self._flooders:
             ids = (*real, *(flooder + bytes([number]) for number in range(SHARE)))
             for node in self.schedule.honest:
-                self._tell(node, GotIHave(self.now, flooder, self.topic, ids))
+                self._handle(node, GotIHave(self.now, flooder, self.topic, ids))
 
     def seen_after_surplus(self, node: int) -> int:
         """Publish more items than a machine may remember, without sending any; return how many it remembers."""
@@ -114,28 +124,28 @@ class Mesh:
         self._sessions[link] += 1
         a, b = sorted(link)
         for node, peer in ((a, b), (b, a)):
-            self._tell(node, PeerUp(self.now, self.names[peer]))
-            self._tell(node, Offer(self.now, self.names[peer], self.topic, tuple(self.had[node])))
+            self._handle(node, PeerUp(self.now, self.names[peer]))
+            self._handle(node, Offer(self.now, self.names[peer], self.topic, tuple(self.had[node])))
 
     def cut(self, one: Break) -> None:
         """Break a link now, and schedule its repair."""
         link = frozenset((one.a, one.b))
         self._broken[link] += 1
-        self.later(one.lasting * MILLISECOND, partial(self._mend, link))
+        self.later(one.lasting * MILLISECOND, partial(self._repair, link))
         if self._sessions[link] % 2:
             self._sessions[link] += 1
             self.happened["broken-links"] += 1
             for node, peer in ((one.a, one.b), (one.b, one.a)):
-                self._tell(node, PeerDown(self.now, self.names[peer]))
+                self._handle(node, PeerDown(self.now, self.names[peer]))
 
-    def _mend(self, link: frozenset[int]) -> None:
+    def _repair(self, link: frozenset[int]) -> None:
         self._broken[link] -= 1
         if not self._broken[link]:
             self._connect(link)
 
     # Machines
 
-    def _tell(self, node: int, event: Event) -> None:
+    def _handle(self, node: int, event: Event) -> None:
         for effect in self._machines[node].handle(event):
             self._carry_out(node, effect)
 
@@ -143,21 +153,22 @@ class Mesh:
         match effect:
             case Deliver(peer, topic, ids):
                 self.had[node] |= dict.fromkeys(ids, self.now)
-                self._tell(node, Publish(self.now, topic, ids, peer))
+                self._handle(node, Publish(self.now, topic, ids, peer))
             case SendItems(peers, topic, ids):
                 held = tuple(item for item in ids if item in self.had[node])
-                heard: Callable[..., Event] = GotIHave if node in self.schedule.lies else GotItems
-                self._send(node, peers, heard(0, self.names[node], topic, held))
+                # A silent node announces in place of sending. `_arrive` fills in the event's time.
+                event_type: Callable[..., Event] = GotIHave if node in self.schedule.lies else GotItems
+                self._send(node, peers, event_type(0, self.names[node], topic, held))
             case SendControl(peers, verb, topic, ids):
                 self.happened[verb.name.lower()] += 1
-                self._send(node, peers, _HEARD[verb](0, self.names[node], topic, ids))
-            case _:
+                self._send(node, peers, _EVENT_OF_VERB[verb](0, self.names[node], topic, ids))
+            case _:  # set a timer
                 self._timers[node, effect.name] += 1
                 self.later(effect.delay, partial(self._fire, node, effect.name, self._timers[node, effect.name]))
 
-    def _fire(self, node: int, name: str, number: int) -> None:
-        if self._timers[node, name] == number:
-            self._tell(node, TimerFired(self.now, name))
+    def _fire(self, node: int, name: str, generation: int) -> None:
+        if self._timers[node, name] == generation:
+            self._handle(node, TimerFired(self.now, name))
 
     def _send(self, node: int, peers: tuple[bytes, ...], event: Event) -> None:
         for peer in [self._index[name] for name in peers if name in self._index]:
@@ -171,14 +182,14 @@ class Mesh:
         if self._sink is not None:
             (peer,) = link - {node}
             self._sink(Entry(self.now, node, type(event).__name__, {"from": peer}))
-        self._tell(node, event._replace(now=self.now))
+        self._handle(node, event._replace(now=self.now))
 
 
 def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. The deadline for an item allows a request to each silent peer, and log2 of the flooders."""
+    """Run the schedule, and report the first violation: a missing item, or too many remembered ids."""
     mesh, random = Mesh(schedule, sink), Random(schedule.seed, _STREAM + 1)
-    for one in schedule.breaks:
-        mesh.later(one.at * MILLISECOND, partial(mesh.cut, one))
+    for link_break in schedule.breaks:
+        mesh.later(link_break.at * MILLISECOND, partial(mesh.cut, link_break))
     items = [sha256(b"item %d" % number) for number in range(schedule.items)]
     for item in items:
         node, at = random.choice(schedule.honest), random.below(LASTING_MS) * MILLISECOND
@@ -186,14 +197,16 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
     if schedule.flooders:
         mesh.flood(tuple(items) if schedule.echo else ())
     limits = mesh.limits
+    # The deadline allows a request to each silent peer and to an honest one. If flooders announce real items too
+    # (`echo`), it allows about log2(flooders) further rounds of requests.
     rounds = schedule.silent + 1 + (schedule.flooders.bit_length() + 1) * schedule.echo
-    patience = limits.ihave_delay + limits.missing_delay + rounds * limits.graft_delay + SLACK_NS
-    mesh.run_until(LASTING_MS * MILLISECOND + patience)
+    grace_ns = limits.ihave_delay + limits.missing_delay + rounds * limits.graft_delay + SLACK_NS
+    mesh.run_until(LASTING_MS * MILLISECOND + grace_ns)
     breaches = []
     for node in schedule.honest:
         lacking = [number for number, item in enumerate(items) if item not in mesh.had[node]]
         if lacking:
-            detail = f"it lacks item {lacking[0]}, {patience // MILLISECOND} ms after all links are whole"
+            detail = f"it lacks item {lacking[0]}, {grace_ns // MILLISECOND} ms after all links are whole"
             breaches.append(Breach("gossip", detail, mesh.now, node))
     node = schedule.honest[0]
     if (seen := mesh.seen_after_surplus(node)) > limits.seen_max:

@@ -1,4 +1,8 @@
-"""Schedule of the tactic `gossip`: published items, withholding peers, flooders and link failures."""
+"""Schedule of the tactic `gossip`: published items, withholding peers, flooders and link failures.
+
+A *schedule* is the input of one seed's randomised test, which `run_schedule` plays. A *machine* is one node's gossip
+state machine (Plumtree). A failing schedule is shrunk by removing `breaks` and through `simpler`.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -8,6 +12,7 @@ from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 
+# Ids of independent random streams of a seed.
 _STREAM, _STREAM_FLOODERS = 128, 142
 # All items are published and all links repaired by this time.
 LASTING_MS = 6_000
@@ -29,8 +34,9 @@ class GossipSchedule(Schedule):
     """A full mesh of `nodes` machines, of which the last `silent` announce items but never send them.
 
     The others publish `items` items. A peer is pruned when its duplicates exceed its new items by `waste`.
-    Every `flood_ms`, each of the `flooders` announces a whole share of invented ids to all honest machines, and with
-    `echo` also the real items before they are published. Flooders send nothing else.
+
+    `flooders` counts further peers, which only announce. Every `flood_ms`, each sends all honest machines as many
+    invented ids as they track for one peer, and with `echo` also the real ids, even before these are published.
     """
 
     protocol: str
@@ -48,6 +54,7 @@ class GossipSchedule(Schedule):
 
     @property
     def places(self) -> int:
+        """The number of nodes in the run's diagram."""
         return self.nodes
 
     @property
@@ -57,6 +64,7 @@ class GossipSchedule(Schedule):
 
     @property
     def lies(self) -> Mapping[int, str]:
+        """The Byzantine machines by index, each with the name of its behaviour."""
         return dict.fromkeys(range(self.nodes - self.silent, self.nodes), "withhold")
 
     def simpler(self) -> Iterator["GossipSchedule"]:
@@ -70,12 +78,14 @@ class GossipSchedule(Schedule):
             yield replace(self, echo=False)
 
     def describe(self) -> list[str]:
-        said = f"{self.nodes} gossip machines, {self.silent} of which only announce; {self.items} items"
+        summary = f"{self.nodes} gossip machines, {self.silent} of which only announce; {self.items} items"
         if self.flooders:
-            said += f"; {self.flooders} flooders announce {'all and ' * self.echo}invented ids every {self.flood_ms} ms"
+            summary += (
+                f"; {self.flooders} flooders announce {'all and ' * self.echo}invented ids every {self.flood_ms} ms"
+            )
         return [
-            said,
-            *(f"{one.at:>6} ms  n{one.a:02d} - n{one.b:02d} broken for {one.lasting} ms" for one in self.breaks),
+            summary,
+            *(f"{cut.at:>6} ms  n{cut.a:02d} - n{cut.b:02d} broken for {cut.lasting} ms" for cut in self.breaks),
         ]
 
     def check(self, path: str) -> None:
@@ -85,7 +95,7 @@ class GossipSchedule(Schedule):
             raise ConfigError(f"{path}.flooders: {self.flooders}; accepted are 0 to {FLOODERS_MAX}")
         if self.flood_ms < 1:
             raise ConfigError(f"{path}.flood_ms: {self.flood_ms}; accepted are 1 and more")
-        if any(not 0 <= node < self.nodes for one in self.breaks for node in (one.a, one.b)):
+        if any(not 0 <= node < self.nodes for cut in self.breaks for node in (cut.a, cut.b)):
             raise ConfigError(f"{path}.breaks: accepted are links between nodes 0 to {self.nodes - 1}")
 
 
