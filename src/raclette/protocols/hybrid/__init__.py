@@ -18,14 +18,17 @@ DECLARATION = Declaration(
     description=(
         "proof of work elects a committee each day, which orders blocks by a BFT protocol, at the network's speed"
     ),
+    # No published proof covers this design (`research`), and mining needs a proof-of-work check (`seals`).
     research=True,
     seals=True,
+    # The tolerated Byzantine faults, and the choice of a committee size that tolerates one Byzantine node.
     claim=CLAIM,
     fit=fit_committee,
+    # For display: who proposed a block, the latest committees, and the day that ordered a block.
     proposer=proposer_in_extra_data,
     rotation=read_rotation,
     day=day_of,
-    # `state` is the engine's status, which has the signature threshold of the current day.
+    # `state` is the engine's status. It has the current day's signature threshold; other days get 0, for unknown.
     votes_needed=lambda state, header: state["threshold"] if day_of(header) == state["day"] else 0,
     exam=[{"inner": DEFAULT_INNER, **_QUICK}, {"inner": "simplex", "fruits": 3, **_QUICK}],
     # Small parameters for the state-space search of `raclette lab explore`.

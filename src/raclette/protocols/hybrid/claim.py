@@ -27,14 +27,17 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
     share / (1 - share) of them (Pass and Shi 2017, FruitChains, section 1: quality of Nakamoto's chain); where they go
     to fruits, a miner that hoards those of a window takes at most share + share (1 - share) / 10 (see `fruits`).
     """
+    # `written_out` adds the values that a new genesis gets by default.
     genesis_values = Parameters.written_out(parameters)
     seats, fruits = genesis_values["committee_size"], genesis_values.get("fruits", 0)
+    # The first committee: fewer than a third of the genesis validators may be Byzantine.
     violation = check_third(liars, voters, power, parameters)
     if violation or not liars:
         return violation
     hash_powers = power or (1,) * voters
     share = sum(hash_powers[node] for node in liars if node < len(hash_powers)) / max(1, sum(hash_powers))
     seat_share = share + share * (1 - share) / 10 if fruits else share / max(share, 1 - share)
+    # The binomial chance that the attacker wins more than the tolerated f = (seats - 1) // 3 seats.
     chance = by_lot(Fraction(seat_share), seats, (seats - 1) // 3 + 1)
     if chance <= CHANCE:
         return ""
@@ -61,6 +64,7 @@ def fit_committee(nodes: int, chosen: Values) -> Values:
     """
     if "committee_size" not in chosen:
         for size in range(Parameters.model_fields["committee_size"].default, VALIDATORS_MAX + 1):
+            # Node 0 is the only Byzantine one, and all nodes have the same hash power.
             if not _check((0,), nodes, [1] * nodes, {**chosen, "committee_size": size}):
                 return {"committee_size": size}
     return {}

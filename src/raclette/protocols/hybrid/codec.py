@@ -60,7 +60,7 @@ SNAIL_BLOCK_BYTES_MAX = (
 )
 # Most hashes in a locator, which samples the requester's branch. Their distances double, so this covers any chain.
 LOCATOR_MAX = 64
-# The largest message of an inner engine: a NEW-VIEW of 128 replicas, each with a certificate.
+# The largest message of an inner engine: PBFT's NEW-VIEW with a certificate from each of 128 replicas.
 DAILY_BYTES_MAX = 4 * 1024 * 1024
 
 
@@ -121,6 +121,7 @@ class Codec:
 
     def decode(self, payload: bytes) -> Message:
         """Decode a message. Raises DecodeError."""
+        # `read` checks the size limit of the kind, and passes the RLP items to its decoder.
         return read("hybrid", self._kinds, payload)
 
     def _daily(self, items: list[Item]) -> Message:
@@ -128,19 +129,23 @@ class Codec:
         day, election, payload = u64(day_item), as_bytes(election_item, HASH_BYTES), as_bytes(payload_item)
         running = self._inner()
         if running is None or (running.day.number, running.day.snail_hash) != (day, election):  # HYB-38
-            return Daily(day, election, payload, None)
+            # That day does not run here, so the payload cannot be decoded.
+            return Daily(day, election, payload, inner=None)
         inner = running.engine.decode(payload)
         if carries_block(inner) and inner.header.number < 1:
             raise DecodeError("daily-block", "block 0 cannot be proposed")
+        # `wrap` returns a `DailyBlock` if the inner message carries a block, else a `Daily`.
         return wrap(running.day, payload, inner)
 
     def _signed(self, items: list[Item]) -> Signed:
+        # An entry (five items) is what a committee member signs for an ordered block.
         *entry_items, signer, signature = expect(items, 7)
         entry = decode_entry(entry_items)
         digest = entry_digest(self._chain_id, entry)
         return Signed(entry, _claim(signer, digest, signature))
 
     def _logged(self, items: list[Item]) -> Logged:
+        # A final log block, as (header, encoded proof, the proof's signatures to verify).
         return Logged(*read_decided(items, self.finality_claims))
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
@@ -181,7 +186,7 @@ class Codec:
         locator = as_list(locator_item)
         if not 1 <= len(locator) <= LOCATOR_MAX:
             raise DecodeError("locator", f"{len(locator)} hashes, 1 to {LOCATOR_MAX} belong")
-        wanted = as_bytes(target)
+        wanted = as_bytes(target)  # An empty target asks for all blocks up to the peer's head.
         return SnailQuestion(tuple(as_bytes(item, 32) for item in locator), as_bytes(target, 32) if wanted else b"")
 
     def _snail_blocks(self, items: list[Item]) -> SnailBlocks:

@@ -30,10 +30,11 @@ class Day:
 
     def __init__(self, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
         self.number = number
-        # Number and hash of the snail block of the election: a block that names the hash hands over to this day.
+        # Number and hash of the electing snail block. The previous day's last log block hands over by naming this hash.
         self.elected = elected
         self.snail_hash = snail_hash
         self.seats = seats
+        # Member -> its number of seats.
         self.weights: dict[bytes, int] = {}
         for node_id in seats:
             self.weights[node_id] = self.weights.get(node_id, 0) + 1
@@ -159,7 +160,10 @@ class Schedule(NamedTuple):
         return past.end if past is not None else None
 
     def last_with_end_of(self, number: int) -> int:
-        """Return the last of the consecutive days that ended with the same log block as the ended day `number`."""
+        """Return the last of the consecutive days that ended with the same log block as the ended day `number`.
+
+        Days share an end if the later ones were closed by force without any recorded block.
+        """
         past = self.past
         while past is not None and past.same_since > number:
             jump = past.jump
@@ -193,7 +197,9 @@ class Rules:
 
     def __init__(self, parameters: Parameters, genesis_hash: bytes) -> None:
         """Read the rules from the parameters. `genesis_hash` is that of the log."""
-        # In snail blocks. `length` is also the number of seats; `patience` is the grace period of `cut` and `close`.
+        # All four count snail blocks. `length` is the number of seats, and the least length of a regular day if
+        # `interval` is 0. A block that is `stable` deep is assumed never to be reverted. `patience` is the grace period
+        # of `cut` and `close`.
         self.length = parameters.committee_size
         self.interval = parameters.election_interval
         self.stable = parameters.stable_depth
@@ -203,6 +209,7 @@ class Rules:
 
     def first(self, snail_genesis: bytes) -> Schedule:
         """Return the initial schedule: day 1 belongs to the genesis validators, one seat each (HYB-11)."""
+        # At snail height 0, day 1 counts as elected by the snail genesis. There is no earlier day, entry or complaint.
         return Schedule(0, Day(1, 0, snail_genesis, self._genesis_seats), None, None, None, frozenset(), 0, None)
 
     def cut(self, day: Day) -> int:
@@ -268,7 +275,7 @@ class Rules:
         return after
 
     def _settle(self, after: Schedule) -> Schedule:
-        """End the day before the newest, by its record or by force (HYB-14)."""
+        """End the previous day if its last block is recorded, or by force once its deadline is reached (HYB-14)."""
         before, entry = after.before, after.entry_before
         if before is None:
             return after
@@ -294,7 +301,7 @@ class Rules:
     def _is_due(self, after: Schedule) -> bool:
         """Return whether an election is due at this block."""
         if self.interval:
-            # HYB-19: by number alone. A node that could choose the block would also choose the miners that get seats.
+            # HYB-19: only the height decides. A node that could time the election could choose who gets the seats.
             return after.number % self.interval == 0 and after.number >= after.since
         deposed = after.day.weigh(after.complaints) >= after.day.threshold
         return deposed or after.number - after.since >= self.length
@@ -304,6 +311,7 @@ class Rules:
         if after.before is not None or not self._is_due(after):
             return after  # HYB-16: one hand-over at a time
         elected = seats()
+        # A young chain may not fill all seats. Without a fixed interval, the current committee's size is enough.
         if len(elected) < (self.length if self.interval else min(self.length, len(after.day.seats))):
             return after  # an attacker could easily capture so small a committee
         return Schedule(

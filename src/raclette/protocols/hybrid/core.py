@@ -25,6 +25,7 @@ class Core(EngineCore):
         self.setup = setup
         self.parameters = parameters
         self.inner = find_protocol(parameters.inner)
+        # A pair: the name of the timeout parameter, and the multiple of it after which a silent leader is replaced.
         timeout = self.inner.declared.leader_timeout
         assert timeout is not None, "an inner protocol declares its timeout"
         # Name of the inner protocol's leader timeout. Its parameters are this name plus "_ms" and plus "_cap_ms".

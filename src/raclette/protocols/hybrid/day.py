@@ -50,6 +50,7 @@ ELECTION_BYTES = 8
 PREFIX_BYTES = len(RECORD) + DAY_BYTES + ELECTION_BYTES
 # Key, among a day's records, of the hash and certificate of the last block that the inner engine finalised.
 CERTIFIED = b"certified"
+# Name prefix of the inner engines' timers.
 TIMER = "day/"
 # Snail blocks by which two honest nodes' heads may differ: the tolerance in checks of an election's depth.
 LAG = 1
@@ -98,6 +99,7 @@ class DayView:
 
     @property
     def ahead(self) -> int:
+        # Nanoseconds by which event time leads the wall clock, after that was set back.
         return getattr(self._chain, "ahead", 0)
 
     @property
@@ -126,7 +128,10 @@ class DayView:
         return certificate if block_hash == certified else b""
 
     def keep_certificate(self, block_hash: bytes, certificate: bytes) -> None:
-        """Keep the last inner certificate for members that missed the votes; older blocks have the log's proof."""
+        """Keep the inner engine's latest certificate (its quorum's votes), for members that missed those votes.
+
+        Older ones are not needed: the log proves its final blocks with separate signatures of the members.
+        """
         self._certified = (block_hash, certificate)
 
     def state(self, block_hash: bytes) -> StateReader:
@@ -136,6 +141,7 @@ class DayView:
         return self._chain.members(block_hash)
 
     def has_pending(self, parent: Header) -> bool:
+        # After the day's end, pending transactions are left to the next committee.
         return not self._run.frame.has_ended(parent) and self._chain.has_pending(parent)
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
@@ -186,7 +192,10 @@ class DayFrame:
         return Mark((next_day or self._day).snail_hash, self._nonce)
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """Check a header's marks (HYB-31 to HYB-33). Raises InvalidHeader, NotYet."""
+        """Check a header's marks (HYB-31 to HYB-33). Raises InvalidHeader, NotYet.
+
+        NotYet withholds this node's vote without blaming the proposer, whose snail chain may differ from ours.
+        """
         if header.nonce != self._nonce:
             raise InvalidHeader("header-day", f"day {day_of(header)} in the blocks of day {self._day.number}")
         if self.has_ended(parent):
@@ -204,6 +213,7 @@ class DayFrame:
 
     def worth(self, block: Block) -> bool:
         """Return whether a block is worth ordering; the day's end and later blocks may be empty."""
+        # For all other blocks the outer frame decides, as it would for an engine that is not nested.
         return block.header.mix_hash != self._day.snail_hash or self._outer_frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
@@ -219,6 +229,7 @@ def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -
     if next_day is None or next_day.number != day.number + 1:
         raise InvalidHeader("header-mark", f"the block it names does not elect day {day.number + 1}")
     actual_depth = snail.depth_of(snail_hash)
+    # The depth is None if the block is on a side branch.
     if actual_depth is None or actual_depth < depth:
         raise NotYet("header-mark", f"the election of day {next_day.number} is not stable here")
 
@@ -252,6 +263,7 @@ class DayRun:
 
     def _make_engine(self) -> Engine:
         parameters = self._core.parameters
+        # The name of the leader timeout's parameter depends on the inner protocol.
         timeout_name = self._core.inner_timeout
         return self._core.inner.make(
             self._core.setup._replace(
@@ -274,6 +286,7 @@ class DayRun:
     def start(self) -> None:
         """Start or restart the inner engine."""
         self.feed(Started(self._core.now))
+        # `Pending` prompts the engine to propose, since transactions may already be waiting.
         self.feed(Pending(self._core.now))
 
     def records(self) -> dict[bytes, bytes]:
@@ -302,6 +315,7 @@ class DayRun:
                     self._records[key] = value
                 core.emit(Persist(self._key(key), value))
             case Broadcast(message):
+                # `wrap` adds the day and its election, so that receivers can route the message.
                 core.emit(Broadcast(wrap(self.day, self.engine.encode(message), message)))
             case Send(peer, message):
                 core.emit(Send(peer, wrap(self.day, self.engine.encode(message), message)))
@@ -312,6 +326,7 @@ class DayRun:
             case Finalize(block_hash, certificate):
                 self._finalize(block_hash, certificate)
             case Accuse(peer, reason, evidence) if evidence:
+                # HYB-39: verifying the evidence needs the day's signing domain, which derives from the election.
                 core.emit(Accuse(peer, reason, encode_inner(self.day.snail_hash, evidence)))
             case Adopt() | Publish():
                 pass  # the log adopts and announces blocks itself

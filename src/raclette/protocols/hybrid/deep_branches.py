@@ -44,6 +44,7 @@ class Branch:
         self.tip = self.headers[block.hash] = block.header
         self.work += block.header.difficulty
         self.bytes += block_bytes(block)
+        # `marks[-1:]` holds the expected end of this span in the second pass, and nothing in the first.
         if self.bytes > BRANCH_BYTES_MAX and block.hash not in self.marks[-1:]:
             # If this was a second pass, the peer has changed its branch, and a new first pass begins.
             self.marks.clear()
@@ -63,7 +64,7 @@ class Branch:
         elif self.work <= work:
             return []
         elif self.noted:
-            # The tip may also be the end of the last dropped span.
+            # Begin the second pass. `fromkeys` removes the duplicate if the tip also ended the last dropped span.
             self.marks = list(dict.fromkeys([self.tip.hash, *reversed(self.noted)]))
             self.noted = []
             self._drop_blocks()

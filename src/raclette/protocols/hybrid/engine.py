@@ -74,7 +74,8 @@ class HybridEngine(DecidingEngine):
         rules = Rules(parameters, setup.chain.genesis.hash)
         self.log = Log(self.core, rules)
         self.snail = Snail(self.core, rules, seal, self.log.proof_for)
-        # `Log` and `Snail` need each other, so the log gets its references after both exist.
+        # `Log` and `Snail` need each other, so the log gets its references after both exist. It calls `news` to make
+        # the miner include a new proof, and signs only once `has_grown` says that a new snail block was mined.
         self.log.snail, self.log.news, self.log.has_grown = self.snail.chain, self.snail.renew, self.snail.has_grown
         seats = max(parameters.committee_size, len(parameters.node_ids))
         self.codec = Codec(setup.chain.chain_id, seats, self._running)
@@ -85,7 +86,8 @@ class HybridEngine(DecidingEngine):
         # Cached result of `_find_next`, and the state of both chains for which it is valid.
         self._next_day: Day | None = None
         self._next_day_key: tuple[object, ...] = ()
-        # After `_start`, only the records of days whose inner engine is not running.
+        # The persisted records, without the archive of old snail blocks, which is read on demand. After `_start` this
+        # holds only the records of days whose inner engine is not running.
         self._records = {key: value for key, value in setup.records.items() if not key.startswith(ARCHIVE)}
         # Inner engines get their own day's records, so the setup need not keep all records in memory.
         self.core.setup = setup._replace(records={}, archive=None)
@@ -111,6 +113,7 @@ class HybridEngine(DecidingEngine):
         self.core.now = event.now
         # Both chains use the same offset of the wall clock (`engine.contract.time_of_day`).
         self.snail.chain.ahead = getattr(self.core.chain, "ahead", 0)
+        # The previous event's archive writes have been carried out, so they need no longer be buffered.
         self.snail.archive.begin_event()
         tip = self.log.tip.hash
         match event:
@@ -120,18 +123,19 @@ class HybridEngine(DecidingEngine):
                 self._on_timer(name)
             case BlockReceived(_, peer, block, certificate):
                 if certificate:
-                    self.log.show(peer, block, certificate)
+                    self.log.show(peer, block, certificate)  # checks the proof, and finalises the block if it can
                 else:
+                    # A descendant's proof may finalise the block, or the inner engine may have requested it.
                     self.log.show_unproved(block)
                     self._feed_inner(event)
-            case Sealed(_, header):
+            case Sealed(_, header):  # This node's miner has found a nonce.
                 self.snail.sealed(header)
-            case Pending():
+            case Pending():  # Transactions are waiting.
                 self._feed_inner(event)
             case Started():
                 self._start()
             case _:
-                pass  # no `Gathered` events: this engine has no `ballot` method
+                pass  # Only `Gathered` (batched votes) remains, which this engine does not ask the node for.
         self._settle(tip)
         self.snail.archive_old()
         return self.core.take_effects()
@@ -141,11 +145,13 @@ class HybridEngine(DecidingEngine):
         records = self._records
         self._records = {key: value for key, value in records.items() if key.startswith(day.RECORD)}
         self.snail.start([restore_block(key, records[key]) for key in records if key.startswith(snail.RECORD)])
+        # Hashes of the unfinalised log blocks that this node had signed.
         signed = {key[len(log.RECORD_SIGNED) :] for key in records if key.startswith(log.RECORD_SIGNED)}
         self.log.restore([restore_block(key, records[key]) for key in records if key.startswith(log.RECORD)], signed)
         self.core.emit(SetTimer(TICK, repeat_interval(self.core.parameters.timeout_ms)))
 
     def _on_message(self, event: Received, peer: bytes, message: Message) -> None:
+        # These two wrap a message of an inner engine. `inner` is None if its day was not running when it was decoded.
         if isinstance(message, Daily | DailyBlock):
             run = self.run
             if message.inner is not None and run is not None and run.day.snail_hash == message.election:
@@ -210,11 +216,12 @@ class HybridEngine(DecidingEngine):
         if current is None:
             return False
         self.day = current
+        # `active` is False for an observer. `may_sign` is False after the day's deadline or on a stale snail chain.
         seated = self.core.setup.active and self.core.me in current.weights and self.log.may_sign(current)
         running = self.run
         if running is not None and (running.day.snail_hash != current.snail_hash or not seated):
             self.run = None
-            # HYB-37: its recorded votes still bind it if the same day continues.
+            # HYB-37: keep the stopped engine's votes. If its day resumes, this node must not contradict them.
             self._records |= running.records()
             self._forget_days()
         if not seated or self.run is not None:
@@ -234,7 +241,7 @@ class HybridEngine(DecidingEngine):
     def _find_next(self) -> Day | None:
         """Return the day that orders the next block, cached until the snail chain or the log changes."""
         snail, log = self.snail.chain, self.log
-        cache_key = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)
+        cache_key = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)  # `added` counts new snail blocks
         if cache_key != self._next_day_key:
             self._next_day_key = cache_key
             # HYB-34: the next day begins only when this day's last block is proved.
@@ -256,6 +263,7 @@ class HybridEngine(DecidingEngine):
 
         A day closed by force may return on another snail branch; without its records a member would equivocate.
         """
+        # `marked` returns the day that a header names as the one to order the next block.
         first_needed = marked(self.snail.chain, self.log.final)
         if first_needed is not None:
             # Keys sort by day, since the day's number follows the prefix in big-endian form.
@@ -274,10 +282,11 @@ class HybridEngine(DecidingEngine):
         """Retransmit what may have been lost (HYB-26), and complain about a stall (HYB-12)."""
         run, tip = self.run, self.log.tip.number
         if tip > self.log.final.number and self.core.setup.active:
-            self.log.repeat()
-        self.log.ask_again()
+            self.log.repeat()  # our signatures on the unfinalised blocks
+        self.log.ask_again()  # our requests for missing blocks and proofs
         self._prune_snail_chain()
         stalled, self._tip_at_tick = self._tip_at_tick == tip, tip
+        # Complaints bring the next election forward, which is impossible if elections have a fixed interval.
         may_complain = not self.core.parameters.election_interval  # HYB-19
         if may_complain and run is not None and stalled and self.core.chain.has_pending(self.log.tip):
             self._complain(run.day)
@@ -285,10 +294,11 @@ class HybridEngine(DecidingEngine):
             self._waiting_since = None
 
     def _prune_snail_chain(self) -> None:
-        """Follow the log's pruning: keep the elections of the days that it still has headers of (HYB-5)."""
+        """Delete old snail blocks, but keep the elections of all days that still have headers in the log (HYB-5)."""
         chain, snail, parameters = self.core.chain, self.snail.chain, self.core.parameters
+        # `kept.header` is the number of the oldest log header that is not pruned.
         oldest = chain.canonical(chain.kept.header) if isinstance(chain, ChainReads) else None
-        # A header names the election of its own day or of the next.
+        # A header's `mix_hash` names the election of its own day or of the next, so keep the day before that too.
         named_day = snail.elected_at(oldest.mix_hash) if oldest is not None and oldest.number else None
         previous_day = snail.elected_before(named_day) if named_day is not None else None
         if previous_day is not None:
@@ -379,8 +389,9 @@ class HybridEngine(DecidingEngine):
     def health_report(self) -> HealthReport:
         """Return the inner engine's inputs to the health checks, with the state of the snail chain."""
         inner = None if self.run is None else optional_members(self.run.engine).health_report
+        # `draws` tells the checks that seats are drawn, so a working node may cast no vote for many blocks.
         report = HealthReport(seats=self.day.weights, draws=True) if inner is None else inner()
-        # An ordered block is the head already, but its signatures are still due.
+        # An ordered block is the head already, but its proof is still missing. 0 means that progress is due now.
         due_since = 0 if self.log.tip.number > self.log.final.number else None
         return report._replace(mines_slowly=not self.log.is_current, is_forked=self.log.is_forked, due_since=due_since)
 

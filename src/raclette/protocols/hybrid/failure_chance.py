@@ -19,7 +19,8 @@ from raclette.protocols.probabilities import by_private_branch, poisson
 YEAR_S = 365 * 86_400
 # Seconds that a snail block or a proof takes to reach all honest nodes, unless stated.
 DELAY_S = 0.1
-# A block may be dated just after the median of the last eleven: this many intervals before it was found (NAK-16).
+# A miner may back-date a block to just after the median of the last eleven timestamps (NAK-16). That is about this many
+# block intervals before the block was found.
 BACK_DATED = 6
 # HYB-44: factor by which an attacker raises its share of the seats if easy and hard fruits have the same chance.
 EQUAL_LOTS_GAIN = 1.12
@@ -30,9 +31,9 @@ SILENT_TIMEOUTS = 2
 class FailureChances(NamedTuple):
     """Chances that an attacker breaks each assumption; their sum bounds the chance that the log forks."""
 
-    # It has a third of a committee's seats.
+    # The attacker has a third of a committee's seats.
     seats: float
-    # It replaces a stable snail block.
+    # It replaces a snail block that is `stable_depth` deep, and that nodes therefore rely on.
     stability: float
     # It closes a day before any honest miner has recorded the last final block.
     record: float
@@ -46,12 +47,13 @@ def of_new_genesis(**chosen: Any) -> Parameters:
 def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> FailureChances:
     """Return upper bounds for a year without partitions, against `share` of the hash power."""
     blocks = YEAR_S / parameters.block_interval_s
-    # Without a fixed schedule a member can make any block elect.
+    # Without a fixed interval, members' complaints can trigger an election at any block, so each block counts as one.
     elections = blocks / (parameters.election_interval or 1)
     share = _effective_share(parameters, share, delay_s)
     gain = EQUAL_LOTS_GAIN if parameters.fruits and parameters.fruit_lots == "equal" else 1
+    # `captured` is the chance that this share wins a third of the seats in one election.
     seats = float(parameters.captured(Fraction(min(1, gain * share)).limit_denominator(10_000)))
-    stability, record = _stability(parameters, share, 0), _record(parameters, share, 2 * delay_s)
+    stability, record = _stability(parameters, share, unheard_s=0), _record(parameters, share, unheard_s=2 * delay_s)
     return FailureChances(min(1, elections * seats), min(1, blocks * stability), min(1, elections * record))
 
 
@@ -102,6 +104,7 @@ def _stability(parameters: Parameters, share: float, unheard_s: float) -> float:
         """Return the work of the attacker's block `number` (from 0), relative to an honest block."""
         return 2 ** _doublings(parameters, max(number, BACK_DATED) * interval)
 
+    # The chance that a secretly mined branch outweighs at least `replaced` honest blocks.
     return by_private_branch(share, work, replaced=parameters.stable_depth, unheard=unheard_s / interval)
 
 
@@ -112,6 +115,8 @@ def _record(parameters: Parameters, share: float, unheard_s: float) -> float:
     them cheap. Branches that fork deeper than `stable_depth` are counted by `_stability`.
     """
     interval = parameters.block_interval_s
+    # The least work of an attacker's block, relative to an honest one.
     cheapest = 2 ** _doublings(parameters, -parameters.stable_depth * interval - parameters.future_limit_s)
     unheard_s += SILENT_TIMEOUTS * parameters.timeout_ms / 1_000
+    # The attacker's branch must win with at least `own` blocks: all those from the cut to the closing.
     return by_private_branch(share, lambda _: cheapest, own=parameters.patience + 1, unheard=unheard_s / interval)

@@ -29,7 +29,10 @@ WAITING_MAX = 8_192
 
 @dataclass(frozen=True)
 class FruitRules:
-    """Fruit rules of one chain: `expected` fruits per block (0: none allowed); `by_work` weights seats by work."""
+    """Fruit rules of one chain: `expected` fruits per block (0: none allowed); `by_work` weights seats by work.
+
+    `seal` checks a header's proof of work against a target, the largest valid hash.
+    """
 
     expected: int
     freshness: int
@@ -61,6 +64,7 @@ class FruitRules:
             return
         if not self.expected:
             raise InvalidBlock("fruits-off", "this chain has none")
+        # The blocks that a fruit may point to, by hash.
         window = ancestors(parent, self.freshness, lookup)
         check_fruits(
             fruits, parent.number + 1, self.freshness, window.get, self._included(window, fruits_of), self.has_work
@@ -80,6 +84,7 @@ class FruitRules:
         included, number = self._included(window, fruits_of), parent.number + 1
         for key in [key for key, fruit in waiting.items() if self._is_expired(fruit, number, lookup)]:
             del waiting[key]
+        # `choose` takes as many includable fruits as fit, those that expire soonest first.
         return choose(waiting.values(), number, self.freshness, window.get, included)
 
     def is_wanted(self, fruit: Fruit, head: Header, lookup: Lookup) -> bool:
@@ -87,10 +92,14 @@ class FruitRules:
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
+        # `refusal` returns the reason why a block of that height may not include the fruit, or "" if it may.
         return not refusal(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
 
     def _is_expired(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:
-        """Return whether the pointer is unknown or over two windows old; the second allows for reorganisations."""
+        """Return whether the pointer is unknown, or more than twice `freshness` blocks below height `number`.
+
+        The factor of two keeps fruits that a reorganisation could make includable again.
+        """
         pointer = lookup(fruit.pointer)
         return pointer is None or number - pointer.number > 2 * self.freshness
 

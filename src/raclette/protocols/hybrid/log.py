@@ -41,7 +41,8 @@ RECORD = b"log/"
 RECORD_SIGNED = b"signed/"
 # Signatures are kept for this many heights above the final block: more than any pipeline of an inner engine.
 AHEAD_MAX = 64
-# A snail chain whose last `patience` blocks took over this many times their target time is not that of most miners.
+# If the last `patience` snail blocks took more than this many times their target time, most miners are presumably on a
+# branch that this node does not see. (`patience` is a day's grace period for handing over, in snail blocks.)
 SLOW = 3
 # Rejections for which no peer is accused: an honest one causes them if it has not learned that the day is over.
 OVERTAKEN = frozenset(("entry-day", "entry-late"))
@@ -78,25 +79,31 @@ class Log:
         # Set by the engine once there is a snail chain.
         self.snail: SnailChain
         self.news: Callable[[], None]  # tells the miner that there may be a new proof to record
-        # HYB-18: has the snail chain grown since this node started?
+        # HYB-18: tells whether a newly mined snail block has arrived since the restart. Until then nothing is signed.
         self.has_grown: Callable[[], bool]
 
     # --- days and committees --------------------------------------------------------------------------------------
 
     @property
     def _schedule(self) -> Schedule:
-        """The committee schedule at the stable depth, less `LAG` for a snail block that others saw first."""
+        """The stable committee schedule: the elected days, their recorded entries and their ends.
+
+        It is read `LAG` (one) block short of the stable depth, since other nodes may be that far ahead of us.
+        `self.snail.schedule()`, in contrast, is the schedule at the head, which may still be reverted.
+        """
         return self.snail.schedule(self._core.parameters.stable_depth - LAG)
 
     def next_day(self, parent: Header) -> Day | None:
         """Return the day that orders the block after `parent`; None if that is not known yet (HYB-17)."""
+        # `marked` returns the day whose election the header's `mix_hash` names.
         day = marked(self.snail, parent)
         if day is None:
             return None
-        depth = self.snail.depth_of(day.snail_hash)
+        depth = self.snail.depth_of(day.snail_hash)  # None if the election is on a side branch
         # The first day needs no depth: its committee is fixed in genesis.
         if depth is None or (day.number > 1 and depth < self._core.parameters.stable_depth - LAG):
             return None
+        # `in_charge` moves on to a later day if this one was closed at `parent`.
         return in_charge(self._schedule, (parent.number, parent.hash), day)
 
     @property
@@ -137,6 +144,7 @@ class Log:
         if entry.ends != (header.mix_hash != day.snail_hash):
             raise InvalidHeader("entry-end", f"block {header.number}")
         if entry.ends:
+            # The named snail block must elect the next day, and be stable.
             check_handover(self.snail, day, header.mix_hash, self._core.parameters.stable_depth - LAG)
         self._check_signers(day, proof)
         self._check_in_time(day, entry)
@@ -186,6 +194,7 @@ class Log:
 
     def _path(self, day: Day, header: Header) -> list[Header]:
         """Return the headers after the tip up to `header`, but not beyond the day's end (HYB-33)."""
+        # If the tip has ended this day, later blocks of its inner engine are not part of the log.
         if day_of(self.tip) == day.number and self.tip.mix_hash != day.snail_hash:
             return []
         path: list[Header] = []
@@ -242,8 +251,9 @@ class Log:
     def repeat(self) -> bool:
         """Resend own signatures for unfinalised blocks, and return whether any remain (HYB-26)."""
         for number in range(self.final.number + 1, self.tip.number + 1):
-            # Our signature may finalise this block, and others with it.
+            # The header may be gone: a signature earlier in this loop can have finalised several blocks.
             header = self._ordered.get(number)
+            # `orderer` returns the day whose committee ordered the block.
             day = orderer(self.snail, header) if header is not None else None
             if header is None or day is None:
                 continue
@@ -264,6 +274,7 @@ class Log:
     def on_unproven(self, peer: bytes, number: int) -> None:
         """Answer a peer's request for a block's proof: its own, or that of the descendant that proved it (HYB-26)."""
         chain = self._core.chain
+        # `may_answer` applies the peer's rate limit.
         if not 0 < number <= self.final.number or not self._core.may_answer(peer):
             return
         while (header := chain.canonical(number)) is not None and number <= self.final.number:
@@ -288,13 +299,17 @@ class Log:
 
     def _elected_day(self, entry: Entry) -> Day | None:
         """Return the entry's day if its election is on our snail branch."""
-        # By hash: a search by number would take dozens of reads for an old day, at each recheck of a held block.
+        # Look the day up by its election's hash. A search by number would take dozens of reads for an old day, and this
+        # runs at each recheck of a held block.
         day = self.snail.elected_at(entry.election)
         is_named = day is not None and day.number == entry.day
         return day if is_named and self.snail.depth_of(entry.election) is not None else None
 
     def _add_signature(self, signed: Signed) -> None:
-        """Store and count a signature. It replaces the signer's previous one only of an older or reverted day."""
+        """Store and count a signature.
+
+        A signer has one signature per height. It is replaced only if its day is older, or its election was reverted.
+        """
         number = signed.entry.number
         if number - self.final.number > AHEAD_MAX:
             return  # only our own can be this far ahead, and `repeat` signs it again
@@ -320,7 +335,7 @@ class Log:
         proof = Proof(entry, tuple((node_id, by_signer[node_id].claim.signature) for node_id in signers))
         if self._outlives_us(day, signers):
             self.take(None, block, proof)
-        elif self._proofs.keep(day, proof):
+        elif self._proofs.keep(day, proof):  # True if it is the day's new highest proof, which miners should record
             self.news()
 
     def _outlives_us(self, day: Day, signers: list[bytes]) -> bool:
@@ -375,6 +390,7 @@ class Log:
 
     def _take(self, peer: bytes | None, block: Block, proof: Proof) -> None:
         header = block.header
+        # Three cases: we ordered this block ourselves; it connects to our log; or it is an orphan, which must wait.
         ours = self._ordered.get(header.number)
         if ours is not None and ours.hash == header.hash:
             self._take_ordered(peer, header, proof)
@@ -392,6 +408,7 @@ class Log:
         Proofs that have waited are validated again, since the day may have been cut meanwhile (HYB-15).
         """
         parent = self._core.chain.header(header.parent_hash)
+        # A block without its body suffices: only blocks above the tip are held for later.
         if parent is None or not self._validate(peer, Block(header), parent, proof):
             return
         self._ready[header.number] = proof
@@ -413,7 +430,7 @@ class Log:
     def _proves_ancestors(self, header: Header) -> bool:
         """Return whether a proof of this block also finalises the blocks between `final` and it (HYB-25).
 
-        Until the day is cut its members can still prove each block.
+        That is allowed only once the day is cut or ended. Before, its members can still sign each block separately.
         """
         day = self.next_day(self.final) if self._core.parameters.ancestor_proofs else None
         if day is None or day.number != day_of(header):
@@ -495,10 +512,11 @@ class Log:
     def _announces(self, header: Header, proof: Proof) -> bool:
         """Return whether this node announces the block: its proposer and its first signer do (HYB-22).
 
-        Signers with a third of the seats are skipped, since they may themselves wait for a proof.
+        A signer that has a third of the seats is skipped, since it may still wait for others (`_outlives_us`).
         """
         day = self._elected_day(proof.entry)
         eligible = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
+        # The extra data begins with the proposer's node id.
         return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(eligible, proof.nodes[0]))
 
     # --- reacting to the snail chain ------------------------------------------------------------------------------
@@ -518,7 +536,7 @@ class Log:
         if target is not None and not self._held:
             self._sync_target = None
             if target[0] > self.tip.number:
-                self._core.emit(Fetch(target[2], target[1]))
+                self._core.emit(Fetch(peer=target[2], block_hash=target[1]))
 
     def _take_recorded(self) -> None:
         """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
@@ -563,7 +581,10 @@ class Log:
         )
 
     def ask_again(self) -> None:
-        """Request the lowest orphan's ancestors again and, on a stall, the next block's proof (HYB-26)."""
+        """Request the lowest orphan's ancestors again and, on a stall, the next block's proof (HYB-26).
+
+        The engine calls this at each *tick* of its retransmission timer. A stall is a tick without a new final block.
+        """
         lowest = self._held.lowest()
         stalled, self._final_at_tick = self._final_at_tick == self.final.number, self.final.number
         # The first tick counts as 1, so that a restarted node republishes at once.
@@ -576,7 +597,7 @@ class Log:
         if lowest is not None and lowest.block.parent_hash != self.final.hash:
             self._core.emit(Fetch(lowest.peer, lowest.block.hash))
         elif lowest is None and self._sync_target is not None and self._sync_target[0] > self.tip.number:
-            self._core.emit(Fetch(self._sync_target[2], self._sync_target[1]))
+            self._core.emit(Fetch(peer=self._sync_target[2], block_hash=self._sync_target[1]))
 
     def _republish(self) -> None:
         """Republish our proofs, which no peer may have: each tick until recorded, then with back-off (HYB-26)."""
@@ -591,6 +612,7 @@ class Log:
             block = held.block if held is not None else self._core.chain.block(proof.entry.block_hash)
             if block is not None:
                 self._publish(block, proof)
+        # The snail chain records a block beyond our log, so we have missed some: ask for the next one's proof.
         if self._highest_recorded(schedule) > self.final.number == self.tip.number:
             self._core.emit(Broadcast(Unproven(self.final.number + 1)))
 

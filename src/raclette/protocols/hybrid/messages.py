@@ -153,7 +153,10 @@ class Signed:
 
 @dataclass(frozen=True, slots=True)
 class Logged(Decided):
-    """HYB-22: a block of the log with its proof: the signatures of at least a third of its committee's seats."""
+    """HYB-22: a block of the log with its proof: the signatures of at least a third of its committee's seats.
+
+    `Decided` supplies the fields: the header, the encoded proof, its signatures to verify, and the optional body.
+    """
 
     kind: ClassVar[str] = "logged"
 

@@ -21,15 +21,16 @@ from raclette.protocols.nakamoto.parameters import cautions_of_difficulty
 from raclette.protocols.parameters import ProtocolParameters
 from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisation
 
-# HYB-61. A tenth of the hash power wins a third of this many seats in one election of 10**8, even with withholding; of
-# 8 seats, in 7 of 100. More members would cost too many votes.
+# HYB-61: the next four constants are the values of a new genesis. An attacker with a tenth of the hash power, even one
+# that withholds blocks, wins a third of these 128 seats in one election of 10**8. With 8 seats it would do so in 7 of
+# 100. A larger committee would send too many votes per block.
 SEATS = VALIDATORS_MAX
-# Snail blocks between elections: as many as a day with 8 seats lasts.
+# Snail blocks between elections. A day has the same length under the fields' defaults (8 seats, no fixed interval).
 ELECTION_INTERVAL = 8
 # A tenth of the hash power replaces a block this deep with a chance of 2e-10; at depth 4 the chance is 1 in 170.
 STABLE_DEPTH = 20
-# A miner that finds all blocks from the cut to the closing can leave final blocks unrecorded. That is as hard as
-# replacing so many blocks, so the two values are equal.
+# Snail blocks from a day's cut to its closing. An attacker that mines all of them can omit the proofs of final log
+# blocks, so that the day is closed below them. That is as hard as replacing as many blocks, hence the same value.
 PATIENCE = STABLE_DEPTH
 # Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
@@ -55,12 +56,14 @@ DEFAULT_INNER = "pbft"
 
 def inner_protocols() -> list[str]:
     """Return the names of the protocols that a committee can run. Imports all built-in protocols."""
+    # A protocol declares `nests` if its engine can run inside this one.
     return [name for name, protocol in PROTOCOLS.items() if protocol.declared.nests]
 
 
 class Parameters(ProtocolParameters):
     """Consensus parameters, which all nodes of a chain must share."""
 
+    # The base class warns if one of these timeouts is very short.
     timeout_names = ("timeout_ms", "complain_ms")
 
     # The values written into a new genesis. The fields' defaults apply where a genesis omits them, and never change.
@@ -95,7 +98,7 @@ class Parameters(ProtocolParameters):
         le=10_000,
         description="Fixed snail blocks between elections; 0: committee_size, or fewer after complaints.",
     )
-    # The paper's lambda: a reorganisation that is deeper elects two committees.
+    # The paper's lambda. After a deeper reorganisation, nodes may follow two different committees for the same day.
     stable_depth: int = Field(4, ge=2, le=10_000, description="Depth at which a snail block counts as stable.")
     # A node also pauses, as if partitioned, if it sees fewer blocks than this in three times as many intervals
     # (HYB-18). `failure_chance.pause` tells how often that happens without a partition.
@@ -103,9 +106,10 @@ class Parameters(ProtocolParameters):
         8,
         ge=1,
         le=10_000,
-        description="Snail blocks that a committee has to end its day, and then the miners to record what it ordered.",
+        description="Snail blocks in which a committee must end its day; miners get as many more to record its blocks.",
     )
-    # A node of an older version needs a proof of each block, and members sign no block that is final for them.
+    # All nodes must agree on this. A node without the rule needs a proof of each block, and would never get one, since
+    # members do not sign a block that is already final for them.
     ancestor_proofs: bool = Field(
         False, description="Whether a proof that the snail chain records also finalises the unproved blocks below it."
     )
@@ -113,15 +117,15 @@ class Parameters(ProtocolParameters):
         0,
         ge=0,
         le=FRUITS_PER_BLOCK_MAX,
-        description="Fruits expected for each snail block, to whose finders the seats go; 0: seats go to blocks.",
+        description="Expected fruits per snail block. Their miners get the seats; with 0, the miners of blocks do.",
     )
     fruit_lots: Literal["equal", "work"] = Field(
         "equal",
         description="Chance of a fruit to give its finder a seat: the same for each, or in proportion to its work.",
     )
-    # R times kappa in the FruitChains paper.
+    # Each fruit points to an earlier snail block, and expires this many blocks after it. This limits hoarding.
     freshness: int = Field(
-        68, ge=2, le=FRESHNESS_MAX, description="Snail blocks behind it within which a block takes fruits in."
+        68, ge=2, le=FRESHNESS_MAX, description="A fruit expires this many snail blocks after the one it names."
     )
     timeout_ms: int = Field(
         2_000, ge=10, le=600_000, description="Leader timeout of the BFT protocol, in milliseconds."
@@ -133,13 +137,14 @@ class Parameters(ProtocolParameters):
         description="Time without a block before a member complains on the snail chain, in milliseconds; only "
         "without election_interval.",
     )
+    # `asert` steers towards one block per interval since genesis; `ema` follows a moving average of recent block times.
     difficulty_rule: Literal["fixed", "asert", "ema"] = Field(
         "asert", description="Difficulty rule of the snail chain."
     )
     initial_difficulty: int = Field(1 << 20, ge=1, le=2**200, description="Expected hashes of the first snail block.")
     block_interval_s: int = Field(10, ge=1, le=86_400, description="Target time between snail blocks, in seconds.")
     half_life_s: int = Field(
-        300, ge=1, le=2**40, description="Time behind or ahead that halves or doubles the difficulty of asert and ema."
+        300, ge=1, le=2**40, description="Seconds of lag that halve the difficulty of asert and ema; a lead doubles it."
     )
     future_limit_s: int = Field(
         15, ge=0, le=7_200, description="How far a block's time may be ahead of the local clock, in seconds."
@@ -199,10 +204,12 @@ class Parameters(ProtocolParameters):
 
         Later committees are elected from the online miners.
         """
-        return Fraction(offline > Committee(self.node_ids, 0).may_be_offline)
+        # `may_be_offline` is the most validators that a quorum can do without. Nothing is signed, so any chain id does.
+        return Fraction(offline > Committee(self.node_ids, chain_id=0).may_be_offline)
 
     def cautions(self) -> Iterator[str]:
         """Warn of values that do not tolerate an attacker with a tenth of the hash power (HYB-61)."""
+        # This warns if one Byzantine validator can break the first committee, in which each has one seat.
         yield from cautions_of([1] * len(self.validators))
         yield from list(self._cautions_of_sizes()) or self._cautions_of_failure_chance()
         if not self.ancestor_proofs:
@@ -229,6 +236,7 @@ class Parameters(ProtocolParameters):
                 f"committee_size {self.committee_size}: a tenth of the hash power gets a third of the seats, and "
                 f"decides alone, in one election of {round(1 / chance):,}; {SEATS} are safe"
             )
+        # `by_reorganisation` is the chance that the attacker replaces so many consecutive honest blocks.
         if self.stable_depth < STABLE_DEPTH and (chance := by_reorganisation(ATTACKER, self.stable_depth)) > CHANCE_MAX:
             yield (
                 f"stable_depth {self.stable_depth}: a tenth of the hash power can replace one election of "
@@ -262,8 +270,10 @@ class Parameters(ProtocolParameters):
         """Return the probability that this share of the hash power wins a third of the seats in an election."""
         third = (self.committee_size + 2) // 3
         if self.fruits:
-            # Hoarding fruits for one of an election's ten windows raises the share by this much (`fruits.elect`).
+            # Seats are independent draws (`by_lot`) from the fruits of the last 10 * `freshness` blocks. An attacker
+            # can hold older fruits back to add them to that span, which raises its share by the second term.
             return by_lot(share + share * (1 - share) / 10, self.committee_size, third)
+        # The chance that a selfish miner makes a third of `committee_size` consecutive blocks.
         return by_blocks(share, self.committee_size, third)
 
     @property
@@ -273,6 +283,6 @@ class Parameters(ProtocolParameters):
 
     @property
     def snail(self) -> dict[str, Any]:
-        """The snail chain's part, as `nakamoto` reads it."""
+        """The parameters for `nakamoto`, the proof-of-work engine that runs the snail chain."""
         shared = ("difficulty_rule", "initial_difficulty", "block_interval_s", "half_life_s", "future_limit_s")
         return {"fork_choice": "heaviest", "reward": 0} | {name: getattr(self, name) for name in shared}

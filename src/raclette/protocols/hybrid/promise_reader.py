@@ -22,6 +22,8 @@ def member_reader(inner: PromiseReader, chain: ChainView) -> PromiseReader:
     """Return the reader of a node whose committees run the protocol that `inner` reads."""
 
     def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+        # The three prefixes mark an inner engine's record, an ordered block, and the note that this node signed a
+        # block.
         if key.startswith(day.RECORD):
             promises = inner.in_record(key[day.PREFIX_BYTES :], value)
             return promises and (InnerPromises(key[: day.PREFIX_BYTES], promises),)
@@ -34,6 +36,7 @@ def member_reader(inner: PromiseReader, chain: ChainView) -> PromiseReader:
         return ()
 
     def in_message(message: Message) -> Sequence[Promise]:
+        # These two wrap a message of the inner engine. `Signed` is a member's signature on an entry.
         if isinstance(message, (Daily, DailyBlock)) and message.inner is not None:
             promises = inner.in_message(message.inner)
             return promises and (InnerPromises(day.prefix_of(message.day, message.election), promises),)
@@ -55,4 +58,4 @@ def _entry_promise(header: Header) -> VotePromise:
 
 def _signature_promise(block_hash: bytes) -> VotePromise:
     """Return a promise that cannot conflict: it only requires the note of this signature to be persisted."""
-    return VotePromise("signature", (block_hash,), b"")
+    return VotePromise("signature", (block_hash,), b"")  # Each block has its own slot, and the value is constant.

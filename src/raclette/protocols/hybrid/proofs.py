@@ -26,8 +26,10 @@ class Proofs(dict[int, Proof]):
     def keep(self, day: Day, proof: Proof) -> bool:
         """Keep the proof of an entry of `day` if it is valid and higher than the known one; return whether it was."""
         known = self.get(day.number)
+        # A known proof from another election (`snail_hash`) belongs to another snail branch, and is always replaced.
         if known is not None and known.entry.election == day.snail_hash and known.entry.number >= proof.entry.number:
             return False
+        # All signers (`nodes`) must be members, and together hold a third of the seats.
         if any(node_id not in day.weights for node_id in proof.nodes) or day.weigh(proof.nodes) < day.threshold:
             return False
         self[day.number] = proof
@@ -41,6 +43,7 @@ class Proofs(dict[int, Proof]):
 
     def unrecorded(self, schedule: Schedule, rules: Rules) -> Iterator[Proof]:
         """Yield the proofs that the snail block after `schedule` may record, the older day's first."""
+        # `schedule.day` is the newest elected day, and `before` its predecessor until that has ended.
         for day in (schedule.before, schedule.day):
             proof = self.get(day.number) if day is not None else None
             if proof is not None:

@@ -31,6 +31,7 @@ from raclette.protocols.wire import expect, frame, u64
 ENTRY, COMPLAINT, FRUIT = range(1, 4)
 # Complaints in one snail block: a third of the largest committee fits into a few blocks.
 COMPLAINTS_MAX = 16
+# The 2 are the miner's claim and the entry.
 RECORDS_MAX = 2 + COMPLAINTS_MAX + FRUITS_MAX
 # (node id, signature) of each member that signed an entry, in ascending order of ids.
 Signers = tuple[tuple[bytes, bytes], ...]
@@ -67,7 +68,7 @@ class Body(NamedTuple):
 
 
 def encode_entry(entry: Entry) -> list[bytes]:
-    """Return the items [day, election, number, hash, ends]."""
+    """Return the items [day, election, number, hash, ends]; `ends` is 1 for the last block of a day."""
     numbers = int_to_bytes(entry.day), int_to_bytes(entry.number)
     return [numbers[0], entry.election, numbers[1], entry.block_hash, int_to_bytes(int(entry.ends))]
 

@@ -52,16 +52,21 @@ def days_in_status(schedule: Schedule, parameters: Parameters, in_charge: int) -
 def _days_in_memory(schedule: Schedule) -> Iterator[tuple[Day, End | None]]:
     """Yield the days and their ends, newest first, without reading the archive: health checks call `status`."""
     yield schedule.day, None
+    # `before` is the previous day while it has not ended, and `past` a linked list of the ended days.
     if schedule.before is not None:
         yield schedule.before, None
     past = schedule.past
     while past is not None:
         yield past.day, past.end
-        past = past.before if past.stored is None else None
+        past = past.before if past.stored is None else None  # `stored`: the earlier days are only on disk
 
 
 def _next_change_height(schedule: Schedule, parameters: Parameters, in_charge: int) -> int:
-    """Return the snail height of the next regular handover (HYB-32), else election (HYB-10, HYB-16, HYB-19)."""
+    """Return the snail height of the next regular change of the committee.
+
+    If the next day is elected already, that is its hand-over (HYB-32); otherwise its election (HYB-10, HYB-16, HYB-19).
+    `schedule.number` is the head's height, and `schedule.since` the height from which the newest day's length counts.
+    """
     if schedule.day.number > in_charge:
         return schedule.day.elected + parameters.stable_depth
     interval = parameters.election_interval
@@ -74,7 +79,7 @@ def _next_change_height(schedule: Schedule, parameters: Parameters, in_charge: i
 
 def read_rotation(history: History) -> Rotation:
     """Return the latest committees of the snail chain's heaviest branch."""
-    status = history.consensus()
+    status = history.consensus()  # the engine's status, which includes the fields of `days_in_status`
     miners = [bytes.fromhex(node[2:]) for node in status["miners"]]
     segment, days, previous_end = status["fruit_segment"], [], 0
     for day in status["days"]:
@@ -83,9 +88,11 @@ def read_rotation(history: History) -> Rotation:
         mined = range(max(0, day["elected"] - (segment or len(owners))) + 1, day["elected"] + 1)
         last = _last_block(history, day["number"]) if day["end"] is None else day["end"]
         blocks, state = range(previous_end + 1, last + 1), _state(day, status["day"])
+        # The Boolean says whether the seats went to fruits. It is False for the genesis committee, where `mined` is
+        # empty.
         days.append(ElectedDay(day["number"], owners, day["threshold"], mined, bool(segment and mined), blocks, state))
         previous_end = last
-    if days[0].number > 1:  # its first block is unknown
+    if days[0].number > 1:  # Without the end of the day before it, the oldest day's first block is unknown.
         del days[0]
     leader = bytes.fromhex((status["leader"] or "0x")[2:])
     return Rotation(days[-DAYS_MAX:], status["day"], leader, status["snail"]["number"], status["change_due"])

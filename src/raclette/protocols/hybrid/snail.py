@@ -34,13 +34,13 @@ from raclette.protocols.records import Archive, damaged
 
 # HYB-5: key prefix of the snail blocks, of all branches, that are not in the archive.
 RECORD = b"snail/"
-# Blocks and bytes of one answer.
+# Most blocks and bytes in one answer to a sync request.
 ANSWER_BLOCKS_MAX = 128
 ANSWER_BYTES_MAX = 64 * 1024
 # Greatest depth below the head at which a gossiped block is accepted and relayed. With the difficulty rule `asert`,
 # mining on older blocks is cheaper: at this depth, with the defaults, a quarter of the head's cost.
 SIDE_MAX = 64
-# Bodies of the latest candidates, for nonces that arrive late (as `nakamoto.mining`).
+# Candidates whose bodies are remembered: the search may report a nonce for one that has just been replaced.
 CANDIDATES_MAX = 4
 
 
@@ -73,8 +73,10 @@ class Snail:
         self._counter = 0
         # Body root -> records, of our latest candidates.
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
+        # For each peer: the open sync requests, and its staged branch.
         self._questions = Questions()
         self._branches = Branches()
+        # Watches for a newly mined block after a restart. `note` reports the blocks that may be one.
         self._growth = Growth(self.chain.on_branch, parameters, is_new=not setup.records)
         # Height of the head when the node started.
         self._resumed_at = 0
@@ -88,7 +90,7 @@ class Snail:
     def feed(self, event: Event, *, relay: bool = False) -> None:
         """Pass an event to the proof-of-work engine and persist new blocks; with `relay`, publish them too."""
         effects = self._engine.handle(event)
-        for block in self.chain.take_news():
+        for block in self.chain.take_news():  # the blocks that this event added to the tree
             self._core.emit(Persist(RECORD + block.hash, block.encoded))
             if relay:
                 self._core.emit(Publish(self.message(block)))
@@ -101,6 +103,7 @@ class Snail:
             case Adopt(block_hash):
                 self.deepest = max(self.deepest, self.chain.adopt(block_hash))
                 self.moved = True
+                # A day is identified by its election, the hash of the snail block that elected it.
                 newest = self.chain.schedule().day.snail_hash
                 self.complaints = {member: item for member, item in self.complaints.items() if item.election == newest}
             case Publish():
@@ -108,6 +111,7 @@ class Snail:
             case Fetch(peer, block_hash):
                 self.ask(peer, block_hash)
             case Seal(header, target):
+                # Start the nonce search. With fruits it uses their easier target.
                 core.emit(Seal(header, self.fruit_rules.target(target)))
             case Accuse(peer, reason, evidence):
                 core.accuse(peer, f"snail-{reason}", evidence)
@@ -120,15 +124,16 @@ class Snail:
         for block in sorted(records, key=lambda block: (block.number, block.hash)):
             if self.chain.is_archived(block.hash):  # a crash came before this deletion
                 self._core.emit(Persist(RECORD + block.hash, None))
-            for effect in self._engine.handle(BlockReceived(self._core.now, None, block, b"")):
+            for effect in self._engine.handle(BlockReceived(self._core.now, peer=None, block=block, certificate=b"")):
                 if isinstance(effect, Adopt):
                     head = effect.block_hash
                 elif isinstance(effect, SetTimer):
                     self._core.emit(effect)
-        # Only once: two branches may take the lead in turn, and each switch would rewrite the archive's index.
+        # Adopt only the last head. During the replay two branches may take the lead in turn, and each switch would
+        # rewrite the archive's index.
         self.chain.adopt(head)
         self._resumed_at = self.chain.head.number
-        # They are already stored, and need no relaying.
+        # Discard the list of added blocks: they are already stored, and need no relaying.
         self.chain.take_news()
         self.moved = True
         self.feed(Started(self._core.now))
@@ -142,7 +147,7 @@ class Snail:
         """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""
         core = self._core
         self._growth.note(header, core.clock)
-        if not self.fruit_rules.expected:
+        if not self.fruit_rules.expected:  # This chain has no fruits.
             self.feed(Sealed(core.now, header), relay=True)
             return
         records = self._candidates.get(header.transactions_root)
@@ -198,12 +203,12 @@ class Snail:
                 self.ask(peer, target=b"")
             return
         if self.chain.header(block.hash) is not None:
-            # HYB-18: a peer may have sent it in an answer before the gossip came.
+            # HYB-18: a known block may still be newly mined, if a sync answer delivered it before the gossip did.
             if block.number > self._resumed_at:
                 self._growth.note(block.header, self._core.clock)
         elif self._is_well_formed(peer, block):
             self._growth.note(block.header, self._core.clock)
-            self.feed(BlockReceived(self._core.now, peer, block, b""), relay=True)
+            self.feed(BlockReceived(self._core.now, peer, block, certificate=b""), relay=True)
 
     def on_blocks(self, peer: bytes, answer: SnailBlocks) -> None:
         """Process a page of requested blocks, and request the next."""
@@ -219,13 +224,15 @@ class Snail:
             branch = self._branches.get(peer)
             if branch is not None and branch.tip.hash != block.hash:
                 # HYB-9: the staged branch proved heavier but was too long to buffer. Fetch it again from its fork.
-                self.ask(peer, b"", branch.tip)
+                self.ask(peer, target=b"", above=branch.tip)
                 return
+        # Stop after the last page, or after one without progress: the request was for blocks above height `upto`.
         if last is None or not answer.more or last.number <= request.upto:
             self._branches.forget(peer)
         elif self._branches.get(peer) is not None or self.chain.header(last.hash) is not None:
-            # Request the next page after `last`, which our locator lacks while the peer's branch is lighter.
-            self.ask(peer, b"", last)
+            # Name `last` explicitly. While the peer's branch is lighter, our locator (a sample of hashes of the head's
+            # branch) lacks it, so the peer would send the same page again.
+            self.ask(peer, target=b"", above=last)
 
     def _add_or_stage(self, peer: bytes, block: Block) -> bool:
         """Add a block to the tree, or stage it until its branch is heavier (HYB-9). Returns whether to continue."""
@@ -234,23 +241,25 @@ class Snail:
             self._branches.forget(peer)
             branch = None
         if branch is None and not self._forks_far_below(block):
-            self.feed(BlockReceived(self._core.now, peer, block, b""))
+            self.feed(BlockReceived(self._core.now, peer, block, certificate=b""))
             return True
         if not self._has_valid_header(peer, block, branch):
             return False
         if branch is None:
             fork = self.chain.header(block.parent_hash)
+            # Below `lowest_parent`, the ancestors that validation needs are pruned.
             if fork is None or fork.number < self.chain.lowest_parent:
                 return False
             branch = Branch(fork, self.chain.work(fork.hash))
         if self._branches.add(peer, block, branch) is None:
             return False
+        # `take` releases blocks only once the branch has proved to have more work than our head.
         released = branch.take(self.chain.work(self.chain.head.hash))
         # `marks` are the parts of the branch that are still to be fetched again.
         if released and not branch.marks:
             self._branches.forget(peer)
         for staged_block in released or ():
-            self.feed(BlockReceived(self._core.now, peer, staged_block, b""))
+            self.feed(BlockReceived(self._core.now, peer, staged_block, certificate=b""))
         return True
 
     def _forks_far_below(self, block: Block) -> bool:

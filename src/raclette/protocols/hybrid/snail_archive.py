@@ -35,9 +35,10 @@ from raclette.protocols.records import Archive, damaged
 
 BLOCK, DAY, END, NUMBER = (ARCHIVE + b"snail/" + kind for kind in (b"block/", b"day/", b"end/", b"number/"))
 SIDE, FIRST = ARCHIVE + b"snail/side/", ARCHIVE + b"snail/first"
-# Decoded records of each kind that stay in memory: more than the blocks of one election, or the steps to one old day.
+# Decoded records of each kind that stay in memory. That covers the blocks whose miners form one committee, or the ends
+# that the search for one old day visits.
 CACHED_MAX = 128
-# A sum of up to 2**64 difficulties.
+# Bytes of a block's total work: enough for the sum of 2**64 difficulties of 32 bytes.
 WORK_BYTES_MAX = 40
 
 T = TypeVar("T")
@@ -129,6 +130,7 @@ class SnailArchive:
             return self._leaves[block_hash].block
         if block_hash not in self:
             return None
+        # The block is the first of the record's nine items (see `_decode_leaf`).
         return self._read(BLOCK + block_hash, lambda value: _decode_block(block_hash, rlp.decode_list(value, 9)[0]))
 
     def leaf(self, block_hash: bytes) -> Leaf:
@@ -139,6 +141,8 @@ class SnailArchive:
         """Archive a block whose parent is archived, and release the earlier days that its schedule holds in memory."""
         for key, value in _encode(leaf):
             self._records.put(key, value)
+        # `past` heads a linked list of ended days: `before` is the previous one, and `jump` skips further back. If it
+        # is newly stored, replace these references with the names under which `_past` loads them.
         past = leaf.schedule.past
         if past is not None and past.stored is None:
             past.unlink(StoredLinks(leaf.block.hash, _name_of(past.before), _name_of(past.jump), self._past))
@@ -195,6 +199,7 @@ class SnailArchive:
         election, number, block_hash, forced, at, same_since, before, jump = rlp.decode_list(value, 8)
         day = self._day(as_bytes(election))
         past = Past(day, End(day.number, bytes_to_int(number), as_bytes(block_hash), bool(forced), bytes_to_int(at)))
+        # The first of the consecutive days that ended with this same log block.
         past.same_since = bytes_to_int(same_since)
         past.unlink(StoredLinks(name, as_bytes(before), as_bytes(jump), self._past))
         return past

@@ -33,7 +33,8 @@ from raclette.protocols.records import Archive
 # Seats are drawn from the fruits of this many windows of `freshness` blocks (a fruit's lifetime). A miner with a share
 # s of the hash power then gains at most s (1 - s) / 10 by hoarding fruits (see `fruits.elect`).
 SEGMENT_WINDOWS = 10
-# Blocks below the head that stay in memory, and are checked again at a start; more if an election needs more.
+# Blocks below the head that stay in memory and are validated again at a restart. More are kept if an election draws
+# fruits from more blocks.
 RECENT_BLOCKS = 1_024
 # Archived blocks deleted in one event.
 PRUNED_AT_ONCE = 32
@@ -69,16 +70,17 @@ class SnailChain:
         self.chain_id = chain_id
         self.genesis = genesis
         self.finalized = genesis
-        # Offset of the wall clock, which the hybrid engine copies from the log (`engine.contract.time_of_day`).
+        # Nanoseconds by which event time leads the wall clock. The hybrid engine copies it from the log's chain.
         self.ahead = 0
         self._rules = rules
         self._fruit_rules = fruit_rules
         self._fill = fill
         self._recent = max(RECENT_BLOCKS, SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0)
-        first = rules.first(genesis.hash)
+        first = rules.first(genesis.hash)  # the schedule at genesis
+        # The archive indexes the head's branch from height `first` (1 unless it is pruned) to `height`.
         self._archive = SnailArchive(records or Archive(), chain_id, first.day)
         # Genesis and the blocks that are not archived, and a heap of the latter's (number, hash).
-        self._leaves: dict[bytes, Leaf] = {genesis.hash: Leaf(Block(genesis), None, first, 0)}
+        self._leaves: dict[bytes, Leaf] = {genesis.hash: Leaf(Block(genesis), body=None, schedule=first, work=0)}
         self._archive_queue: list[tuple[int, bytes]] = []
         # Number -> hash on the head's branch, where the archive's index does not have it.
         self._canonical: dict[int, bytes] = {0: genesis.hash}
@@ -166,6 +168,7 @@ class SnailChain:
         except DecodeError as error:
             raise InvalidBlock(error.reason, error.detail) from error
         self._fruit_rules.check(body.fruits, parent.block.header, self.header, self.fruits_of)
+        # `said` has the block's proof and complaints. The seats are computed only if an election is due.
         schedule = self._rules.step(parent.schedule, block.hash, body.said, lambda: self._seats(block, body))
         return Leaf(block, body, schedule, parent.work + block.header.difficulty)
 
@@ -178,7 +181,7 @@ class SnailChain:
         while self._archive_queue and self._archive_queue[0][0] <= upto:
             number, block_hash = heappop(self._archive_queue)
             if self._at(number) != block_hash:
-                self._archive.note_side(number, block_hash)
+                self._archive.note_side(number, block_hash)  # The index omits side blocks, but pruning must find them.
             self._archive.add(self._leaves.pop(block_hash))
             moved.append(block_hash)
         while self._archive.height < upto:
@@ -193,6 +196,7 @@ class SnailChain:
     def prune(self, needed: int) -> None:
         """Delete a few of the archived blocks that neither block `needed` nor a later one depends on."""
         archive = self._archive
+        # Each call deletes one height. Validating a block may need its `_recent` last ancestors, so those stay.
         for _ in range(min(PRUNED_AT_ONCE, min(needed, archive.height) - self._recent - archive.first)):
             archive.prune()
 
@@ -262,8 +266,8 @@ class SnailChain:
         return self.head.number - block.number
 
     def recorded(self, day: Day, number: int) -> Proof | None:
-        """Return the lowest proof that the head's branch records for log block `number` of `day` or a later one."""
-        # No block after the one that settled the day's end records any of its entries.
+        """Return the lowest proof of `day` on the head's branch that is for log block `number` or a higher one."""
+        # The search can stop at snail height `end.at`, where the day ended: no later block records a proof of it.
         end = self.schedule().end_of(day.number)
         top = self.head.hash if end is None else self._at(end.at)
         if self._search_key != (day.snail_hash, top):
@@ -356,7 +360,7 @@ class SnailChain:
     def _seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, oldest first, or of the fruits that the lottery picks (HYB-10)."""
         seat_count = self._rules.length
-        if not self._fruit_rules.expected:
+        if not self._fruit_rules.expected:  # This chain has no fruits. A body's `claim` names its miner.
             last = islice(self._bodies(block, body), seat_count)
             return tuple(reversed([recent.claim.node_id for recent in last]))
         segment = islice(self._bodies(block, body), SEGMENT_WINDOWS * self._fruit_rules.freshness)
@@ -365,7 +369,7 @@ class SnailChain:
         return tuple(fruit.claim.node_id for fruit in elect(candidates, seat_count, block.number, work))
 
     def _work_of(self, fruit: Fruit) -> int:
-        """Return the difficulty of a fruit's pointer block (HYB-41)."""
+        """Return a fruit's work: the difficulty of the earlier block that it points to (HYB-41)."""
         return self._leaf(fruit.pointer).block.header.difficulty
 
     def _bodies(self, block: Block, body: Body) -> Iterator[Body]:

@@ -15,8 +15,8 @@ from raclette.protocols.hybrid.parameters import Parameters
 class Growth:
     """HYB-18: whether a newly mined block has joined the head's branch since the node started.
 
-    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. No block undoes a
-    passed check: one that the chain does not accept may be old work that any peer can replay.
+    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. Once passed, the
+    check stays passed. Otherwise any peer could stop this node from signing by replaying a block of another branch.
     """
 
     def __init__(self, on_branch: Callable[[bytes], Header | None], parameters: Parameters, *, is_new: bool) -> None:

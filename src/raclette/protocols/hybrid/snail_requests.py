@@ -23,7 +23,7 @@ OWED_MAX = 64
 class Asked(NamedTuple):
     """Request state of one peer."""
 
-    at: int = -PATIENCE_MAX  # when the last request was sent
+    at: int = -PATIENCE_MAX  # when the last request was sent; the default means long ago
     owed: int = 0  # outstanding answers
     upto: int = 0  # the last request was for blocks above this height
     stale: int = 0  # how many of the outstanding answers are to requests for earlier pages
@@ -76,7 +76,8 @@ class Questions:
             self._asked[peer] = state
             return None
         if state.tries == 1:
-            # Only a request without retries gives an unambiguous round-trip time.
+            # Only a request without retries gives an unambiguous round-trip time. The timeout becomes twice that time,
+            # but falls by at most half.
             timeout = min(max(2 * (now - state.at), timeout // 2, PATIENCE), PATIENCE_MAX)
         self._asked[peer] = state._replace(tries=0, patience=timeout)
         return state
