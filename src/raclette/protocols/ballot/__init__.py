@@ -49,10 +49,13 @@ def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[by
 # What the node, the simulator and the explorer need to know about this protocol. `Declaration` documents the fields.
 DECLARATION = Declaration(
     description="proof-of-work candidates, elected by stake-weighted votes; final only if the quorum is 2/3 or more",
+    # No published proof covers the design; blocks carry proof of work; votes weigh by the stake of enrolled nodes.
     research=True,
     seals=True,
     enrolls=True,
+    # Version 1 weighs voters by their rank in stake. None means that weights are proportional to stake.
     vote_weights=lambda given, members: register_of(members).weights if given["voting_version"] == 1 else None,
+    # The tolerated Byzantine share is one ninth; the strings are phrases for messages.
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
     proposer=_miner,
     election=_votes,

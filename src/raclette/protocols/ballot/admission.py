@@ -22,8 +22,8 @@ from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT
 CANDIDATES_MAX = 512
 # BAL-54: in voting version 2, once a parent has this many candidates, a new one must be better than all of them.
 OUTDONE_MAX = 16
-# Total of candidates whose parent is not the head and has no elected child. An honest miner builds on an elected block,
-# and sends that block's certificate with its candidate.
+# Most candidates, in total, whose parent is not the head and has no elected child. Few are needed: an honest miner
+# builds on an elected block, and sends that block's certificate with its candidate.
 BESIDE_MAX = 64
 # BAL-58: the candidates of one height that all voters together can pay for. Each costs 1/64 of the total weight.
 VOTED_MAX = 64
@@ -32,7 +32,7 @@ VOTED_MAX = 64
 class Standing(NamedTuple):
     """A candidate and its rank; voters prefer the smaller.
 
-    `rank` is its effective time (ms; BAL-14), or in voting version 2 its negated difficulty (BAL-53).
+    `rank` is its creation time (ms; bounded by its arrival, BAL-14), or in version 2 its negated difficulty (BAL-53).
     """
 
     rank: int
@@ -72,6 +72,8 @@ class Admission:
             return None
         if is_on_head and new.block_hash in self.required:
             return Ground.FREE
+        # In voting version 2 (`by_stake`), a candidate that is worse than the best of many can enter only through
+        # votes.
         if not (self._core.by_stake and len(standing) >= OUTDONE_MAX and min(standing) < new):  # BAL-54
             if is_on_head and len(standing) < CANDIDATES_MAX:
                 return Ground.FREE
@@ -89,7 +91,7 @@ class Admission:
                 paid[voter] = paid.get(voter, 0) + share
 
     def is_near(self, parent: Header) -> bool:
-        """Return whether the branch of `parent` leaves the head's at most `HEIGHTS_KEPT` blocks below both (BAL-57)."""
+        """Return whether `parent` and the head have a common ancestor within `HEIGHTS_KEPT` blocks of each (BAL-57)."""
         chain = self._core.chain
         cursor: Header | None = parent
         for _ in range(HEIGHTS_KEPT + 1):
@@ -107,6 +109,7 @@ class Admission:
 
     def shares(self, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
         """Return the weight that each voter pays for one more candidate; empty if they have too little (BAL-58)."""
+        # The register has the voters' weights, and their `total`. It is None if the block's state is unavailable.
         register = self._core.register(self._core.chain.head)
         if register is None:
             return {}

@@ -23,7 +23,7 @@ from raclette.protocols.ballot.messages import Vote, vote_digest
 from raclette.protocols.ballot.phases import is_confirmation
 from raclette.protocols.ballot.weights import Register
 
-# A voter with its signature takes 101 bytes; each may name a candidate of its own.
+# A voter with its signature takes 101 bytes of RLP. The rest allows for each voter naming a different candidate.
 CERTIFICATE_BYTES_MAX = MEMBERS_MAX * (NODE_ID_BYTES + SIGNATURE_BYTES + 64) + 64
 
 
@@ -116,6 +116,7 @@ def check_certificate(
         raise InvalidCertificate(
             "certificate-round", f"votes of round {certificate.round} only choose and cannot elect"
         )
+    # `tally` returns the winner and its weight, or None if the votes fall short of the quorum.
     outcome = tally(votes, register, needed)
     if outcome is None:
         raise InvalidCertificate("no-quorum", f"{len(votes)} of {register.size} voters elect no candidate")

@@ -20,7 +20,7 @@ from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.wire import expect, frame, read, u64
 
 CANDIDATE, VOTE, BALLOTS, ELECTED, QUESTION = range(1, 6)
-# Kind, two 8-byte integers, hash, voter, signature, prefixes: 153 bytes at most.
+# Limit on an encoded vote: the kind, two 8-byte integers, hash, voter and signature, with their RLP prefixes.
 VOTE_BYTES_MAX = 160
 # Votes in one `Ballots` message: two rounds of the largest possible electorate.
 BALLOTS_MAX = 2 * MEMBERS_MAX
@@ -58,6 +58,7 @@ class Codec(Immutable):
 
     def decode(self, payload: bytes) -> Message:
         """Decode a message. Raises DecodeError."""
+        # `read` checks the size limit of the kind, and passes the RLP items to its decoder.
         return read("ballot", self._kinds, payload)
 
     def make_vote(self, height: int, round_number: int, block_hash: bytes, voter: bytes, signature: bytes) -> Vote:

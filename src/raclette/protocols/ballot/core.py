@@ -23,7 +23,7 @@ from raclette.protocols.core import EngineCore
 
 # Cached registers: one for each block that is being voted on, forks included.
 REGISTERS_MAX = 32
-# BAL-40: the last round with two phases. No honest voter reaches it, and its number fits in 8 bytes.
+# BAL-40: the highest round number accepted in two-phase voting. No honest voter reaches it, and it fits in 8 bytes.
 CONFIRMED_ROUNDS_MAX = 2**62
 
 
@@ -46,6 +46,7 @@ class Core(EngineCore):
         self.by_stake = parameters.voting_version == 2
         # Whether voting has two phases: even rounds choose a candidate, and odd ones confirm it (BAL-47).
         self.confirms = parameters.confirms
+        # With a quorum below 1/2 a vote is never repeated, so only round 0 exists.
         self.rounds_max = rounds_max if self.is_decisive else 0  # BAL-32, BAL-40
         # Height of the last final block.
         self.final = setup.chain.finalized.number
@@ -67,7 +68,7 @@ class Core(EngineCore):
 
     def own_vote(self, height: int, round_number: int, block_hash: bytes) -> Vote:
         """Sign a vote. Signatures are deterministic, so repeating the call gives the same bytes."""
-        unsigned = self.codec.make_vote(height, round_number, block_hash, self.node_id, b"")
+        unsigned = self.codec.make_vote(height, round_number, block_hash, self.node_id, signature=b"")
         signature = self.signer.sign(unsigned.claim.digest)
         return self.codec.make_vote(height, round_number, block_hash, self.node_id, signature)
 
@@ -89,6 +90,7 @@ class Core(EngineCore):
         canonical = self.chain.canonical(header.number) if header.number + WINDOW < self.chain.head.number else None
         if canonical is None or canonical.hash == header.hash:
             return False
+        # If even the canonical block of that height has no register, the states of that height are pruned.
         return not self.chain.certificate(header.hash) or self.register(canonical) is None
 
     def register(self, header: Header) -> Register | None:
@@ -99,7 +101,7 @@ class Core(EngineCore):
                 return None
             try:
                 register = register_of(self.chain.members(header.hash), by_stake=self.by_stake)
-            except Misuse:
+            except Misuse:  # The chain no longer has this block's state.
                 return None
             if len(self._registers) >= REGISTERS_MAX:
                 del self._registers[next(iter(self._registers))]

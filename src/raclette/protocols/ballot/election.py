@@ -65,13 +65,16 @@ def is_split(votes: Votes, register: Register, needed: Fraction) -> bool:
 
 
 def still_possible(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> list[bytes]:
-    """Return, sorted, the candidates that missing and double votes could have elected at another node (BAL-33)."""
+    """Return, sorted, the candidates that missing and double votes could have elected at another node (BAL-33).
+
+    That node may have the votes that we lack, and Byzantine voters may have sent it other votes than they sent us.
+    """
     weights = support(votes, register)
     missing = register.total - sum(weights.values())
     total = register.total
 
     def may_have_quorum(weight: int) -> bool:
-        # weight + missing + liars * total > needed * total, in integers
+        # weight + missing + liars * total > needed * total, in integers. A fraction is `part` / `whole`.
         scaled_support = (weight + missing) * liars.whole + liars.part * total
         return scaled_support * needed.whole > needed.part * total * liars.whole
 

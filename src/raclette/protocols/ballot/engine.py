@@ -44,7 +44,8 @@ from raclette.protocols.ballot.voter import ROUND, WINDOW, Voter
 from raclette.protocols.mining_patience import mining_report
 from raclette.protocols.parameters import parse_parameters
 
-# Answers for each peer in one period: as many blocks as honest branches are apart after a short partition.
+# Most certificates sent to one peer in one period. Honest branches differ by about so many blocks after a short
+# partition.
 ANSWERS_MAX = 8
 
 
@@ -76,11 +77,12 @@ class Ballot:
     name = "ballot"
     # Lets the node's self-checks read this engine's votes from its records and messages.
     promise_reader = READER
-    # Blocks carry proof of work, and candidates must spread before any is elected.
+    # The node accepts blocks without a certificate: they carry proof of work, and must spread before any is elected.
     needs_certificate = False
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal_check: SealCheck) -> None:
         self.core = core = Core(setup, parameters)
+        # `needed` is the quorum. Elections are final only if it is at least 2/3.
         self.finalises = makes_final(core.needed)
         self._rules = CandidateRules(parameters, seal_check)
         self.tree = BallotTree(setup.chain.head, self._stored_weight, setup.chain.header, self._final_height)
@@ -115,7 +117,7 @@ class Ballot:
                 self._receive(peer, block, certificate)
             case TimerFired(_, name):
                 self._on_timer(name)
-            case Sealed(_, header):
+            case Sealed(_, header):  # This node's miner has found a nonce.
                 self._on_sealed(header)
             case Pending():  # The mempool has transactions.
                 if self._mining is not None:
@@ -125,7 +127,7 @@ class Ballot:
                     self._on_message(core.node_id, vote)
             case Started():
                 self._on_head()
-                for block in self._restored.blocks:  # BAL-38
+                for block in self._restored.blocks:  # BAL-38: the candidates that we voted for before the restart
                     self._add_candidate(None, block, kept=True)
                 self._restored.blocks.clear()
                 self.voter.on_start()
@@ -145,11 +147,13 @@ class Ballot:
             self._write_improved()
             self.polls.prune(self._head())
             self.voter.on_window()
+            # In voting version 2 (`by_stake`) miners look for ever harder candidates until the vote. Stop that now.
             if self._mining is not None and self.core.by_stake and self.voter.has_voted:  # BAL-10
                 core.emit(*self._mining.rest())
         elif name == ROUND:
-            self.polls.prune_convictions()
+            self.polls.prune_convictions()  # forgets old equivocations
             self.voter.on_round()
+            # A gap is the (number, hash) of a block whose certificate is missing although a child has one.
             core.emit(*(Broadcast(Question(*gap)) for gap in self.tree.gaps()))  # BAL-41: missing certificates
 
     # --- messages -------------------------------------------------------------------------------------------------
@@ -159,7 +163,7 @@ class Ballot:
             case Candidate():
                 self._on_candidate(peer, message)
             case Vote():
-                self.polls.hear(peer, message)
+                self.polls.hear(peer, message)  # records and counts the vote, and may call `_on_elected`
             case Ballots(votes):
                 self._on_ballots(peer, votes)
             case Elected(number, block_hash, certificate):
@@ -171,9 +175,10 @@ class Ballot:
         """Process the parent's certificate, then the candidate (BAL-12)."""
         header = message.header
         elected = self.core.chain.canonical(header.number)
-        if elected is not None:  # BAL-37
+        if elected is not None:  # BAL-37: this height is decided, so tell the peer the result.
             self._send_certificate(peer, elected.number, elected.hash)
         parent = self.core.chain.header(header.parent_hash)
+        # `proof` has one signature for each vote in the certificate.
         if message.certificate and parent is not None and self._may_outweigh(parent.hash, len(message.proof)):
             self._on_certificate(peer, parent.number, parent.hash, message.certificate)
         if message.block is None:
@@ -222,13 +227,14 @@ class Ballot:
             self.core.refuse(peer, fault.reason)
             return
         if header is not None:
-            self.polls.show(peer, header, certificate)
+            self.polls.show(peer, header, certificate)  # recounts the votes, and calls `_on_elected` if they elect
         elif peer is not None:
-            self.polls.place_later(peer, block_hash, certificate)
+            self.polls.place_later(peer, block_hash, certificate)  # keeps the certificate and fetches its block
 
     def _receive(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """Process a block from sync or from the local store."""
         if certificate and self.core.chain.header(block.hash) is None:
+            # Register the certificate first: an elected block is exempt from the limits on candidates.
             with suppress(InvalidCertificate):  # It is refused below, once the block is known.
                 self.polls.expect(block.hash, self.core.codec.read_certificate(block.number, certificate))
         self._add_candidate(peer, block, kept=peer is None)
@@ -260,9 +266,9 @@ class Ballot:
             self._improved[header.hash] = None
             return
         data = encode_certificate(certificate)
-        core.emit(Certify(header.hash, data))
+        core.emit(Certify(header.hash, data))  # stores the certificate with the block
         gap = self.tree.gap(header.hash)
-        if gap is not None:  # BAL-41
+        if gap is not None:  # BAL-41: an ancestor lacks its certificate, so this branch cannot become the head yet.
             question = Question(*gap)
             core.emit(Send(self._peer, question) if self._peer is not None else Broadcast(question))
         if header.extra_data[:TAG_BYTES] == core.node_id[:TAG_BYTES]:  # BAL-36: its miner publishes the result
@@ -302,7 +308,7 @@ class Ballot:
         if self._mining is not None:
             self.core.emit(*self._mining.on_head())
         self.voter.on_head(head)
-        below = head.number - records.RING
+        below = head.number - records.RING  # the number of heights for which own votes are stored
         for block_hash in [key for key, entry in self._certificates.items() if entry[0] < below]:
             del self._certificates[block_hash]
 
@@ -354,6 +360,7 @@ class Ballot:
         core = self.core
         parent, decoded = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
         register = (None if parent is None else core.register(parent)) or core.register(self._head())
+        # In two-phase voting (`confirms`), only the votes of a confirmation round can elect.
         if register is None or (core.confirms and not is_confirmation(decoded.round)):
             return False
         votes = {vote.voter: vote for vote in decoded.votes if vote.voter in register.weights}

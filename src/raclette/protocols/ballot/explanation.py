@@ -13,6 +13,7 @@ def election_rules(state: Values) -> ElectionRules:
     """Return whether elections are final, and their steps as (title, text). `state` is from `Ballot.status`."""
     quorum = state["quorum"]
     needed = parse_fraction(quorum)
+    # `by_stake` is true in voting version 2. A quorum is *decisive* if it is at least 1/2.
     if state.get("by_stake"):  # BAL-45, BAL-46, BAL-53
         weight = "A vote weighs as much as its voter's share of all voters' stake."
         choice = "the candidate with the highest difficulty"

@@ -101,5 +101,5 @@ class Question:
     kind: ClassVar[str] = "question"
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return no signatures: a false request only costs a bounded answer."""
+        """Return no signatures: anyone may ask, since answers are rate-limited."""
         return ()

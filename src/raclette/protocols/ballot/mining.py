@@ -38,12 +38,12 @@ class Mining:
         # Hash of the drafts' parent, and whether mining has stopped until the head changes.
         self._head: bytes | None = None
         self._is_resting = False
-        # BAL-53: what the next candidate on the head must cost.
+        # BAL-53: the difficulty (expected hashes) of this node's next candidate on the head.
         self._difficulty = parameters.difficulty
 
     def on_head(self) -> tuple[Effect, ...]:
         """Abandon the search and schedule one on the new head."""
-        self._reset(None)
+        self._reset(head=None)
         return (StopSealing(), SetTimer(MINE, SETTLE_NS))
 
     def _reset(self, head: bytes | None) -> None:
@@ -61,7 +61,8 @@ class Mining:
         if not parameters.mine_empty and not self._chain.has_pending(head):
             self._drafts.clear()
             return [StopSealing(), CancelTimer(MINE)]
-        # BAL-8: one millisecond after the parent is always accepted, even if the parent is dated in the future.
+        # The creation time (ms) that the header will claim. BAL-8: one millisecond after the parent's is always
+        # accepted, even if the parent is dated in the future.
         claimed = max(time_of_day(self._chain, now) // MILLISECOND, claimed_ms(head) + 1)
         block = self._chain.build(
             head,
@@ -71,6 +72,7 @@ class Mining:
                 self._difficulty,
                 extra_data(self._node_id, claimed),
                 transactions_max=parameters.transactions_max,
+                # Draw this many pending transactions at random, and keep those with the highest fees.
                 sample=parameters.sample,
                 sample_seed=self._seed(head),
             ),
@@ -103,6 +105,7 @@ class Mining:
     def found(self, sealed: Header) -> Block | None:
         """Return the candidate that `sealed` completes; None if it is not ours or no longer wanted."""
         for draft in self._drafts:
+            # The prehash omits the nonce, so it is the same before and after sealing.
             if draft.header.prehash == sealed.prehash:
                 self._drafts.clear()
                 self._is_resting = not self._hardest_wins

@@ -41,13 +41,13 @@ class Parameters(ProtocolParameters):
         block_interval_s: the period, in seconds, that `initial_difficulty` refers to.
         candidates: how many candidates that work gives: one costs initial_difficulty / candidates hashes.
         window_ms: time for candidates to be found and to spread before voters vote.
-        claim_bound_ms: a candidate's claimed time counts at most this long before its arrival.
+        claim_bound_ms: a candidate counts as created at most this long before its arrival, whatever time it claims.
         future_limit_ms: how far a claimed time may be ahead of the local clock.
         time_refresh_ms: time after which a miner's candidate gets a new claimed time and transactions.
         quorum: part of the stake that must have voted (of the voters, with voting_version 1); from 1/2 on also part of
             the weight that the elected candidate must have; from 2/3 on what is elected is final.
         faults: part of the weight that may be Byzantine in later rounds; empty: (2 quorum - 1) / 3.
-        round_ms: timeout before votes are repeated and a next round may open; doubles with each.
+        round_ms: timeout before votes are repeated and a next round may open; doubles each time it expires.
         round_cap_ms: upper limit of the doubled `round_ms`.
         transactions_max: most transactions of a block.
         sample: how many waiting transactions a miner draws to keep the best of; 0: no lottery, the best of all.
@@ -58,6 +58,7 @@ class Parameters(ProtocolParameters):
             one phase.
     """
 
+    # The base class warns if this timeout is very short.
     timeout_names = ("round_ms",)
 
     # Values that a new genesis file gets. The defaults below apply if an existing file omits a parameter.
@@ -97,7 +98,8 @@ class Parameters(ProtocolParameters):
         if self.round_cap_ms < self.round_ms:
             raise ValueError("round_cap_ms is below round_ms")
         part, whole = self.needed
-        # The quorum tolerates Byzantine voters of 2 * quorum - 1 of the weight; with two phases a third of that.
+        # Two quorums overlap in 2 * quorum - 1 of the weight, so at most that much may be Byzantine. Two-phase voting
+        # tolerates a third of that.
         faults_max = Fraction(max(0, 2 * part - whole), whole * (3 if self.confirms else 1))  # BAL-48
         if self.faults and not faults_max.is_at_least(*self.liars):
             raise ValueError(
@@ -113,6 +115,7 @@ class Parameters(ProtocolParameters):
         members = [Member(name, name, stake) for name, stake in zip(names, ranked, strict=True)]
         register, online = register_of(members, by_stake=self.voting_version == 2), names[offline:]
         weight = sum(register.weights.get(name, 0) for name in online)
+        # More than the quorum must vote. If the quorum is at least 1/2 (decisive), the winner needs that weight too.
         can_elect = register.has_turnout(online, self.needed) and (
             not is_decisive(self.needed) or self.needed.is_exceeded(weight, register.total)
         )
@@ -133,7 +136,7 @@ class Parameters(ProtocolParameters):
         return values
 
     def cautions(self) -> Iterator[str]:
-        """Report a quorum that allows forks, and voting version 1: spec/ballot.md."""
+        """Warn of a quorum that allows forks, and of voting version 1. spec/ballot.md explains both risks."""
         if not self.needed.is_at_least(1, 2):
             yield (
                 f"quorum {self.quorum}: blocks are never final and a partition can fork the chain, for good after some "

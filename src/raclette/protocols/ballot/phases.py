@@ -30,6 +30,7 @@ def leader_of(register: Register, parent: bytes, round_number: int) -> bytes | N
     """Return the leader of a round on the block `parent`, drawn by weight; None if the round has none (BAL-59)."""
     if not round_number or round_number % LED_EVERY:
         return None
+    # Lay the voters' weights end to end, and pick the voter at a pseudo-random point.
     point = int.from_bytes(sha256(parent + round_number.to_bytes(8, "big")), "big") % register.total
     voters = sorted(register.weights)
     return voters[bisect_right(list(accumulate(register.weights[voter] for voter in voters)), point)]
@@ -40,6 +41,7 @@ def agreed(votes: Votes, register: Register, liars: Fraction) -> bytes | None:
 
     Two candidates reach that only if more than `faults` of the weight voted twice.
     """
+    # `support` sums the votes' weights by candidate. A fraction is `part` / `whole`.
     for block_hash, weight in support(votes, register).items():
         if 2 * weight * liars.whole > (liars.whole + liars.part) * register.total:
             return block_hash

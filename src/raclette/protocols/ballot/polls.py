@@ -36,7 +36,7 @@ UNKNOWN_NS = 10 * SECOND
 # Hashes remembered of invalid blocks, and of blocks that conflict with the final one, so that a second copy is not
 # executed or requested again.
 INVALID_MAX = 1_024
-# Certificates that wait for their blocks.
+# Most certificates that wait for their blocks; the oldest is evicted first.
 UNPLACED_MAX = 16
 
 
@@ -58,8 +58,10 @@ class Polls:
         self._tree = tree
         self._rules = rules
         self._elected = elected
+        # Budgets that limit how many unelected candidates peers can make this node execute and store.
         self._admission = Admission(core, tree)
-        # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it.
+        # The recorded votes: the first of each voter at each (height, round). Waiting votes are not in it. The argument
+        # is the number of rounds kept per voter and height: the highest few with two phases, else all.
         self.book = Book(ROUNDS_KEPT if core.confirms else ROUNDS_MAX + 1)
         # Called with a candidate's header and an even round in which voters agreed on it (BAL-48).
         self.on_agreed: Callable[[Header, int], None] = lambda header, round_number: None
@@ -68,7 +70,7 @@ class Polls:
         self._child_heights: dict[bytes, int] = {}
         # (voter, phase) -> its latest vote for a candidate that we do not know.
         self._waiting: dict[tuple[bytes, int], _Waiting] = {}
-        # By the hash of the block that has not arrived. Their quorum is not checked yet.
+        # Certificates whose block has not arrived, by its hash. Their quorum is not checked yet.
         self._waiting_certificates: dict[bytes, Certificate] = {}
         self._invalid: dict[bytes, None] = {}
         # Blocks on branches that left ours below the final block.
@@ -90,9 +92,10 @@ class Polls:
         early, even if the clock was set back since (BAL-8).
         """
         core, header = self._core, block.header
-        if header.number <= core.final:
+        if header.number <= core.final:  # the height of the last final block
             return False
         if header.hash in self._invalid or header.parent_hash in self._invalid:
+            # `refuse` counts the rejection and, unless `blame` is False, accuses the peer.
             core.refuse(peer, "known-invalid")
             return False
         parent = core.chain.header(header.parent_hash)
@@ -103,6 +106,8 @@ class Polls:
                 core.emit(Fetch(peer, header.hash))
             return False
         voters = self._voters_of(header)
+        # The *ground* is the budget that admits the block: none needed (`FREE`), the one for side branches, or the
+        # allowance of its voters. It is None if no budget admits it.
         ground = Ground.FREE if kept else self._ground(header, parent, voters)
         if ground is None:
             core.refuse(peer, "too-many-candidates", blame=False)
@@ -111,8 +116,8 @@ class Polls:
             self._rules.check(header, parent, self._validation_time(header, parent, kept=kept))
             if len(block.transactions) > core.parameters.transactions_max:  # BAL-9
                 raise FalseBody("transactions-count", f"{len(block.transactions)} transactions")
-            core.chain.check(block)
-        except (NotYet, UnknownParent) as fault:
+            core.chain.check(block)  # executes the block, and keeps it if it is valid
+        except (NotYet, UnknownParent) as fault:  # NotYet: the block is early.
             core.refuse(peer, fault.reason, blame=False)
             return False
         except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.
@@ -124,6 +129,7 @@ class Polls:
                 del self._invalid[next(iter(self._invalid))]
             core.refuse(peer, fault.reason)
             return False
+        # Only a valid block uses up its budget.
         self._admission.charge(ground, header.number, voters)
         self._add_candidate(header)
         self._release(header)
@@ -135,13 +141,13 @@ class Polls:
         return [vote.voter for vote in votes if vote.block_hash == header.hash and vote.height == header.number]
 
     def _ground(self, header: Header, parent: Header, voters: list[bytes]) -> Ground | None:
-        """Return why to admit a block, or None. A known or elected one is always admitted (BAL-40)."""
+        """Return the budget that admits a block, or None. A known or elected block needs no budget (BAL-40)."""
         if self._core.chain.header(header.hash) is not None or self._is_elected(header, parent):
             return Ground.FREE
         return self._admission.ground(parent, self._rank(header), self._candidates.get(parent.hash, ()), voters)
 
     def require(self, block_hash: bytes) -> None:
-        """Fetch an unknown candidate that this node would vote for, and admit it whatever its votes weigh (BAL-58)."""
+        """Fetch an unknown candidate that this node would vote for, and exempt it from the budgets (BAL-58)."""
         waiting = next((entry for entry in self._waiting.values() if entry.vote.block_hash == block_hash), None)
         if waiting is not None and block_hash not in self._admission.required:
             self._admission.required.append(block_hash)
@@ -170,6 +176,7 @@ class Polls:
 
         Its ancestors would all be refused, and fetching them would never end.
         """
+        # The parent is unknown, so a block just above the final height cannot be a child of the final block.
         if header.number != self._core.final + 1 and header.parent_hash not in self._conflicting:
             return False
         self._conflicting[header.hash] = None
@@ -184,7 +191,11 @@ class Polls:
             siblings.append(self._rank(header))
 
     def _rank(self, header: Header) -> Standing:
-        """Rank a candidate by claimed time, bounded by its arrival (BAL-14), or by difficulty (BAL-53)."""
+        """Return a candidate's rank and hash; voters prefer the smallest.
+
+        In voting version 2 (`by_stake`) the highest difficulty is best (BAL-53). In version 1 the earliest creation
+        time is, but a miner's claim counts as at most `claim_bound_ms` before the block's arrival (BAL-14).
+        """
         core = self._core
         if core.by_stake:
             return Standing(-header.difficulty, header.hash)
@@ -205,11 +216,13 @@ class Polls:
         """Record and count a vote. At a final height it can only prove an equivocation."""
         core = self._core
         head = core.chain.head
+        # Late votes count for `HEIGHTS_KEPT` heights, since a heavier certificate may still move the head.
         if vote.height <= head.number - HEIGHTS_KEPT or vote.round > core.rounds_max:
             return
         header = core.chain.header(vote.block_hash)
         wrong_height = header is not None and header.number != vote.height and not self._is_blank(vote, header)
-        # BAL-57: a vote that names a block of another height must not cause that block's state to be read.
+        # BAL-57: use the head's register if the named block is unknown or of another height. Otherwise a vote could
+        # name any old block, and make this node rebuild its state.
         parent = head if header is None or wrong_height else self._parent_of(vote, header)
         register = core.register(parent) if parent is not None else None
         if register is None or not self._may_vote(peer, vote, register, known=header is not None):
@@ -230,11 +243,11 @@ class Polls:
             if not contradicts:
                 self._hold(peer, vote)
         elif self.book.add(vote):
-            core.emit(Publish(vote))  # BAL-21
+            core.emit(Publish(vote))  # BAL-21: relay it, unless the book dropped it for its low round.
             self._count(vote.height, vote.round)
 
     def _is_blank(self, vote: Vote, header: Header) -> bool:
-        """Return whether the vote is blank, i.e. names the candidates' parent (BAL-49)."""
+        """Return whether the vote is blank: it confirms no candidate, and names their parent instead (BAL-49)."""
         return self._core.confirms and is_confirmation(vote.round) and header.number + 1 == vote.height
 
     def _parent_of(self, vote: Vote, header: Header) -> Header | None:
@@ -259,6 +272,7 @@ class Polls:
         """Return whether the voter is in `register` (BAL-18). Blames the peer only if the candidate is `known`."""
         if vote.voter in register.weights:
             return True
+        # `unweighted` nodes are enrolled as validators, but have too little stake for a vote.
         reason = "unweighted-ballot" if vote.voter in register.unweighted else "stranger-ballot"
         self._core.refuse(peer, reason, blame=known)
         return False
@@ -323,7 +337,7 @@ class Polls:
                 self._count_on(parent, round_number, votes)
 
     def _count_choices(self, parent_hash: bytes, round_number: int, votes: Votes) -> None:
-        """Report the candidate on this parent on which the voters agree (BAL-48)."""
+        """Call `on_agreed` if more than (1 + `core.liars`) / 2 of the weight chose one child of the parent (BAL-48)."""
         core = self._core
         parent = core.chain.header(parent_hash)
         register = core.register(parent) if parent is not None else None
@@ -345,7 +359,8 @@ class Polls:
                 entitled = [vote for voter, vote in votes.items() if voter in register.weights]
                 self._elected(elected, make_certificate(outcome.weight, round_number, entitled))
                 return
-            # BAL-23: the candidate is unknown or on another branch, and takes no weight from this one.
+            # BAL-23: the winner is unknown or has another parent. It must not prevent the election of a child of this
+            # parent, so count again without its votes.
             votes = {voter: vote for voter, vote in votes.items() if vote.block_hash != outcome.block_hash}
 
     # --- certificates ---------------------------------------------------------------------------------------------
@@ -373,6 +388,7 @@ class Polls:
     def _is_obsolete(self, header: Header, certificate: Certificate) -> bool:
         """Return whether to ignore an old block's certificate without reading the state of its voters (BAL-57)."""
         depth = self._core.chain.head.number - header.number
+        # The fork choice keeps `WINDOW` blocks below the head in memory.
         if depth > WINDOW and self._core.is_canonical(header):
             return True
         return depth >= HEIGHTS_KEPT and not self._tree.is_heavier(header, certificate.weight)
@@ -405,7 +421,7 @@ class Polls:
         self.prune_convictions()
 
     def prune_convictions(self) -> None:
-        """Forget equivocations whose first vote is no longer held: a voter can make any number of them."""
+        """Forget equivocations whose first vote is no longer held, so that a voter cannot fill memory with them."""
         waiting = {(entry.vote.height, entry.vote.round, entry.vote.voter) for entry in self._waiting.values()}
         for key in [key for key in self._convicted if key not in waiting and self.book.get(*key) is None]:
             del self._convicted[key]

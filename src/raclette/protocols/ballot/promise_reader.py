@@ -17,7 +17,8 @@ def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     """Return the votes in a persisted record; none if it is another kind of record."""
     if not key.startswith(records.VOTE):
         return ()
-    # The record is the RLP of [height, [[round, block hash]...]], which `first_strings` flattens.
+    # The record is the RLP of [height, [[round, block hash]...]], with at most `ROUNDS_WRITTEN` pairs. `first_strings`
+    # flattens it. `VotePromise(kind, slot, value)` allows one value per slot.
     height, *rounds = first_strings(value, 1 + 2 * records.ROUNDS_WRITTEN)
     return [
         VotePromise("vote", (int.from_bytes(height), int.from_bytes(round_number)), block_hash)

@@ -21,7 +21,8 @@ VOTE = b"vote/"
 # the node's highest vote is followed, but not voted on.
 RING = 64
 
-# Rounds of a height whose votes are written: all of them in voting version 1, where later rounds may rest on any.
+# Most rounds of one height whose votes are stored. That covers every round of voting version 1, in which a vote may be
+# justified by any earlier round.
 ROUNDS_WRITTEN = ROUNDS_MAX + 1
 
 # This node's votes: height -> round -> hash voted for.
@@ -78,9 +79,11 @@ def _read(restored: Restored, key: bytes, value: bytes) -> None:
 
 def may_vote(own: OwnVotes, height: int, round_number: int) -> bool:
     """Return whether the records show that there is no own vote in this round, and it is recent enough (BAL-16)."""
+    # The record of so low a height may have been overwritten, so an earlier vote cannot be ruled out.
     if height <= max(own, default=0) - RING:
         return False
     by_round = own.get(height, {})
+    # A voter may go back to a round that it skipped, but by at most `ROUNDS_BEHIND` rounds.
     return round_number not in by_round and round_number >= max(by_round, default=0) - ROUNDS_BEHIND
 
 

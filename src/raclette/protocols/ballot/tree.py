@@ -18,7 +18,10 @@ WINDOW = 256
 
 
 class Entry(Linked):
-    """A block with its certificate's `weight` (0: none) and its branch's `total` (None if not all are certified)."""
+    """A block with its certificate's `weight` (0: none) and its branch's `total` (None if not all are certified).
+
+    The base class `Linked` only affects how long chains of entries are copied.
+    """
 
     __slots__ = ("children", "hash", "number", "parent", "total", "weight")
 
@@ -130,6 +133,7 @@ class BallotTree:
             ancestor = self._lookup(missing[-1].parent_hash)
             if ancestor is None:
                 return None
+            # The branch forks below the root, so extend the tree downwards until the two meet.
             if ancestor.number <= self._root.number:
                 if not self._lower_root():
                     return None
@@ -164,7 +168,7 @@ class BallotTree:
             return False
         root = Entry(parent, None)
         root.weight = self._stored_weight(parent)
-        root.total = old_root.total - old_root.weight
+        root.total = old_root.total - old_root.weight  # Totals are relative, so this may be negative.
         root.children = [old_root]
         old_root.parent = self._root = self._entries[root.hash] = root
         return True

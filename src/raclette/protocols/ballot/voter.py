@@ -62,6 +62,7 @@ class Voter:
         self._window_ended = self._in_short_window = False
         # Whether a window on this head has ended with a candidate. It is also set on a node that has no vote.
         self.has_voted = False
+        # The highest round that this node has reached at the height above its head.
         self.round = 0
         # How often the round timeout has been doubled.
         self._doublings = 0
@@ -87,7 +88,7 @@ class Voter:
         core.emit(CancelTimer(ROUND), SetTimer(WINDOW, self._vote_at_ns - core.now))
 
     def on_candidate(self, header: Header) -> None:
-        """Open a short window for competitors if the first candidate arrives after the regular one (BAL-13)."""
+        """If the window ended without a candidate, wait briefly after the first one for its competitors (BAL-13)."""
         core = self._core
         if self.has_voted or self._in_short_window or header.parent_hash != self._head.hash or not self._window_ended:
             return
@@ -98,7 +99,8 @@ class Voter:
         """Vote at the end of the window, if there is a candidate."""
         core = self._core
         if core.now < self._vote_at_ns:
-            # Either a late timer of an earlier head, or the clock was set back and time is frozen. Wait once.
+            # The timer fired too soon: it belongs to an earlier head, or the wall clock was set back, which freezes
+            # `now`. Wait for the remainder only once, so that a frozen `now` cannot postpone the vote for ever.
             core.emit(SetTimer(WINDOW, self._vote_at_ns - core.now))
             self._vote_at_ns = core.now
             return
@@ -116,10 +118,12 @@ class Voter:
         core = self._core
         register = core.register(self._head)
         account = register.accounts.get(core.node_id) if register is not None else None
-        prefers_own = not core.is_decisive and not core.by_stake
+        prefers_own = not core.is_decisive and not core.by_stake  # `by_stake` means voting version 2.
         if prefers_own and account is not None and core.chain.pending_from(account):
+            # `sends` tells whether the block contains a transaction from this account.
             with_own = [entry for entry in candidates if core.chain.sends(entry.block_hash, account)]
             candidates = with_own or candidates
+        # Candidates sort best first: the earliest in version 1, the one with the highest difficulty in version 2.
         return min(candidates).block_hash
 
     def _cast(self, round_number: int, block_hash: bytes) -> None:
@@ -138,6 +142,7 @@ class Voter:
         if block is not None:
             self._keep_body(block)
         core.emit(Persist(records.vote_key(height), records.encode_votes(height, self._own[height])))
+        # `hear` counts the signed vote and publishes it. None stands for the peer, since no peer delivered it.
         self._polls.hear(None, self._core.own_vote(height, round_number, block_hash))
 
     def _keep_body(self, block: Block) -> None:
@@ -188,10 +193,11 @@ class Voter:
         core, height = self._core, self._head.number + 1
         for block in [body for body in self._bodies.values() if body.header.parent_hash == self._head.hash]:
             if core.chain.header(block.hash) is None:  # BAL-44: the chain has forgotten what we voted for
-                self._polls.take(None, block, kept=True)
+                self._polls.take(None, block, kept=True)  # imports it again, exempt from the limits on candidates
         if not self._own.get(height):
             self._repeat_candidate()
-        # Our round and those that justify it; a Byzantine voter may have invented any number of later ones.
+        # Resend only our round and those that justify it, since a Byzantine voter can vote in any number of later ones.
+        # `polls.book` has the votes for known candidates; `polls.held` adds those whose candidate is missing.
         first = self.round - (ROUNDS_BEHIND if core.confirms else 1)
         votes = [
             vote for number in range(first, self.round + 1) for vote in self._polls.book.votes(height, number).values()
@@ -202,12 +208,15 @@ class Voter:
             core.emit(Broadcast(Ballots(tuple(votes))))
 
     def _repeat_candidate(self) -> None:
-        """Resend the best candidate when there is no own vote to resend, so peers learn it or answer (BAL-44)."""
+        """Resend the best candidate when there is no own vote to resend (BAL-44).
+
+        A peer that missed the candidate learns of it, and one that knows the height's result answers with that.
+        """
         core, candidates = self._core, self._polls.candidates(self._head.hash)
         block = core.chain.block(min(candidates).block_hash) if candidates else None
         if block is not None:
             message = core.announcement(block, core.chain.certificate(self._head.hash))
-            core.emit(Publish(message), Broadcast(message))
+            core.emit(Publish(message), Broadcast(message))  # by gossip, and directly to the voters
 
     def _repeat_in_turn(self, votes: list[Vote]) -> None:
         """Resend own votes to all voters, and all votes to a rotating few (BAL-31)."""
@@ -241,6 +250,7 @@ class Voter:
                 break
         else:  # BAL-35: more votes must come first
             return
+        # If none can have been elected, any candidate with votes is eligible. `support` maps those to their weights.
         choice = self._most_supported(votes, register, possible or sorted(support(votes, register)))
         if choice is not None:
             self.round = split_round + 1
@@ -263,7 +273,7 @@ class Voter:
     # --- two phases -----------------------------------------------------------------------------------------------
 
     def _on_agreed(self, header: Header, round_number: int) -> None:
-        """Confirm an agreed candidate at once (BAL-48)."""
+        """Confirm at once a candidate that more than (1 + `core.liars`) / 2 of the weight chose in a round (BAL-48)."""
         if header.parent_hash == self._head.hash and round_number >= self.round - 1:
             self.round = max(self.round, round_number + 1)
             self._cast(round_number + 1, header.hash)
@@ -292,7 +302,7 @@ class Voter:
         if choice is None:
             return False
         if self._core.chain.header(choice) is None:
-            self._polls.require(choice)
+            self._polls.require(choice)  # fetches the candidate, so that a later timeout can vote for it
             return False
         self.round = max(self.round, number)
         self._cast(number, choice)
@@ -302,22 +312,26 @@ class Voter:
         """Return the vote for a round; None if it is not open, or not yet due (BAL-48 to BAL-50, BAL-56, BAL-59)."""
         core, polls, height, head = self._core, self._polls, self._head.number + 1, self._head.hash
         previous = polls.held(height, number - 1)
-        has_turnout = register.has_turnout(previous, core.needed)
+        has_turnout = register.has_turnout(previous, core.needed)  # More than the quorum voted in that round.
         if is_confirmation(number):
-            # Confirm the agreed candidate, or vote blank after a turnout without agreement, or copy others' votes.
+            # Confirm the candidate that the previous round agreed on, or vote blank if it had a turnout but no
+            # agreement. Without that round's votes, copy a vote that an honest voter must have cast in this one
+            # (`joined`).
             choice = agreed(previous, register, core.liars) or (head if has_turnout else None)
             return choice or joined(polls.held(height, number), register, core.needed, core.liars)
         if number and not has_turnout:
             return None
+        # Every eighth round has a leader, whose choice the others follow to end a split vote.
         if (leader := leader_of(register, head, number)) is not None:
             self._leader_timeouts[number] += 1
             vote = polls.held(height, number).get(leader)
             # Follow the leader if its candidate is known, unless more than twice the Byzantine weight confirmed
-            # another.
+            # another. `locked` returns the candidate that more than the given fraction confirmed, ignoring blank votes.
             if vote is not None and self._most_supported({leader: vote}, register, [vote.block_hash]):
                 return (
                     locked(previous, register, Fraction(2 * core.liars.part, core.liars.whole), head) or vote.block_hash
                 )
+            # The leader waits a few timeouts for the previous round's votes. The others wait longer, for its vote.
             if self._leader_timeouts[number] < (LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS):
                 return None
         # Prefer a candidate that an honest voter confirmed, then the heaviest of the last even round, then the best

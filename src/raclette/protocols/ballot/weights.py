@@ -1,7 +1,7 @@
 """Voter register of the ballot protocol: the nodes that vote on a block's children, and their weights.
 
-Voting version 2 weighs by stake. Version 1 weighs in bands, so that any stake weighs at most 14.8 times the least. The
-bands follow one, two and more standard deviations (68.2, 27.2, 4.6 percent), as in the original design.
+Voting version 2 weighs by stake. Version 1 weighs in bands, so that no voter has over 14.8 times another's weight. The
+bands hold the poorest 68.2, the next 27.2 and the richest 4.6 percent of the voters.
 
 A register is derived from the members of the *roll*: the table in the chain's state that maps nodes to the accounts
 whose stake they vote with. BAL-n are rules of spec/ballot.md.
@@ -64,7 +64,7 @@ def register_of(members: Iterable[Member], *, by_stake: bool = False) -> Registe
 
 
 def _by_stake(roll: list[Member]) -> Register:
-    """Build a register with weights proportional to stake, so that splitting gains nothing (BAL-45)."""
+    """Build a register with weights proportional to stake, so that splitting a stake gains nothing (BAL-45)."""
     total = sum(member.stake for member in roll if member.stake > 0)
     shares = {member.node_id: member.stake * SHARES // total for member in roll if member.stake > 0}
     weights = {node_id: share for node_id, share in shares.items() if share}
