@@ -40,6 +40,7 @@ def _check_power(liars: Collection[int], voters: int, power: Sequence[int], para
 def _draft(parameters: Values, chain: ChainView, parent: Header, node_id: bytes, now_s: int) -> Draft:
     """Return the header fields for a block on `parent`, for programs that mine on a block of their choice."""
     rule = make_rule(parse_parameters(Parameters, parameters), chain.genesis)
+    # A timestamp must exceed the median of the last 11. A prefix of the node id makes each miner's header different.
     timestamp = max(now_s, median_time_past(parent, chain.header) + 1)
     return Draft(timestamp, difficulty=rule.after(parent, chain.header), extra_data=node_id[:TAG_BYTES])
 
@@ -47,6 +48,7 @@ def _draft(parameters: Values, chain: ChainView, parent: Header, node_id: bytes,
 # What the node, the simulator and the explorer need to know about this protocol. `Declaration` documents the fields.
 DECLARATION = Declaration(
     description="proof of work; the branch with the most work (or the heaviest subtree) wins",
+    # Blocks carry proof of work, and there are no votes: a block is as safe as the work on top of it.
     seals=True,
     final_by_work=True,
     draft=_draft,

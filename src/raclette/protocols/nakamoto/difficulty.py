@@ -59,7 +59,7 @@ def aserti3_2d(anchor_target: int, behind: int, half_life: int, limit: int) -> i
 
     `behind` is (parent time - anchor's parent time) - interval * (blocks from anchor to parent + 1).
     """
-    # C++ divides towards zero, so the published algorithm does.
+    # Round towards zero, as the published C++ algorithm does. Python's `//` would round down.
     exponent = abs(behind) * RADIX // half_life * (1 if behind >= 0 else -1)
     shift, fraction = exponent >> RADIX_BITS, exponent & (RADIX - 1)
     if shift > SHIFT_MAX:
@@ -77,7 +77,7 @@ def cube_root(value: int) -> int:
         raise ValueError(f"no cube root of {value} here")
     if value == 0:
         return 0
-    root = 1 << -(-value.bit_length() // 3)
+    root = 1 << -(-value.bit_length() // 3)  # 2**ceil(bits / 3), which is above the root
     while True:
         better = (2 * root + value // (root * root)) // 3
         if better >= root:
@@ -114,7 +114,7 @@ class DifficultyRule(Protocol):
     """Difficulty of the block after `parent`."""
 
     def after(self, parent: Header, lookup: Lookup) -> int:
-        """Return the expected hashes, 1..2**255. Raises InvalidHeader if `lookup` lacks an ancestor (`ema`: 11)."""
+        """Return the expected hashes, 1..2**255. Raises InvalidHeader if `lookup` lacks a needed ancestor."""
 
 
 class Fixed:
@@ -188,7 +188,7 @@ class Ema:
         if grandparent is None:
             raise InvalidHeader("ancestor-unknown", f"block {parent.number - 1} is missing below {parent.number}")
         seconds_ahead = self._interval - self._advance(parent, grandparent, lookup)
-        threshold = parent.number * GOLDEN % ONE  # NAK-52
+        threshold = parent.number * GOLDEN % ONE  # NAK-52: this block's rounding offset
         difficulty = scaled(parent.difficulty, seconds_ahead, self._half_life, threshold)
         return min(max(difficulty, self._minimum), DIFFICULTY_MAX)
 

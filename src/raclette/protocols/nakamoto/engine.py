@@ -50,8 +50,8 @@ INVALID_MAX = 1_024
 # Wait before building on a new head: lets the chain adopt it, and a burst of blocks from sync pass.
 SETTLE_NS = 2 * MILLISECOND
 _SETTLE = SetTimer(MINE, SETTLE_NS)
-# Maximum fork depth accepted without first weighing the branch's headers. With `asert`, work on old blocks is cheaper:
-# at this depth a quarter of the head's, with the defaults.
+# Deepest fork whose blocks are accepted without first summing the work in the branch's headers. With the difficulty
+# rule `asert`, mining on old blocks is cheaper: at this depth, with the defaults, a quarter of the head's cost.
 LIGHT_FORK_MAX = 64
 # Blocks over which the network's hash rate is estimated.
 ESTIMATE_SPAN = 60
@@ -114,7 +114,7 @@ class Nakamoto:
     def light_fork_max(self) -> int:
         """Depth of the deepest fork whose blocks the node accepts from gossip; deeper ones need sync (NAK-34).
 
-        Under `ghost`, side blocks add weight, so it is the tree's whole window.
+        Under `ghost` (heaviest subtree), side blocks add weight, so it is the whole depth that the tree keeps.
         """
         return WINDOW if self._parameters.fork_choice == "ghost" else LIGHT_FORK_MAX
 
@@ -130,13 +130,14 @@ class Nakamoto:
         elif isinstance(event, TimerFired):
             if event.name == RECHECK:
                 self._recheck(event.now, effects)
-            elif event.name in (MINE, REFRESH):
+            elif event.name in (MINE, REFRESH):  # Build the first candidate on a head, or renew it.
                 effects += self._mine(event.now)
         elif isinstance(event, Received):
             self._on_announcement(event, effects)
         elif isinstance(event, Sealed):
             self._sealed(event.now, event.header, effects)
         elif isinstance(event, Started):
+            # The time that the stored blocks have spent on the branch counts from this start.
             self._settling.adopted(event.now, self._height, self._height)
             effects += self._mine(event.now)
         elif self._mining:  # `Pending`: the mempool has transactions.
@@ -161,10 +162,12 @@ class Nakamoto:
         NAK-32: `kept` marks a block from the local store, which is never early, even if the clock was set back since.
         """
         tree = self._tree
+        # `rival` is the tip of another branch with as much work as the head's, or None.
         old_head, old_rival = tree.head, tree.rival
         queue = [(received, peer)]
         for block, sender in queue:
             header = block.header
+            # The wall clock, but for a `kept` block no less than its own timestamp.
             time = judged_at(header, time_of_day(self._chain, now), before=kept)
             if self._has(header.hash) or not self._validate(time, sender, block, effects):
                 continue
@@ -199,7 +202,7 @@ class Nakamoto:
         except UnknownParent:
             self._keep_orphan(peer, block, effects)
             return False
-        except NotYet:
+        except NotYet:  # The block is early.
             self._keep_early(now, peer, block, effects)
             return False
         except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.
@@ -242,6 +245,7 @@ class Nakamoto:
 
     def _keep_early(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
         """Buffer a future-dated block within limits, without penalising the peer (NAK-18, NAK-19)."""
+        # `matures_at` is the time from which the block is no longer early.
         if self._rules.matures_at(block.header) - now <= EARLY_SECONDS_MAX * SECOND:
             self._early.put(block, peer)
             effects += self._recheck_timer(now)
@@ -290,9 +294,11 @@ class Nakamoto:
         fork_height = self._height - reorg_depth
         self._height = head.number
         self._settling.adopted(now, head.number, fork_height)
+        # `settled` is the highest block that has been on the branch long enough.
         number = min(head.number - depth, self._settling.settled(now))
         if number > self._finalized:
             clock = time_of_day(self._chain, now) // SECOND
+            # This lowers the number if the branch gains work unusually slowly, as it does in a partition.
             number = pace.allowed(self._finalized, number, head, self._tree.work, clock)
         if number <= self._finalized:
             return []
@@ -300,10 +306,13 @@ class Nakamoto:
         if block_hash is None:
             return []
         self._finalized = number
-        return [Finalize(block_hash, b"")]
+        return [Finalize(block_hash, certificate=b"")]
 
     def _below_the_tree(self, number: int) -> bytes | None:
-        """Return the hash at `number` below the tree's root, from the chain, which has not seen the new head yet."""
+        """Return the hash of the head's ancestor at a height `number` below the tree's root; None if unknown.
+
+        The chain has not adopted the new head yet, so its index applies only if the root is on its branch too.
+        """
         root = self._chain.header(self._tree.root)
         if root is None or self._chain.canonical(root.number) != root:
             return None

@@ -21,7 +21,7 @@ from raclette.primitives.linked import Linked
 # Blocks below the head that stay in memory (about 400 bytes each). Honest forks are a few blocks deep; deeper ones
 # cost one walk through the chain's headers each.
 WINDOW = 1_024
-# Bytes of a hash that identify a block where only equality matters.
+# Bytes of a block's hash that go into the tree's checksum (see `likeness`).
 MARK_BYTES = 16
 
 
@@ -64,7 +64,7 @@ class BlockTree:
         self._lookup = lookup
         self._lowest = lowest
         self._window = window
-        self._root = self._head = Entry(head, weight(head), 0, None)
+        self._root = self._head = Entry(head, weight(head), total=0, parent=None)
         self._entries = {head.hash: self._root}
         # Whether the head has moved since the last `_prune`.
         self._head_moved = False
@@ -159,7 +159,7 @@ class BlockTree:
         ours, theirs = self._head, entry
         while theirs.number > ours.number:
             theirs = _parent(theirs)
-        if theirs is ours:
+        if theirs is ours:  # The new block descends from the head.
             return self._descend(ours)
         while ours.number > theirs.number:
             ours = _parent(ours)
@@ -203,6 +203,7 @@ class BlockTree:
             header = self._lookup(cursor)
             if header is None:
                 return None
+            # The branch forks below the root, so extend the tree downwards until the two meet.
             if header.number <= self._root.number:
                 if not self._deepen():
                     return None
@@ -222,7 +223,7 @@ class BlockTree:
         if header is None:
             return False
         old = self._root
-        root = Entry(header, self._weight(header), old.total - old.weight, None)
+        root = Entry(header, self._weight(header), total=old.total - old.weight, parent=None)
         root.subtree += old.subtree
         root.children = (old,)
         old.parent = self._root = self._entries[root.hash] = root

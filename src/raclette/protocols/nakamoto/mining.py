@@ -84,8 +84,10 @@ class Mining:
                 self.waits = self._waits_in_tie = True
                 return [StopSealing(), SetTimer(MINE, delay)]
         clock = time_of_day(self._chain, now)
+        # A timestamp must exceed the median of the last 11, even if that is ahead of the wall clock.
         timestamp = max(clock // SECOND, median_time_past(head, self._chain.header) + 1)  # NAK-24
         too_early_ns = (timestamp - self._parameters.future_limit_s) * SECOND - clock
+        # Wait at most once per head. Peers accept the least valid timestamp however far ahead it is.
         if too_early_ns > 0 and not (has_waited or self._candidates):
             self.waits = True
             return [StopSealing(), SetTimer(MINE, min(too_early_ns, REST_MAX))]
@@ -107,6 +109,7 @@ class Mining:
 
         After failed attempts it grows and differs per miner; otherwise many miners could tie indefinitely.
         """
+        # Each empty block at the tip counts as a failed attempt to break the tie.
         empty_blocks, header = 0, head
         while empty_blocks < DOUBLINGS_MAX and header.number and header.transactions_root == EMPTY_ROOT:
             parent = self._chain.header(header.parent_hash)
@@ -117,6 +120,7 @@ class Mining:
             # On the first attempt, the miners of the branch with the lower hash go first.
             return REST_MAX if rival < head.hash else 0
         random_u64 = int.from_bytes(sha256(self.tag + head.hash)[:8])
+        # A pseudo-random fraction, random_u64 / 2**64, of the doubled limit.
         return (REST_MAX << empty_blocks) * random_u64 >> 64
 
     def on_pending(self, now: int) -> list[Effect]:
@@ -140,6 +144,7 @@ class Mining:
     def found(self, sealed: Header) -> Block | None:
         """Return the block that `sealed` completes; None if it matches no current candidate."""
         for candidate in self._candidates:
+            # The prehash omits the nonce, so it is the same before and after sealing.
             if candidate.header.prehash == sealed.prehash:
                 return Block(sealed, candidate.transactions)
         return None

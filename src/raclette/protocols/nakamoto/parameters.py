@@ -24,8 +24,9 @@ FINALITY_DEPTH = 20
 ATTACKER = Fraction(1, 10)
 # Time that a block takes to reach all miners, in block intervals; until then they mine on its parent.
 DELAY = Fraction(1, 10)
-# The default minimum difficulty is the initial one divided by one of these. Under a schedule, a pause in mining leads
-# to the minimum. Under `ema` only a loss of miners does, and blocks stay on time if one miner in a thousand remains.
+# The default minimum difficulty is the initial one divided by one of these. Under `asert` any long pause in mining
+# drives the difficulty to the minimum. Under `ema` only a loss of miners does, so its minimum can be lower: blocks stay
+# on time even if only one miner in a thousand remains.
 SCHEDULED_PARTS = 64
 EMA_PARTS = 1_024
 Positive = Annotated[int, Field(ge=1, le=2**63 - 1)]
@@ -49,14 +50,14 @@ class Parameters(ProtocolParameters):
         difficulty_rule: `fixed`, `asert`, `ema`, or one of the last two over a floor that rises with the height:
             `rising` (asert) and `rising-ema`.
         initial_difficulty: expected hashes of the first block.
-        minimum_difficulty: below this no rule goes; also what an orphan must have cost to be kept. 0: a 64th of the
+        minimum_difficulty: lower limit for every rule, and for an orphan block to be kept. 0: a 64th of the
             initial difficulty, with `ema` a 1,024th.
         block_interval_s: the interval that asert and ema steer to.
-        half_life_s: time without a block, or ahead of it, that halves or doubles the difficulty of asert and ema.
+        half_life_s: seconds of lag that halve the difficulty of asert and ema; a lead doubles it.
         rise_start_digits: leading zero hex digits that the rising floor starts from.
         rise_bits_per_step: zero bits added each time the height passes a cube (4: a whole hex digit).
         future_limit_s: how far a timestamp may be ahead of the local clock.
-        reward: paid to the beneficiary of a block of the first era, in the ledger's smallest unit.
+        reward: paid to the beneficiary of a block before the first halving, in the ledger's smallest unit.
         halving_interval: blocks after which the reward halves.
         finality_depth: depth below the head at which a block counts as final; 0: never.
         mine_empty: mine blocks without transactions too.
@@ -98,6 +99,7 @@ class Parameters(ProtocolParameters):
         if 0 < self.finality_depth < FINALITY_DEPTH:
             # The effective honest hash power: work that is done while a block propagates is wasted.
             honest = (1 - ATTACKER) / (1 + (1 - ATTACKER) * DELAY)
+            # The chance that a secretly mined branch replaces a final block and the blocks on top of it.
             chance = by_reorganisation(ATTACKER / (ATTACKER + honest), self.finality_depth + 1)
             yield (
                 f"finality_depth {self.finality_depth}: a tenth of the hash power can replace one final block in "

@@ -50,6 +50,7 @@ class HashSeal:
 class IdealSeal:
     """Simulated proof of work: the simulator decides which miner finds a block, and when."""
 
+    # The simulator's secret. Only the first 64 bytes count, the longest key that BLAKE2b takes.
     world_secret: bytes
 
     def nonce(self, header: Header) -> bytes:
