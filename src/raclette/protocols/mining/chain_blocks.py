@@ -15,9 +15,9 @@ from raclette.primitives.errors import InvalidHeader, Misuse
 from raclette.protocols.mining.blocks import Arrival
 from raclette.protocols.mining.stale_headers import references_in, sealed_form
 
-# Ancestors of a new block that every node has, also during sync.
+# Every node can look up this many ancestors of a new block, even during sync.
 ANCESTORS_KEPT = 2_048
-# MIN-2: ancestors that a rule can reach. Bitcoin's difficulty needs 2,016.
+# MIN-2: the most ancestors that a rule can reach through `parent`. Bitcoin's difficulty adjustment needs 2,016.
 LOOKBACK = 2_040
 
 
@@ -44,7 +44,7 @@ class ChainBlock:
         return isinstance(other, ChainBlock) and self.height == other.height and self._key == other._key
 
     def __hash__(self) -> int:
-        return int.from_bytes(self._key[:7])
+        return int.from_bytes(self._key[:7])  # Unlike `hash` of bytes, this is the same in every process.
 
     def __repr__(self) -> str:
         return f"<block {self.height}>"
@@ -84,8 +84,11 @@ class ChainBlock:
 
     @property
     def arrival(self) -> Arrival | None:
-        """The recorded arrival; without one, as after a restart, the block came first at its timestamp (MIN-3)."""
-        return self._recorded_arrival() or Arrival(1_000 * self.timestamp, self.height - 1, 0)
+        """The recorded arrival (MIN-3).
+
+        Without a record, as after a restart, the block counts as the first of its height, received at its timestamp.
+        """
+        return self._recorded_arrival() or Arrival(1_000 * self.timestamp, head_height=self.height - 1, delay_ms=0)
 
     def beside(self, sealed: Header) -> "StaleBlock":
         """Return a stale block as seen from this block's chain."""
@@ -152,4 +155,4 @@ def block_of(
 
 def new_block(header: Header, lookup: Lookup) -> NewBlock:
     """Return the block of a header that may lack its roots and nonce."""
-    return NewBlock(header, Source(lookup, max(header.number - LOOKBACK, 0), None))
+    return NewBlock(header, Source(lookup, max(header.number - LOOKBACK, 0), arrivals=None))

@@ -171,6 +171,7 @@ def _is_number(value: object) -> bool:
 
 def _is_payment(item: Any) -> bool:
     is_pair = isinstance(item, list | tuple) and len(item) == 2
+    # `Block` is a structural type, so a block is recognised by its attribute `work`.
     return is_pair and hasattr(item[0], "work") and _is_number(item[1]) and item[1] >= 0
 
 
@@ -181,6 +182,7 @@ def _call(rule: Rule, function: Callable[..., Any], *arguments: object) -> Any:
     except InvalidHeader:  # The chain lacks an ancestor, which is not the rule's fault.
         raise
     except (Exception, SystemExit) as error:
+        # Skip this function's frame, and report the innermost one outside this package: that is the user's code.
         frames = extract_tb(error.__traceback__)[1:]
         rule_frames = [frame for frame in frames if "protocols/mining/" not in frame.filename] or frames
         location = f" ({rule_frames[-1].filename}:{rule_frames[-1].lineno})" if rule_frames else ""

@@ -42,12 +42,14 @@ class RuleMining(Mining):
         self._references = references
 
     def _add_candidate(self, head: Header, draft: Draft) -> Header:
+        # The extra data is the miner's tag (a prefix of its node id), followed by the references.
         draft = draft._replace(extra_data=extra_data(self.tag, self._references(head)))
         return sealed_form(super()._add_candidate(head, draft))
 
     def found(self, sealed: Header) -> Block | None:
         """Return the candidate whose sealed form is `sealed`, with the nonce and its full references; else None."""
         for candidate in self._candidates:
+            # The prehash omits the nonce, so it is the same before and after the search.
             if sealed_form(candidate.header).prehash == sealed.prehash:
                 return Block(replace(sealed, extra_data=candidate.header.extra_data), candidate.transactions)
         return None
@@ -68,7 +70,7 @@ class RuleEngine(nakamoto.Nakamoto):
         self.rule = rule
         self._rule = RuleDifficulty(rule, setup.chain.genesis)
         self._rules = RuleHeaders(rule, self._rule, seal_check)
-        self._tree = RuleTree(rule, setup, self._lowest)
+        self._tree = RuleTree(rule, setup, self._lowest)  # `_lowest()` is the height of the final block.
         self._mining = self.make_mining(setup) if setup.active else None
 
     def make_mining(self, setup: EngineSetup) -> Mining:
@@ -82,10 +84,14 @@ class RuleEngine(nakamoto.Nakamoto):
     def _receive(
         self, now: int, peer: bytes | None, received: Block, effects: list[Effect], *, kept: bool = False
     ) -> None:
-        """Process a block, and rebuild the candidate if the block is stale, so that it can be referenced."""
+        """Process a block, and rebuild the candidate if the block is stale, so that it can be referenced.
+
+        `kept` marks a block from the local store.
+        """
         head, is_new = self._tree.head, received.hash not in self._tree
         super()._receive(now, peer, received, effects, kept=kept)
         is_stale = is_new and received.hash in self._tree and self._tree.head == head
+        # The timer `MINE` builds a new candidate. A miner that `waits` has set it already, and must keep its delay.
         if is_stale and self.rule.references_max and self._mining and not self._mining.waits:
             effects.append(SetTimer(MINE, SETTLE_NS))
 
@@ -95,6 +101,7 @@ class RuleEngine(nakamoto.Nakamoto):
             return []
         received = self._tree.received(parent.number + 1 - self.rule.reference_depth, parent.number)
         tip = self._tree.block(parent)
+        # `beside` turns a header into the rule's view of a stale block, relative to the chain of `tip`.
         valid = [tip.beside(sealed) for sealed in self.valid_references(parent, received)]
         return [stale.header for stale in decisions.references(self.rule, tip, valid)]
 
@@ -121,7 +128,7 @@ class RuleEngine(nakamoto.Nakamoto):
         return self._tree.block(header)
 
     def payments(self, header: Header) -> Reward:
-        """Return what the block pays (`OptionalMembers.payments`). Raises RuleError, InvalidHeader."""
+        """Return the rewards that the ledger credits for this block. Raises RuleError, InvalidHeader."""
         return reward_of(self.rule, header, self._chain.header, self.reward(header.number))
 
     def likeness(self) -> None:
@@ -161,6 +168,7 @@ class RuleFactory:
             "Any node may mine the next block. Finding a valid one takes many hashes, which makes attacks expensive. "
             f"If two miners find one at once, the chain forks, and the rule {self.kind.__name__} selects a branch."
         )
+        # An empty description stands for the first line of the docstring of the rule's module.
         return replace(nakamoto.DECLARATION, description="", draft=self._draft, exam=exam, explanation=explanation)
 
     def _draft(self, parameters: Values, chain: ChainView, parent: Header, node_id: bytes, now_s: int) -> Draft:

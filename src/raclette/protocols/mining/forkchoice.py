@@ -31,6 +31,7 @@ class RuleTree(BlockTree):
 
     def __init__(self, rule: Rule, setup: EngineSetup, lowest: Callable[[], int]) -> None:
         chain = setup.chain
+        # `lowest()` is the final block's height. The base class's own choice is replaced by `_best_after`.
         super().__init__(chain.head, ghost=False, weight=_work, lookup=chain.header, lowest=lowest)
         self.now = 0
         self._rule = rule
@@ -69,6 +70,7 @@ class RuleTree(BlockTree):
         arrivals = ChainMap(self._arrivals, {sealed_form(header).hash: self._arrival(header) for header in withheld})
         branches = self._branches(self.head, tip.hash, arrivals)
         if branches is None:
+            # The rule cannot compare these branches, so estimate by height.
             return tip.number > self._head.number
         return decisions.switch_probability(self._rule, *branches) == 1
 
@@ -109,8 +111,8 @@ class RuleTree(BlockTree):
             return entry
         if lead > 0 or branches is None:
             return head
-        # A tie. Count each branch once: the new block replaces its parent as a tip, and the 2 are the branches
-        # compared.
+        # A tie. The rule needs the number of tied branches: those in `_tied`, plus the two that are compared here. If
+        # the new block extends a branch in `_tied`, remove that tip, so that the branch is not counted twice.
         self._tied.discard(branches[1][-1].header.parent_hash)
         chance = decisions.tie(self._rule, *branches, len(self._tied) + 2)
         # random / 2**64 < chance, in integers.

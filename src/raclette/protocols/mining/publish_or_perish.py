@@ -32,12 +32,14 @@ class PublishOrPerish(mining.Rule):
     """Fork choice by the number of blocks and uncles that arrived in time."""
 
     parameters: Parameters
+    # A block may reference up to five uncles, all at the height of its parent.
     references_max = 5
     reference_depth = 1
 
     def is_in_time(self, block: Block) -> bool:
         """Return whether the block arrived above the head, or level with it and within tau of that height's first."""
         arrival = block.arrival
+        # `arrival` is None if this node has not received the block itself. `head_height` is the head's at that moment.
         if arrival is None or block.height < arrival.head_height:
             return False
         return block.height > arrival.head_height or arrival.delay_ms <= self.parameters.propagation_ms
@@ -66,6 +68,7 @@ class PublishOrPerish(mining.Rule):
         It has the honest lead in weight and, for the blocks from the honest tip's height up, the number of uncles of
         each withheld one (which has no arrival) and whether each was in time.
         """
+        # Both branches list their blocks from the fork upwards, so index `top - 1` is at the honest tip's height.
         top = len(race.honest)
         uncle_counts = tuple(
             len(block.references) for block in race.attacker[max(top - 1, 0) :] if block.arrival is None

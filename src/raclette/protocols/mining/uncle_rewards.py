@@ -34,11 +34,13 @@ class UncleRewards(mining.Rule):
     """Bitcoin's fork choice with Ethereum's rewards."""
 
     parameters: Parameters
+    # An uncle may be up to six heights below the block that references it.
     reference_depth = 6
 
     def __init__(self, parameters: Parameters) -> None:
         super().__init__(parameters)
         self.references_max = parameters.uncles_max
+        # The most that one block pays in total: its own reward, and that for the most uncles at the least distance.
         self.reward_max = 1 + parameters.uncles_max * (self.uncle_reward(1) + NEPHEW_REWARD)
 
     def uncle_reward(self, distance: int) -> Fraction:

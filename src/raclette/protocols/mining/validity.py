@@ -35,7 +35,8 @@ class RuleDifficulty:
     def __init__(self, rule: Rule, genesis: Header) -> None:
         self._rule = rule
         self._standard = make_rule(common_parameters(rule), genesis)
-        # MIN-2: the difficulty of the deepest reference must be computable as well.
+        # MIN-2: how many ancestors the rule may read. Nodes have only `ANCESTORS_KEPT` of a new block's ancestors for
+        # certain, and must also compute the difficulty of a reference that is `reference_depth` below it.
         self._lookback = min(LOOKBACK, ANCESTORS_KEPT - 1 - rule.reference_depth)
 
     def after(self, parent: Header, lookup: Lookup) -> int:
@@ -67,6 +68,8 @@ class RuleHeaders(HeaderRules):
 
     def valid_references(self, parent: Header, sealed: Sequence[Header], lookup: Lookup) -> list[Header]:
         """Return those sealed forms that a block on `parent` may reference (MIN-7 to MIN-9)."""
+        # `block_of` and `beside` give the rule's view of a block on the chain and of a stale one. `unreferenced` keeps
+        # those that are recent enough, and that the chain neither contains nor references.
         rule, tip = self._mining_rule, block_of(parent, lookup)
         return [
             stale.header
@@ -80,9 +83,11 @@ class RuleHeaders(HeaderRules):
         If its parent is not on the chain of `tip`, the exact difficulty is unknown. It then needs at least half of that
         of the chain's block at its height.
         """
+        # `work` is a block's difficulty. `_rule`, from the base class, is the `RuleDifficulty`.
         if (parent := stale.parent) is not None:
             difficulty_ok = stale.work == self._rule.after(parent.header, lookup)
         else:
+            # Walk down to the chain's block at that height. `or stale` only ends the walk if the ancestors run out.
             while tip.height > stale.height:
                 tip = tip.parent or stale
             difficulty_ok = tip.work <= 2 * stale.work and stale.work <= DIFFICULTY_MAX
@@ -122,7 +127,7 @@ def shares(rule: Rule, header: Header, lookup: Lookup) -> list[tuple[bytes, Numb
 def reward_of(rule: Rule, header: Header, lookup: Lookup, block_reward: int) -> Reward:
     """Return what a block pays in the ledger's smallest unit: each share rounded down, then added up (MIN-10).
 
-    The result is a plain amount if only the block's beneficiary is paid, and otherwise a `Split`.
+    The result is a plain amount if only the block's beneficiary is paid, and otherwise a `Split` among accounts.
     """
     amounts: dict[bytes, int] = {}
     for account, share in shares(rule, header, lookup):
