@@ -40,7 +40,8 @@ class Checkpoints:
                 core.broadcast(vote)
                 self._count(vote)
         if core.final.number > core.high:
-            # PBFT-30: state transfer went beyond the high watermark; its commit certificate is proof enough.
+            # PBFT-30: sync has taken us beyond the high watermark. The block's commit certificate proves as much as a
+            # stable checkpoint, so move the low watermark to the last multiple of K without one.
             core.raise_low(core.final.number - core.final.number % self.interval)
         if self.ahead is not None:
             self.learn(self.ahead)
@@ -86,7 +87,7 @@ class Checkpoints:
         if certificate.height <= core.low:
             return
         if certificate.height > core.final.number:
-            # PBFT-30: a quorum is past us; the block's certificate and ancestors are the state transfer.
+            # PBFT-30: a quorum is ahead of us. Catch up by fetching the block, its ancestors and their certificates.
             if self.ahead is None or certificate.height > self.ahead.height:
                 self.ahead = certificate
                 # Fetch the block from the certificate's first signer.
@@ -94,8 +95,9 @@ class Checkpoints:
             return
         own_vote = self.votes.get(core.me, {}).get(certificate.height) if core.me is not None else None
         if own_vote is not None and own_vote.block_hash != certificate.block_hash:
+            # The quorum contradicts our own final block, which takes more than f Byzantine replicas.
             return
-        # PBFT-27: stable.
+        # PBFT-27: the checkpoint is stable. Keep its certificate for VIEW-CHANGEs, and truncate the log.
         core.checkpoint = certificate
         core.persist(records.CHECKPOINT, records.encode_certificate(core.codec, certificate))
         core.raise_low(certificate.height)
@@ -112,7 +114,7 @@ class Checkpoints:
             return False
         votes[vote.height] = vote
         if len(votes) > self.kept_max:
-            # PBFT-51: drop the lowest, which an honest replica has left behind.
+            # PBFT-51: bound the memory per sender. An honest one's lowest vote is obsolete by now.
             del votes[min(votes)]
         return vote.height in votes
 
@@ -125,6 +127,7 @@ class Checkpoints:
             if other is not None and other.block_hash == vote.block_hash:
                 signatures.append((sender, other.claim.signature))
         votes = tuple(signatures)
+        # `weigh_votes` sums the signers' voting weights, and `fewest_votes` selects a minimal quorum of them.
         if core.committee.weigh_votes(votes) >= core.committee.quorum:
             # A checkpoint belongs to no view, so its certificate always names view 0.
             self.learn(Certificate(Statement(0, vote.height, vote.block_hash), core.committee.fewest_votes(votes)))

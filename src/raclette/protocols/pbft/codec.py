@@ -48,12 +48,13 @@ from raclette.protocols.wire import expect, frame, read, u64
 
 # A header with a node id in extra_data has about 620 bytes; the rest is room for large integers.
 HEADER_BYTES_MAX = 1_024
-# Besides its statement a vote has kind, number, signature and RLP prefixes: about 70 bytes.
+# Besides its statement a vote has kind, number, signature and RLP prefixes. They take about 70 bytes; the rest is
+# spare.
 VOTE_BYTES_MAX = STATEMENT_BYTES_MAX + 109
 # A certificate without the part that grows with the committee.
 CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 
-# RLP prefix of a signature.
+# The RLP prefix of a signature. 0x80 is RLP's offset for the length of a string.
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
 # Most entries in the cache of decoded vote prefixes: enough for the blocks in flight.
 ALIKE_MAX = 256
@@ -61,6 +62,7 @@ ALIKE_MAX = 256
 # queue of blocks that sync has downloaded.
 AWAITED_VOTES_MAX = 16_384
 
+# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields.
 PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STATUS = range(1, 9)
 
 # A vote's statement as a plain tuple: a cache key that is several times faster to build than `Vote.statement`.
@@ -112,6 +114,8 @@ class Codec(Immutable):
         self._proof_cache: dict[tuple[bytes, bytes], FinalityProof] | None = None
         # One-byte RLP encoding -> replica number. RLP encodes 0 as 0x80.
         self._senders = {int_to_bytes(number) or b"\x80": number for number in range(min(committee.size, 128))}
+        # Each signer takes a signature and, rounded up, one byte of the bit field. The 4 and 8 below cover RLP
+        # prefixes.
         certificate_max = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
         view_change_max = 2 * certificate_max + VOTE_BYTES_MAX
         # PBFT-52: kind byte -> (largest payload in bytes, decoder of its RLP items).
@@ -136,6 +140,8 @@ class Codec(Immutable):
             before_sender, after_sender = _around_sender(_signed_fields(message), len(signature))
             return bytes((kind,)) + before_sender + _encode_number(number) + after_sender + signature
         if isinstance(message, PrePrepare):
+            # A statement has `ITEMS` RLP items. The short form (`SHORT_ITEMS`) omits height and hash, which the header
+            # has.
             short = message.vote.statement.encode_short()
             return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])
         if isinstance(message, CheckpointVote):
@@ -171,6 +177,7 @@ class Codec(Immutable):
     ) -> bytes:
         """Encode a block's stored certificate: a quorum of COMMITs for it or for its last given descendant."""
         headers = rlp.encode([header.encoded for header in descendants]) if descendants else list_prefix(0)
+        # The layout is [view, signers, signatures, headers].
         return encode_signed(joined_items(statement, short=True), votes, headers)
 
     def view_change_content(self, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
@@ -232,14 +239,14 @@ class Codec(Immutable):
         """Return `decode_finality` for a block's import, and drop it from the cache. Raises InvalidCertificate."""
         proofs = self._proof_cache = self._proof_cache or {}
         proof = proofs.pop((header.hash, certificate), None)
-        # The engine compares `top` by identity, and another message may have brought an equal header.
+        # The engine tests `proof.top is header`, so a proof cached for an equal but distinct header object is unusable.
         return proof if proof is not None and proof.top is header else self.decode_finality(header, certificate)
 
     def decode_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Decode a commit certificate for `header`. Raises InvalidCertificate."""
         proof = self._parse_finality(header, certificate)
         # PBFT-25: an ancestor of a committed block is committed; the headers between are the proof.
-        last_descendant(header, proof.descendants, self.window)
+        last_descendant(header, proof.descendants, self.window)  # raises unless they form a chain within the limit
         return proof
 
     def _parse_finality(self, header: Header, certificate: bytes) -> FinalityProof:
@@ -262,6 +269,7 @@ class Codec(Immutable):
     def finality_view(self, certificate: bytes) -> int:
         """Return a certificate's view without decoding the rest. Raises InvalidCertificate."""
         try:
+            # `header_at` reads one RLP prefix, and returns whether the item is a list and where its content lies.
             is_list, start, end = rlp.header_at(certificate, 0, len(certificate))
             is_nested, view_start, view_end = rlp.header_at(certificate, start, end)
         except DecodeError as error:
@@ -297,6 +305,7 @@ class Codec(Immutable):
         *short, header_item, signature = expect(items, SHORT_ITEMS + 2)
         header = read_header(as_bytes(header_item))
         statement = Statement.decode_short(short, header)
+        # PBFT-3: the message names no sender. Its signature is the PREPARE of the view's primary.
         sender = self.committee.primary(statement.view)
         claim = self._claim(sender, self.committee.prepare_digest(statement), signature)
         return PrePrepare.of(Prepare(*statement, sender, claim), header)

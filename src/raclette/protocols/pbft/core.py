@@ -21,7 +21,7 @@ from raclette.protocols.pbft.statement import Statement
 class Core(CommitteeCore):
     """Shared replica state and signing helpers. Heights are block numbers."""
 
-    # CPython reads the attributes of an object more slowly if more than 30 are outside slots.
+    # For speed: CPython reads an object's attributes more slowly if more than 30 of them are not in `__slots__`.
     __slots__ = (
         *("active", "base_hash", "base_height", "checkpoint", "codec", "entered_view", "gave_up", "low", "new_view"),
         *("parameters", "prepared", "progressed", "slots", "tip", "touched", "view", "view_changes", "voted", "window"),
@@ -105,7 +105,8 @@ class Core(CommitteeCore):
     def statement(self, view: int, height: int, block_hash: bytes) -> Statement:
         """Return what this replica signs for a block in a view.
 
-        The result must be the same on all honest replicas and after a restart: records keep only the arguments.
+        The result must be the same on all honest replicas and after a restart, since a stored vote has only these three
+        arguments and is signed again from them.
         """
         return Statement(view, height, block_hash)
 

@@ -93,6 +93,7 @@ class PbftEngine(DecidingEngine):
         """Process one event and return the resulting effects."""
         core = self.core
         core.now = event.now
+        # The steps below set these if a block becomes final, a view is entered, or a view change starts.
         core.progressed = core.entered_view = core.gave_up = False
         if core.chain.finalized is not core.final:
             # The enclosing engine may have finalised a block without us (PBFT-76).
@@ -138,6 +139,7 @@ class PbftEngine(DecidingEngine):
         core = self.core
         if core.me is None:
             return
+        # The timers look for late votes of abandoned views, which show a slow network. View 0 has no earlier view.
         if core.view > 0:
             for vote in votes:
                 if isinstance(vote, Vote):
@@ -204,6 +206,7 @@ class PbftEngine(DecidingEngine):
             not core.active
             or self._is_work_waiting()
             or self._has_block_in_progress()
+            # A block request is open, or the log has messages for a height that is not final.
             or bool(core.wanted)
             or any(height > core.final.number for height in core.slots)
         )
@@ -256,10 +259,13 @@ class PbftEngine(DecidingEngine):
             # PBFT-54: the view timer runs only while there is something to order.
             view_needed = self._pending or self._has_block_in_progress() or self._is_work_waiting()
         else:
+            # PBFT-36: during a view change, the timer runs only once a quorum has left the old view.
             view_needed = self.view_changing.is_quorum_waiting
         self.timers.update(
             view_needed=view_needed,
             batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
+            # A block that omits waiting transactions or a wanted mark earns the primary no more time (PBFT-59,
+            # PBFT-73).
             restart_view=(core.progressed and not left_out and not self._omits_mark()) or core.entered_view,
         )
 
@@ -321,11 +327,12 @@ class PbftEngine(DecidingEngine):
             position, choice = (Prepare.kind, message.view, height), message.claim.digest
         elif isinstance(message, CheckpointVote):
             height = message.height
+            # A checkpoint belongs to no view, so 0 stands in for one.
             position, choice = (message.kind, 0, height), message.block_hash
         else:
             return None
-        # The host may drop the vote once this height is final. PREPAREs of a final height may still make us send the
-        # COMMIT that another replica waits for.
+        # The host may drop the vote once block `useless_from` is final, or once block `height` is final and a quorum
+        # was counted. PREPAREs outlive their height, since they may make us send a COMMIT that another replica needs.
         useless_from = height if isinstance(message, Commit) else height + core.window
         author, deliver_at_once = committee.ids[message.sender], isinstance(message, PrePrepare)
         return VoteInfo(position, choice, author, (committee.quorum,), useless_from, height, deliver_at_once)
@@ -333,6 +340,7 @@ class PbftEngine(DecidingEngine):
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks. The view number serves as the count of abandoned leaders."""
         core = self.core
+        # `stands_aside` says that this replica has left a view, and does not vote until the next one begins.
         return core.committee.health_report(core.view)._replace(stands_aside=not core.active)
 
     def status(self) -> dict[str, Any]:

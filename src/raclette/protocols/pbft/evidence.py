@@ -29,6 +29,7 @@ def encode_evidence(first: Vote, second: Vote) -> bytes:
 
 def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]:
     """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
+    # Four common items come first; each of the two votes then has its choice and its signature.
     phase, view, height, sender_item, *votes = rlp.decode_list(evidence, 4 + 2 * (_CHOICE_ITEMS + 1))
     *choice_a, signature_a = votes[: _CHOICE_ITEMS + 1]
     *choice_b, signature_b = votes[_CHOICE_ITEMS + 1 :]

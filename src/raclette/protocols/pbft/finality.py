@@ -43,7 +43,7 @@ class Finality:
             self.core.want(statement.block_hash, self.core.committee.ids[votes[0][0]])
             return
         # The COMMITs name the block itself and are verified, so the proof has no descendants and no claims to verify.
-        self.finalize(header, FinalityProof(statement, votes, (), header, ()))
+        self.finalize(header, FinalityProof(statement, votes, descendants=(), top=header, claims=()))
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
         """Process a peer's announcement of a final block."""
@@ -52,7 +52,8 @@ class Finality:
         if self._is_redundant(header, message.certificate):
             return
         proof = core.codec.decode_finality(header, message.certificate)
-        # PBFT-46: a block that is too far ahead is fetched with its ancestors.
+        # PBFT-46: `import_announced` executes the block, or fetches a missing body or parent and returns False. A block
+        # that is already final still matters, since its certificate may bring us into a newer view.
         if header.number <= core.final.number or import_announced(core, peer, message):
             self.finalize(header, proof)
 
@@ -67,6 +68,7 @@ class Finality:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
         # PBFT-47: a block without a certificate is imported only while a request is open, and within the window.
+        # `import_synced` calls `finalize` for a certified block. It returns False if the certificate is malformed.
         if not import_synced(core, block, certificate, core.codec.take_finality, self.finalize, core.window):
             return
         if self.missing is not None and core.chain.header(self.missing.block_hash) is not None:
@@ -79,6 +81,7 @@ class Finality:
         if header.number > core.final.number:
             path = core.path_from_final(header)
             if path is None:
+                # The block does not descend from our last final block.
                 self.conflicts += 1
                 return
             # PBFT-25: oldest first, each with its own proof.
@@ -92,7 +95,8 @@ class Finality:
         core, final = self.core, self.core.overtaken_by()
         if final is None:
             return
-        # On another branch this replica may have signed CHECKPOINTs for the same heights: it signs none again.
+        # If the block is on another branch, pass an empty path, so that no CHECKPOINT is signed: this replica may have
+        # signed others for the same heights.
         self._settle(final, core.path_from_final(final) or [])
         if core.me is not None and self._tip_is_stale():
             core.tip = final if core.base_height <= final.number else None
@@ -101,6 +105,7 @@ class Finality:
         """Advance to the new final block and drop the state of the blocks on `path` (oldest first)."""
         core = self.core
         core.final = final
+        # At the end of the event, this flag makes the engine adapt the view timeout.
         core.progressed = True
         core.forget_bodies(final.number)
         for header in path:
@@ -132,7 +137,7 @@ class Finality:
         This happens if the crash preceded the record, or the chain was copied without records.
         """
         core = self.core
-        # PBFT-74: the starting block's certificate belongs to another engine.
+        # PBFT-74: skip the block from which this committee started. Its certificate, if any, is an earlier committee's.
         certificate = core.chain.certificate(core.final.hash) if core.final.number > core.start else b""
         if certificate:
             self._follow_view(core.final, core.codec.decode_finality(core.final, certificate))
@@ -147,7 +152,7 @@ class Finality:
         if proof.view > core.view or (proof.view == core.view and not core.active):
             # PBFT-37: a quorum committed in that view, so we may enter it without its NEW-VIEW, based on that block.
             if top.number >= core.final.number:
-                enter_view(core, proof.view, top.number, top.hash, None)
+                enter_view(core, proof.view, base_height=top.number, base_hash=top.hash, new_view=None)
         elif proof.view == core.view and top is header and header.hash == core.final.hash and self._tip_is_stale():
             # PBFT-15: a block committed in this view replaces the proposal that we missed.
             core.tip = header

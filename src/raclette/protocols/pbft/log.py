@@ -48,7 +48,7 @@ def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
         if old.view > vote.view:
             return Filing.OLD
         if old.view == vote.view:
-            # PBFT-5: a vote counts once; a second, different one is evidence.
+            # PBFT-5: a vote counts once. A second, different one proves that its author equivocates.
             return Filing.OLD if old.claim.digest == vote.claim.digest else Filing.CONFLICT
     votes[vote.sender] = vote
     return Filing.NEW
@@ -62,5 +62,5 @@ def distinct_votes(votes: dict[int, AnyVote]) -> Iterable[AnyVote]:
 def signatures_for(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int, bytes], ...]:
     """Return (replica number, signature) of the votes that sign exactly this digest, ascending."""
     # PBFT-6: votes of different views or for different blocks are never added together.
-    # Sorted by a key: comparing the pairs takes several times as long.
+    # `vote.signed` is that pair. Sorting by the number alone is several times faster than comparing the pairs.
     return tuple(sorted([vote.signed for vote in votes.values() if vote.claim.digest == digest], key=_REPLICA_NUMBER))

@@ -104,7 +104,10 @@ class CheckpointVote:
 
 @dataclass(frozen=True, slots=True)
 class ViewChange:
-    """VIEW-CHANGE: the sender left all views below `view`; shows its checkpoint and best prepared block."""
+    """VIEW-CHANGE: the sender has left all views below `view`.
+
+    It shows the sender's stable checkpoint and its prepared certificate of highest (view, height), if it has them.
+    """
 
     view: int
     checkpoint: Certificate | None
@@ -140,7 +143,7 @@ class NewView:
 
 @dataclass(frozen=True, slots=True)
 class Committed(Decided):
-    """Announcement of a block with a quorum of COMMITs."""
+    """Announcement of a final block. `Decided` supplies the header and the certificate, a quorum of COMMITs."""
 
     kind: ClassVar[str] = "committed"
 

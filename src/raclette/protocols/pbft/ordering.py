@@ -66,7 +66,7 @@ class Ordering:
             slot.proposal = message
 
     def on_vote(self, vote: Vote) -> Filing:
-        """Record a PREPARE or COMMIT."""
+        """Record a PREPARE or COMMIT; return whether it is new, is ignored (`OLD`), or contradicts an earlier one."""
         core = self.core
         if vote.sender == core.me or not core.in_window(vote.height):
             return Filing.OLD
@@ -74,6 +74,7 @@ class Ordering:
         phase_votes: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
         filing = file_vote(phase_votes, vote)
         if filing is Filing.NEW:
+            # `advance` checks the heights in `touched` for a quorum.
             core.touched.add(vote.height)
         elif filing is Filing.CONFLICT:
             self._accuse(phase_votes[vote.sender], vote)
@@ -139,7 +140,8 @@ class Ordering:
     def _find_base(self, me: int) -> None:
         """Vote for the view's base, fetching it first if necessary (PBFT-33).
 
-        A replica that voted in this view before a restart is past the base, possibly on another branch (PBFT-15).
+        `core.voted` maps heights to the blocks that we voted for in this view. If it has entries from before a restart,
+        the replica is already past the base, possibly on another branch (PBFT-15), and must not return to it.
         """
         core = self.core
         if core.tip is not None or core.voted or not core.active:
@@ -188,7 +190,7 @@ class Ordering:
         # PBFT-12: the parent is the block we accepted before it in this view.
         if header.parent_hash != tip.hash:
             return "proposal-parent"
-        # PBFT-13: made by this view's primary, and not needlessly empty.
+        # PBFT-13: the header must name this view's primary, and an empty block needs the consent of `frame.worth`.
         if header.extra_data != core.committee.ids[sender]:
             return "proposal-author"
         if not core.frame.worth(block):
@@ -207,10 +209,10 @@ class Ordering:
         core = self.core
         height = header.number
         if height not in core.voted:
-            # PBFT-49: the vote covers the block and its ancestors.
+            # PBFT-49: the vote covers the block and its ancestors, so store them all; a peer may need them from us.
             core.persist_branch(header, _HEIGHT)
             key = records.vote_key(height, core.parameters.window)
-            # PBFT-14: a replica that forgot its vote could be asked twice.
+            # PBFT-14: without this record, a restarted replica could vote for another block at the same height.
             core.persist(key, records.encode_vote(core.view, height, header.hash))
             core.voted[height] = header.hash
         prepare = core.own_prepare(core.view, height, header.hash, me)
@@ -232,7 +234,8 @@ class Ordering:
         if committee.weigh_votes(votes) < committee.quorum:
             return
         if core.prepared is None or (core.view, height) > core.prepared.rank:
-            # PBFT-21: what we will show in a VIEW-CHANGE must not be lost once we have committed to it.
+            # PBFT-21: store our highest prepared certificate before the COMMIT, since any later VIEW-CHANGE must show
+            # it.
             core.prepared = Certificate(statement, committee.fewest_votes(votes))
             core.persist(records.PREPARED, records.encode_certificate(core.codec, core.prepared))
         slot.committed_view = core.view
@@ -271,7 +274,10 @@ class Ordering:
         return 0 if core.tip is None else max(0, core.tip.number - core.final.number)
 
     def propose(self, batch_due: bool) -> None:
-        """Propose at once if no block is in flight, else after `batch_delay_ms`, up to `pipeline` (PBFT-16)."""
+        """Propose at once if no block is in flight, else after `batch_delay_ms`, up to `pipeline` (PBFT-16).
+
+        `batch_due` says that this delay has just expired. `pipeline` is the most blocks that may be in flight.
+        """
         core = self.core
         tip = core.tip
         if not core.is_primary or core.me is None or tip is None or tip.number < core.final.number:

@@ -39,7 +39,8 @@ class Parameters(CommitteeParameters):
 
     @model_validator(mode="after")
     def _consistent(self) -> "Parameters":
-        # PBFT-61: otherwise the primary stalls until the slowest of a quorum has announced its checkpoint.
+        # PBFT-61: with a smaller window, the primary would reach its end and stall until a quorum had announced the
+        # next checkpoint.
         if self.window < 2 * self.checkpoint_interval:
             raise ValueError(f"window {self.window} is less than twice checkpoint_interval {self.checkpoint_interval}")
         if self.view_timeout_cap_ms < self.view_timeout_ms:

@@ -49,7 +49,7 @@ class Committee(committee.Committee):
 class Certificate(NamedTuple):
     """A quorum over one statement: prepared, committed or, with view 0, checkpointed.
 
-    `votes` are (replica number, signature), numbers ascending and distinct: the codec can express nothing else.
+    `votes` are (replica number, signature) pairs with distinct, ascending numbers, as the wire format requires.
     """
 
     statement: Statement

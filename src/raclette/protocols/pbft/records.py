@@ -35,6 +35,8 @@ VOTE = b"vote/"
 class Restored:
     """The persisted part of a replica's state. `votes` maps height to (view, hash) of our last PREPARE there."""
 
+    # The view entered last, its base, and the NEW-VIEW that began it. The defaults stand for view 0, which has no
+    # record.
     view: int = 0
     base_height: int = 0
     base_hash: bytes = b""
@@ -68,7 +70,7 @@ def encode_view(codec: Codec, view: int, base_height: int, base_hash: bytes, new
 
 
 def encode_certificate(codec: Codec, certificate: Certificate) -> bytes:
-    """Encode a prepared or stable-checkpoint certificate."""
+    """Encode a prepared or stable-checkpoint certificate as the RLP of [view, height, hash, signers, signatures]."""
     return encode_signed(joined_items(certificate.statement), certificate.votes)
 
 

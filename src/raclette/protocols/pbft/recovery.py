@@ -17,7 +17,7 @@ from raclette.protocols.pbft.messages import Committed, PbftMessage, PrePrepare,
 from raclette.protocols.pbft.records import Restored
 from raclette.protocols.retransmission import Helping, StatusBackoff
 
-# One answer repeats our votes for at most this many times `pipeline` heights.
+# One answer repeats our votes for at most this many times `pipeline` heights; `pipeline` limits the blocks in flight.
 HELP_PIPELINES = 2
 # CHECKPOINTs repeated in one answer.
 HELP_CHECKPOINTS = 4
@@ -52,9 +52,11 @@ class Recovery(Helping[Status]):
         stuck = unsettled and core.final.number == self._final_at_tick
         self._final_at_tick = core.final.number
         if core.wanted and stuck:
+            # Repeat each open block request, to another replica.
             core.ask_again()
         if core.me is None:
             return
+        # The back-off counts ticks, and says when the next status is due.
         if self._backoff.tick(stalled=stuck):
             self.send_status()
         if stuck and not core.active and core.me in core.view_changes:
@@ -79,6 +81,7 @@ class Recovery(Helping[Status]):
         self._beyond[sender] = max(height, self._beyond.get(sender, 0))
         ahead = [replica for replica, highest in self._beyond.items() if highest > core.high]
         waited = core.now - self._status_sent
+        # Rate limit: wait for half of `pause`, the current number of ticks between the statuses of a stalled replica.
         if core.committee.weigh(ahead) > core.committee.faults and waited >= self._backoff.pause * self.period // 2:
             self.send_status()
 
@@ -95,6 +98,7 @@ class Recovery(Helping[Status]):
             answers.append(core.view_changes[me])
         # If we have no NEW-VIEW to show, a commit certificate can bring the peer into our view (PBFT-37).
         if status.final < core.final.number or (view_is_behind and core.active and core.new_view is None):
+            # Our last final block with its certificate; None if we cannot prove it.
             committed = self.decided(Committed, core.codec.finality_claims)
             if committed is not None:
                 answers.append(committed)
@@ -118,6 +122,7 @@ class Recovery(Helping[Status]):
                 continue
             block = core.chain.block(prepare.block_hash)
             lacks_proposal = status.tip < height or status.view < core.view
+            # The base gets only a PREPARE, since it was proposed in an earlier view.
             if core.is_primary and height > core.base_height and block is not None and lacks_proposal:
                 answers.append(PrePrepare.of(prepare, block.header, block))
             else:
@@ -134,6 +139,7 @@ class Recovery(Helping[Status]):
         core = self.core
         core.prepared = state.prepared
         for block in state.blocks:
+            # `core.bodies` indexes the stored blocks by hash, so that each can be deleted once its height is final.
             core.bodies[block.hash] = block.number
         if state.view > 0:
             core.view, core.new_view = state.view, state.new_view
@@ -147,7 +153,7 @@ class Recovery(Helping[Status]):
         change = state.view_change
         if change is not None and change.view > core.view and core.me is not None:
             core.view, core.active = change.view, False
-            # Signed again: identical, unless the database came from another node.
+            # Sign the VIEW-CHANGE again. That gives the same bytes, unless the database was copied from another node.
             core.view_changes[core.me] = core.own_view_change(change.view, change.checkpoint, change.prepared, core.me)
         if core.active:
             core.voted = {
@@ -165,6 +171,7 @@ class Recovery(Helping[Status]):
         if core.me is None:
             return
         self.checkpoints.repeat_own()
+        # The last final block's certificate may be of a later view than the records; if so, enter that view.
         self.finality.follow_last()
         if core.active:
             self._repeat_votes(core.me)
@@ -173,11 +180,15 @@ class Recovery(Helping[Status]):
         self.send_status()
 
     def _repeat_votes(self, me: int) -> None:
-        """Resend own votes of this view; the highest gives the tip, unless PBFT-15 replaces it."""
+        """Resend own votes of this view, and restore the tip from the highest.
+
+        That block must be the last final one or descend from it; otherwise PBFT-15 determines the tip.
+        """
         core = self.core
         for height, block_hash in core.voted.items():
             prepare = core.own_prepare(core.view, height, block_hash, me)
             core.slot(height).prepares[me] = prepare
+            # Have this height checked for a quorum before the event ends.
             core.touched.add(height)
             block = core.chain.block(block_hash)
             if core.is_primary and block is not None and height > core.base_height:

@@ -1,8 +1,8 @@
 """The fields that a PBFT vote signs, and their encoding in votes, certificates and evidence.
 
-A new field is added here, after `block_hash` and with a default; to `Vote` and `PrePrepare` in `messages`, whose flat
-fields the simulator reads and forges by name; and to `Core.statement`, which gives its value. All other modules pass
-a statement on whole. A new field changes the wire format and the databases.
+To add a field, change three places: `Statement` here (after `block_hash`, with a default); `Vote` and `PrePrepare` in
+messages.py, which repeat the fields because the simulator accesses them by name; and `Core.statement`, which supplies
+the value. All other modules pass a statement on whole. A new field changes the wire format and the databases.
 
 The *short* encoding omits height and hash, which an accompanying header supplies. PBFT-n are rules of spec/pbft.md.
 """

@@ -19,7 +19,8 @@ BATCH = "batch"
 REPEAT = "repeat"
 # Retransmissions per view timeout, so that a lost message is resent well before the view ends.
 REPEATS_PER_TIMEOUT = 4
-# The batch timer also polls while a block is in flight. This minimum prevents a busy loop with `batch_delay_ms` 0.
+# While a block is in flight, the primary looks for new transactions each time the batch timer fires. This minimum
+# prevents a busy loop with `batch_delay_ms` 0.
 BATCH_LEAST_MS = 1
 
 
@@ -74,13 +75,14 @@ class Timers:
     def on_progress(self) -> None:
         """Adapt the timeout after blocks became final; they count as slow if the timer is not running (PBFT-56)."""
         started_at, timeout = self._view_timing
+        # Report the time used and the time allowed; `on_final` then decides whether to halve the timeout.
         self.patience.on_turn(timeout if self._timed_view is None else self.core.now - started_at, timeout)
         self.patience.on_final()
-        # Late messages of earlier views say nothing about the present network.
+        # Make `on_lost` ignore earlier views, since their late messages say nothing about the present network.
         self.patience.since = self.core.view
 
     def on_new_view(self, message: NewView) -> None:
-        """Treat the NEW-VIEW of a view that was abandoned before it began like a late vote (PBFT-55)."""
+        """Treat a NEW-VIEW that arrives after we gave up waiting for it as proof of a slow network (PBFT-55)."""
         if self._last_entered_view < message.view < self.core.view:
             self.patience.on_lost(message.view, message.sender)
 
@@ -92,6 +94,7 @@ class Timers:
         core, view = self.core, vote.view
         if view >= core.view or vote.height <= core.final.number:
             return
+        # The slot holds each replica's latest votes at this height. A retransmitted vote is no sign of delay.
         slot = core.slots.get(vote.height)
         earlier_vote = (
             None if slot is None else (slot.prepares if isinstance(vote, Prepare) else slot.commits).get(vote.sender)

@@ -27,6 +27,8 @@ class ViewChanging:
         change = core.own_view_change(view, core.checkpoint, core.prepared, core.me)
         core.view = view
         core.active = False
+        # `gave_up` makes the engine double the timeout. The accepted chain (`tip`), our votes and the buffered
+        # proposals belong to the old view.
         core.gave_up = True
         core.tip = None
         core.voted.clear()
@@ -47,6 +49,7 @@ class ViewChanging:
             return
         core.view_changes[change.sender] = change
         if change.checkpoint is not None:
+            # Its stable checkpoint may advance our watermarks, or show that we must fetch blocks.
             self.checkpoints.learn(change.checkpoint)
         self._follow_others()
 
@@ -76,6 +79,7 @@ class ViewChanging:
             return
         senders = [sender for sender, change in core.view_changes.items() if change.view == core.view]
         while core.committee.weigh(senders) >= core.committee.quorum:
+            # `fewest` selects a minimal quorum. The base is the prepared block of highest (view, height) in it.
             view_changes = tuple(core.view_changes[sender] for sender in core.committee.fewest(senders))
             base = choose_base(view_changes, core.final)
             # `holder` is the replica whose certificate names the base, or None if the base is our last final block.

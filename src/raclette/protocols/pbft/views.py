@@ -38,7 +38,7 @@ def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
         if change.prepared is not None and (best is None or change.prepared.rank > best.rank):
             best, holder = change.prepared, change.sender
     if best is None or best.height < first.number:
-        return Base(first.number, first.hash, None)
+        return Base(first.number, first.hash, holder=None)
     return Base(best.height, best.block_hash, holder)
 
 
@@ -47,8 +47,10 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
     core.view = view
     core.active = True
     core.base_height, core.base_hash, core.new_view = base_height, base_hash, new_view
+    # `tip`, the last block accepted in the view, stays None until ordering.py has found the base.
     core.tip = None
     core.voted.clear()
+    # This flag makes the engine restart the view timer.
     core.entered_view = True
     for slot in core.slots.values():
         if slot.proposal is not None and slot.proposal.view != view:
@@ -65,7 +67,7 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
 
 
 def _forget_unreachable_bodies(core: Core) -> None:
-    """Delete the stored bodies that neither the prepared certificate nor the base leads to."""
+    """Delete the stored blocks, except the base, our highest prepared block, and their unfinalised ancestors."""
     reachable: set[bytes] = set()
     roots = [core.base_hash] if core.prepared is None else [core.base_hash, core.prepared.block_hash]
     for block_hash in roots:
