@@ -28,16 +28,20 @@ from raclette.protocols.wire import expect, frame, read, u64
 HEADER_BYTES_MAX = 1_024
 # A vote: kind, iteration, hash, number, signature, RLP prefixes: 112 bytes at most.
 VOTE_BYTES_MAX = 160
-# Certificates in one proposal: the parent's, and those of the dummy blocks between. More are sent ahead of it, one by
-# one. With 128 validators this makes half a megabyte, far below a frame.
+# The most certificates in one proposal, which carries its parent's and those of the skipped iterations since. Any more
+# are sent separately before it. With 128 validators this makes half a megabyte, far below the network's message limit.
 PROOFS_MAX = 64
 
+# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields.
 PROPOSAL, VOTE, DUMMY, FINALIZE, NOTARIZED, FINALIZED, STATUS = range(1, 8)
 _KIND_OF_PHASE = {Phase.NOTARIZED: VOTE, Phase.DUMMY: DUMMY, Phase.FINALIZED: FINALIZE}
 
 
 class FinalityProof(NamedTuple):
-    """Parsed finality certificate. The FINALIZEs are for `top`: the last of `descendants`, or the block itself."""
+    """Parsed finality certificate. The FINALIZEs are for `top`: the last of `descendants`, or the block itself.
+
+    `descendants` are the headers above the block, oldest first. `votes` are (replica number, signature) pairs.
+    """
 
     votes: Votes
     descendants: tuple[Header, ...]
@@ -147,6 +151,7 @@ class Codec(Immutable):
             raise InvalidCertificate(error.reason, error.detail) from error
         # SIM-25: an ancestor of a final block is final; the headers between are the proof.
         top = last_descendant(header, descendants, DESCENDANTS_MAX)
+        # A header names its iteration in its extra data; the starting block has iteration 0.
         digest = self.committee.digest(Phase.FINALIZED, iteration_of(top, self.start), top.hash)
         return FinalityProof(votes, descendants, top, self.committee.claims(digest, votes))
 
@@ -154,6 +159,7 @@ class Codec(Immutable):
         return Claim(self.committee.ids[sender], digest, as_bytes(signature, SIGNATURE_BYTES))
 
     def _vote(self, phase: Phase, items: list[Item]) -> Vote:
+        """Decode [iteration, sender's number, signature, block hash]; a DUMMY has no hash."""
         expect(items, 3 if phase is Phase.DUMMY else 4)
         iteration, sender = u64(items[0]), decode_sender(self.committee, items[1])
         block_hash = DUMMY_HASH if phase is Phase.DUMMY else _block_hash(items[3])
@@ -176,6 +182,7 @@ class Codec(Immutable):
         """Assemble a proposal with all its claims. Its author is the leader of the header's iteration."""
         iteration = iteration_of(header)
         sender = self.committee.leader(iteration)
+        # SIM-3: the leader's signature on a proposal is its vote for the block.
         claim = self._claim(sender, self.committee.digest(Phase.NOTARIZED, iteration, header.hash), signature)
         proof = [claim]
         for certificate in certificates:
@@ -190,6 +197,7 @@ class Codec(Immutable):
         return Notarized(certificate, self.claims_of(certificate))
 
     def _finalized(self, items: list[Item]) -> Finalized:
+        # `read_decided` returns the header, its encoded certificate, and that certificate's claims.
         return Finalized(*read_decided(items, self.finality_claims))
 
     def _status(self, items: list[Item]) -> Status:

@@ -49,8 +49,8 @@ class Core(CommitteeCore):
 
         # The current iteration and our votes in it.
         self.promises = Promises()
-        # The iterations between our last FINALIZE before start-up and the first one since; None until that is sent. A
-        # FINALIZE with our key in this range is not one that this replica has recorded.
+        # The iterations between our last FINALIZE before start-up and the first one since; None until that is sent.
+        # This database sent no FINALIZE in them, so one with our key shows that the voting record is outdated.
         self.missed: range | None = None
         self.final_iteration = self.iteration_of(self.final)
         # Finalization of `final` itself, if known; a proposal on top of it carries this.
@@ -59,7 +59,7 @@ class Core(CommitteeCore):
         self.notarized: dict[int, Certificate] = {}
         self.dummies: dict[int, Certificate] = {}
         self.slots: dict[int, Slot] = {}
-        # (iteration, phase) whose votes changed in this event.
+        # An ordered set of the (iteration, phase) pairs that have new votes, and must be checked for a quorum.
         self.touched: dict[tuple[int, Phase], None] = {}
 
         # Whether a block became final during the current event; the timers adapt to that.
@@ -79,6 +79,7 @@ class Core(CommitteeCore):
         """Request a certificate's block from a signer; every honest signer has it."""
         holder = next((self.committee.ids[number] for number, _ in certificate.votes if number != self.me), None)
         if holder is not None:
+            # The request is dropped once this iteration is final.
             self.want_until(certificate.block_hash, holder, certificate.iteration)
 
     # --- queries --------------------------------------------------------------------------------------------------
@@ -121,7 +122,7 @@ class Core(CommitteeCore):
         for notarizations in (self.notarized, self.dummies):
             for iteration in [known for known in notarizations if known <= final]:
                 self.forget(records.proof_key(notarizations.pop(iteration)))
-        # By iteration, not by number: a block that is left behind on a branch may have any number.
+        # Delete the stored blocks by iteration, not by height: a block on an abandoned branch may have any height.
         self.forget_bodies(final)
 
     # --- our own statements ---------------------------------------------------------------------------------------

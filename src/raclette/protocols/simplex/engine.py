@@ -45,6 +45,7 @@ class SimplexEngine(DecidingEngine):
     """One replica, or an observer that follows certificates."""
 
     name = "simplex"
+    # Lets the node check that our outgoing votes agree with our records on disk.
     promise_reader = READER
 
     def __init__(self, setup: EngineSetup) -> None:
@@ -74,6 +75,8 @@ class SimplexEngine(DecidingEngine):
         """Process one event and return the resulting effects."""
         core = self.core
         core.now = event.now
+        # `progressed` is set if a block becomes final in this event. `overtaken` adopts any block that the enclosing
+        # engine has finalised without us.
         core.progressed = False
         self.finality.overtaken()
         if isinstance(event, Received):
@@ -92,8 +95,9 @@ class SimplexEngine(DecidingEngine):
         elif isinstance(event, Started):
             self.recovery.rejoin(self._restored)
         elif isinstance(event, Sealed):
-            return ()
+            return ()  # Simplex has no use for a proof of work
         self.voting.advance()
+        # Once its fill timer has expired in this iteration, a leader may propose an empty block to finalise the parent.
         self.voting.propose(fill=self.timers.filled_up == core.iteration)
         self._set_timers()
         return core.take_effects()
@@ -125,7 +129,7 @@ class SimplexEngine(DecidingEngine):
 
     @property
     def _is_unfinal(self) -> bool:
-        """Whether a notarized block waits for finality."""
+        """Whether a notarized block waits for finality, or a finalized block is still being fetched."""
         return bool(self.core.notarized) or self.finality.missing is not None
 
     def _is_work_waiting(self) -> bool:
@@ -139,12 +143,14 @@ class SimplexEngine(DecidingEngine):
             self._is_work_waiting()
             or self._is_unfinal
             or voting.has_proposal()
+            # `impatient` counts the seats that have voted DUMMY in this iteration.
             or voting.impatient() > core.committee.faults
         )
 
     def _is_unsettled(self) -> bool:
         """Return whether a lost message could be blocking progress."""
         core = self.core
+        # Besides work: we have voted DUMMY, a block request is open, or an unfinalised iteration has votes.
         return self._has_work() or core.promises.dummied or bool(core.wanted) or any(core.slots)
 
     def _set_timers(self) -> None:
@@ -154,6 +160,8 @@ class SimplexEngine(DecidingEngine):
             self._pending = False
             self.timers.on_progress()
         active = core.me is not None and self._has_work()
+        # `patience` runs the iteration's timeout. `fill` runs the leader's wait before it proposes an empty block, and
+        # `fills_first` lengthens the timeout by that wait.
         self.timers.update(
             patience=active and not core.promises.dummied,
             fills_first=not self._is_work_waiting(),
@@ -194,6 +202,7 @@ class SimplexEngine(DecidingEngine):
             return False
         proof = core.codec.decode_finality(message.header, message.certificate)
         iteration = core.iteration_of(proof.top)
+        # The record rules out a FINALIZE after our last one, and one in the gap around this start-up (`core.missed`).
         is_missed = iteration > core.promises.finalized_iteration or iteration in (core.missed or ())
         return is_missed and any(claim.author == node_id for claim in proof.claims)
 
@@ -222,7 +231,9 @@ class SimplexEngine(DecidingEngine):
         slot = (vote.kind, vote.iteration)
         author = committee.ids[vote.sender]
         useless_from = self.core.start + vote.iteration
-        return VoteInfo(slot, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
+        return VoteInfo(
+            slot, vote.block_hash, author, acts_at, useless_from, spent_from=0, alone=isinstance(message, Proposal)
+        )
 
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks; each iteration without a block has abandoned one leader."""

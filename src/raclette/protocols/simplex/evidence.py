@@ -18,7 +18,10 @@ from raclette.protocols.wire import u64
 
 
 def contradicts(first: Phase, first_hash: bytes, second: Phase, second_hash: bytes) -> bool:
-    """Return whether no honest replica makes both statements in one iteration (SIM-50)."""
+    """Return whether no honest replica makes both statements in one iteration (SIM-50).
+
+    A `Phase` is a statement's kind: NOTARIZED for VOTE, DUMMY, or FINALIZED for FINALIZE.
+    """
     if first is second:
         return first is not Phase.DUMMY and first_hash != second_hash
     return {first, second} == {Phase.DUMMY, Phase.FINALIZED}

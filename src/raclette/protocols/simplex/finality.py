@@ -26,7 +26,7 @@ class Finality:
         self.core = core
         # The highest finalization whose block is missing.
         self.missing: Certificate | None = None
-        # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
+        # The number of certificates that conflicted with the final chain. It stays zero within the fault tolerance.
         self.conflicts = 0
 
     def on_quorum(self, certificate: Certificate) -> None:
@@ -38,23 +38,28 @@ class Finality:
         if header is None:
             if self.missing is None or certificate.iteration > self.missing.iteration:
                 self.missing = certificate
+            # Request the block from one of the signers; `on_block` continues when it arrives.
             core.want_from(certificate)
             return
+        # The votes name the block itself and are already verified, so there are no signatures (`claims`) left to check.
         self.finalize(header, FinalityProof(certificate.votes, descendants=(), top=header, claims=()))
 
     def on_finalized(self, peer: bytes, message: Finalized) -> None:
         """Process a peer's announcement of a final block."""
         core = self.core
         header = message.header
-        # SIM-45: a block that is too far ahead is fetched with its ancestors.
+        # SIM-45: `import_announced` executes the block. If its body or parent is missing, it fetches them and returns
+        # False.
         if header.number > core.final.number and import_announced(core, peer, message):
             self.finalize(header, core.codec.decode_finality(header, message.certificate))
 
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
-        # SIM-47: one unfinalised block per iteration since the final one, plus a window for faster peers.
+        # SIM-47: accept a block without a certificate only this far above the final one, so that a peer cannot fill
+        # memory. Each iteration since adds at most one block, and peers may be `window` iterations ahead of us.
         unfinal_max = core.iteration - core.final_iteration + core.parameters.window
+        # `import_synced` calls `finalize` for a certified block. It returns False if the certificate is malformed.
         if not import_synced(core, block, certificate, core.codec.decode_finality, self.finalize, unfinal_max):
             return
         missing = self.missing
@@ -69,19 +74,23 @@ class Finality:
             return
         path = core.path_from_final(header)
         if path is None:
+            # The block does not descend from our last final block.
             self.conflicts += 1
             return
         # SIM-25: oldest first, each with its own proof.
         for index, ancestor in enumerate(path):
             self._finalize_one(ancestor, (*path[index + 1 :], *proof.descendants), proof)
         core.final, core.final_iteration = header, core.iteration_of(header)
+        # A proposal on this block carries `final_proof`, so that must name the block itself and not a descendant.
         core.final_proof = proof.certificate if proof.top is header else None
         for ancestor in path:
             core.wanted.pop(ancestor.hash, None)
         self._on_new_final()
 
     def _on_new_final(self) -> None:
+        """Leave the iterations up to that of the new final block, and drop their block requests, votes and records."""
         core = self.core
+        # At the end of the event, this flag makes the timers adapt their timeout.
         core.progressed = True
         if self.missing is not None and self.missing.iteration <= core.final_iteration:
             self.missing = None
@@ -91,7 +100,10 @@ class Finality:
         core.forget_old()
 
     def overtaken(self) -> None:
-        """Adopt the block that an enclosing engine has finalised, if any (SIM-76)."""
+        """Adopt the block that an enclosing engine has finalised, if any (SIM-76).
+
+        Such an engine runs Simplex inside itself, for example to change validators, and can finalise without our votes.
+        """
         core, final = self.core, self.core.overtaken_by()
         if final is None:
             return
@@ -103,7 +115,13 @@ class Finality:
         core = self.core
         record = core.promises
         # The new iteration has no votes yet. The record keeps the latest FINALIZE.
-        core.promises = Promises(iteration, b"", False, record.finalized_iteration, record.finalized_hash)
+        core.promises = Promises(
+            iteration,
+            voted=b"",
+            dummied=False,
+            finalized_iteration=record.finalized_iteration,
+            finalized_hash=record.finalized_hash,
+        )
         if core.me is not None:
             core.persist_promises()
 

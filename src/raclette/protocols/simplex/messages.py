@@ -74,6 +74,7 @@ class Proposal:
     claim: Claim
     certificates: tuple[Certificate, ...]
     proof: tuple[Claim, ...]
+    # The body travels separately, so this is None until the node attaches it with `with_block`.
     block: Block | None = None
     kind: ClassVar[str] = "proposal"
 
@@ -106,7 +107,7 @@ class Notarized:
 
     @property
     def refers_to(self) -> Certificate:
-        """The part that names iteration and block."""
+        """The part from which protocol-independent code reads this message's iteration and block."""
         return self.certificate
 
     def claims(self) -> tuple[Claim, ...]:
@@ -116,7 +117,7 @@ class Notarized:
 
 @dataclass(frozen=True, slots=True)
 class Finalized(Decided):
-    """Announcement of a block with a quorum of FINALIZEs."""
+    """Announcement of a final block. `Decided` supplies the header and the certificate, a quorum of FINALIZEs."""
 
     kind: ClassVar[str] = "finalized"
 

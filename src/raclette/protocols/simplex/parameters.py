@@ -12,6 +12,7 @@ from raclette.protocols.committee import CommitteeParameters
 class Parameters(CommitteeParameters):
     """SIM-60: `config.protocol` of a Simplex chain. Times in milliseconds, windows in iterations."""
 
+    # The parameters that are leader timeouts, which the base class checks for its warnings.
     timeout_names = ("delta_ms",)
 
     # Well above the latency of a full block, yet tolerable for users: a crashed leader costs three Deltas.

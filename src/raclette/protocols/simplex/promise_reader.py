@@ -20,7 +20,8 @@ from raclette.protocols.simplex.statements import DUMMY_HASH
 def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     if key != records.STATE:
         return ()
-    # The fields of the voting record, `records.Promises`. Zero, False and "no hash" are all empty strings.
+    # The voting record holds the current iteration, the block that we voted for in it, whether we sent DUMMY in it, and
+    # the iteration and block of our last FINALIZE. In RLP, zero, False and "no hash" are all empty strings.
     number, voted_hash, dummied, finalized, finalized_hash = first_strings(value, 5)
     iteration = int.from_bytes(number)
     promises: list[Promise] = []
@@ -37,8 +38,10 @@ def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
 
 def _in_message(message: Message) -> Sequence[Promise]:
     if isinstance(message, Proposal):
+        # A proposal is its leader's vote for the block.
         return (VotePromise("vote", (message.iteration,), message.header.hash),)
     if isinstance(message, Vote):
+        # Any other vote is a FINALIZE, or a DUMMY, whose `block_hash` is `DUMMY_HASH`.
         kind = "vote" if isinstance(message, BlockVote) else "outcome"
         return (VotePromise(kind, (message.iteration,), message.block_hash),)
     return ()

@@ -88,6 +88,7 @@ def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
         )
     elif key.startswith(PROOF):
         certificate = codec.decode_certificate(rlp.decode(value))
+        # A quorum of FINALIZEs is stored with its block in the chain, never as a record.
         if certificate.phase is Phase.FINALIZED or key != proof_key(certificate):
             raise DecodeError("record-proof", "not the notarization that its key says")
         state.certificates.append(certificate)

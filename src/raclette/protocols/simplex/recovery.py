@@ -18,7 +18,8 @@ from raclette.protocols.simplex.records import Restored
 from raclette.protocols.simplex.statements import DUMMY_HASH, Phase
 from raclette.protocols.simplex.voting import Voting, own_votes
 
-# Iterations for which one answer carries certificates, and for which it repeats our votes.
+# One answer has the certificates of up to `HELP_CERTIFICATES` iterations, and our votes of the current iteration and
+# the `HELP_VOTES` before it.
 HELP_CERTIFICATES = 32
 HELP_VOTES = 8
 # Ticks between the statuses of an idle replica.
@@ -26,7 +27,10 @@ IDLE_TICKS = 16
 
 
 class Recovery(Helping[Status]):
-    """Sender and responder of STATUS messages, and restorer of persisted state."""
+    """Sender and responder of STATUS messages, and restorer of persisted state.
+
+    The base class limits the rate of answers, and sends what `answers` returns. `period` is a tick's length in ns.
+    """
 
     core: Core
 
@@ -51,6 +55,7 @@ class Recovery(Helping[Status]):
         self._at_tick = position
         if core.wanted and stuck:
             core.ask_again()
+        # The back-off counts ticks, and says when the next status is due.
         if core.me is not None and self._backoff.tick(stalled=stuck):
             core.broadcast(self.status())
 
@@ -69,6 +74,7 @@ class Recovery(Helping[Status]):
         core = self.core
         answers: list[SimplexMessage] = []
         if status.final < core.final_iteration:
+            # Our last final block with its certificate; None if we cannot prove it.
             final = self.decided(Finalized, core.codec.finality_claims)
             if final is not None:
                 answers.append(final)
@@ -111,15 +117,17 @@ class Recovery(Helping[Status]):
         """Load iteration, votes and certificates from the records (SIM-43)."""
         core = self.core
         for block in state.blocks:
+            # `core.bodies` indexes the stored blocks by hash, so that each can be deleted once its iteration is final.
             core.bodies[block.hash] = core.iteration_of(block.header)
         for certificate in state.certificates:
             by_iteration = core.dummies if certificate.phase is Phase.DUMMY else core.notarized
             by_iteration[certificate.iteration] = certificate
         core.promises = state.promises
-        # SIM-74: the starting block's certificate belongs to another engine.
+        # SIM-74: skip the block from which this committee started. Its certificate, if any, is an earlier committee's.
         proof = core.chain.certificate(core.final.hash) if core.final.number > core.start else b""
         if proof:
             finality = core.codec.decode_finality(core.final, proof)
+            # A proposal on the final block carries `final_proof`, so that must name the block and not a descendant.
             core.final_proof = finality.certificate if not finality.descendants else None
         core.forget_old()
         # Drop each block that was stored for a vote which the crash then prevented.
@@ -138,10 +146,12 @@ class Recovery(Helping[Status]):
             core.forget_old()
         if core.me is not None:
             self._repeat_votes(core.me)
+            # The crash may have come after a notarization was stored and before we left its iteration.
             self.voting.catch_up(core.me)
             core.broadcast(self.status())
 
     def _repeat_votes(self, me: int) -> None:
+        """Sign the recorded votes again, which gives the same bytes; count them locally, and broadcast them."""
         core = self.core
         record = core.promises
         votes: list[tuple[Phase, int, bytes]] = []

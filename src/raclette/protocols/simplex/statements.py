@@ -30,6 +30,7 @@ class Phase(IntEnum):
     FINALIZED = 2
 
 
+# Domain separation: a signature for one kind of statement is not valid for another.
 _DOMAINS = {
     Phase.NOTARIZED: "raclette/simplex/vote",
     Phase.DUMMY: "raclette/simplex/dummy",
@@ -44,6 +45,7 @@ class Committee(committee.Committee):
 
     def leader(self, iteration: int) -> int:
         """Return the leader of `iteration`: round robin by seats (SIM-2, SIM-75)."""
+        # `turns` lists the replica numbers of one rotation, with one entry per seat.
         return self.turns[iteration % self.seats]
 
     def digest(self, phase: Phase, iteration: int, block_hash: bytes) -> bytes:
@@ -57,6 +59,7 @@ class Certificate(NamedTuple):
     phase: Phase
     iteration: int
     block_hash: bytes
+    # Pairs of replica number and signature, in ascending order.
     votes: Votes
 
 

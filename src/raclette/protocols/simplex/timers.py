@@ -32,7 +32,7 @@ class Timers:
         self.patience = Patience(core.committee, core.parameters.delta_ms, core.parameters.delta_cap_ms)
         # The iteration for which the iteration timer runs; 0 if it is stopped.
         self._patience_for = 0
-        # When the timer of the iteration was set, and for how many nanoseconds.
+        # (Start, duration) of the last iteration timer, in ns. The duration is a divisor, so it starts at 1.
         self._patience_set = (0, 1)
         # The iteration for which the fill timer runs; 0 if it is stopped.
         self._fill_for = 0
@@ -59,6 +59,7 @@ class Timers:
         """Note that a timer has run out. False if it was not running (a late firing changes nothing)."""
         if name == ITERATION and self._patience_for:
             self._patience_for = 0
+            # Double Delta from the next iteration on.
             self.patience.lengthen(self.core.iteration + 1)
             return True
         if name == FILL and self._fill_for:
@@ -75,10 +76,12 @@ class Timers:
             self._end_turn()
         else:
             self.patience.on_turn(1, 1)  # time used, time allowed
+        # This halves a doubled Delta if the recent leaders used little of their time.
         self.patience.on_final()
 
     def _end_turn(self) -> None:
         """Note how much of its time the leader has used, if the timer runs and the iteration was not given up."""
+        # `core.dummies` has the iterations that a quorum has voted to skip.
         if self._patience_for and self._patience_for not in self.core.dummies:
             since, timeout = self._patience_set
             self.patience.on_turn(self.core.now - since, timeout)
@@ -89,11 +92,13 @@ class Timers:
         A proposal is its leader's vote. Call before recording the vote.
         """
         core, iteration = self.core, vote.iteration
+        # `promises.dummied` says that we have timed out ourselves. A vote of phase NOTARIZED is one for a block.
         given_up = iteration in core.dummies or (iteration == core.iteration and core.promises.dummied)
         if not given_up or vote.phase is not Phase.NOTARIZED:
             return
         slot = core.slots.get(iteration)
         if slot is None or vote.sender not in slot.votes[Phase.NOTARIZED]:
+            # Such reports about f+1 leaders, while Delta is at its cap, raise the cap.
             self.patience.on_lost(iteration, core.committee.leader(iteration))
 
     def update(self, *, patience: bool, fills_first: bool, fill: bool) -> None:

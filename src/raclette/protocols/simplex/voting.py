@@ -60,7 +60,7 @@ class Voting:
         if message.block is None or message.iteration < core.iteration:
             return
         slot = core.slot(message.iteration)
-        # SIM-10: the first proposal of a leader is the only one.
+        # SIM-10: keep only the leader's first proposal, which is the one that matches its recorded vote.
         if slot.proposal is None and slot.votes[Phase.NOTARIZED][message.sender].block_hash == message.header.hash:
             slot.proposal = message
 
@@ -78,6 +78,7 @@ class Voting:
         votes = slot.votes[vote.phase]
         if vote.sender not in votes:
             votes[vote.sender] = vote
+            # `advance` checks the entries of `touched` for a quorum.
             core.touched[vote.iteration, vote.phase] = None
 
     def _accuse(self, earlier: Vote, later: Vote) -> None:
@@ -104,7 +105,7 @@ class Voting:
         if iteration <= core.final_iteration or iteration in by_iteration:
             return
         by_iteration[iteration] = certificate
-        # SIM-41: it could not be rebuilt after a crash of all replicas.
+        # SIM-41: store the notarization, since it could not be rebuilt after a crash of all replicas.
         core.persist_certificate(certificate)
         if iteration >= core.iteration and core.me is not None:
             self._leave(certificate, core.me)
@@ -127,10 +128,11 @@ class Voting:
         record = core.promises
         finalizes = self.may_finalize(certificate)
         if finalizes and core.missed is None:
-            # This is the first FINALIZE since start-up. `shows_unknown_vote` in the engine needs the gap before it.
+            # This is the first FINALIZE since start-up. Remember the iterations since the previous one: a FINALIZE with
+            # our key in that gap would show that the voting record is outdated.
             core.missed = range(record.finalized_iteration + 1, certificate.iteration)
         finalized = (certificate.iteration, certificate.block_hash) if finalizes else ()
-        # The new iteration has no VOTE and no DUMMY yet. The record keeps the latest FINALIZE.
+        # The new iteration has no VOTE (b"") and no DUMMY (False) yet. The last two fields are the latest FINALIZE.
         core.promises = Promises(
             certificate.iteration + 1, b"", False, *(finalized or (record.finalized_iteration, record.finalized_hash))
         )
@@ -140,6 +142,7 @@ class Voting:
         core.broadcast(core.codec.make_notarized(certificate))
         if finalizes:
             vote = core.own_vote(Phase.FINALIZED, certificate.iteration, certificate.block_hash, me)
+            # A broadcast does not reach its sender, so count the vote here.
             core.file_own(vote)
             core.broadcast(vote)
 
@@ -299,6 +302,7 @@ class Voting:
             return
         # SIM-18, SIM-72: `build_block` sets the timestamp and the header fields of an enclosing engine.
         block = build_block(core, parent, extra_data(core.node_id, core.iteration))
+        # On a final parent, an empty block finalises nothing; `is_worth` allows it only if `core.frame` does.
         if parent.number == core.final.number and not core.is_worth(block):
             return
         core.chain.check(block)
@@ -307,7 +311,10 @@ class Voting:
         self.advance()
 
     def announce(self, block: Block, parent: Header, vote: Vote) -> None:
-        """Broadcast a proposal with the notarizations since its parent; any excess is sent first (SIM-17)."""
+        """Broadcast a proposal with the certificates since its parent (SIM-17).
+
+        Only the last `PROOFS_MAX` fit into the message, so any earlier ones are sent before it.
+        """
         core = self.core
         certificates = self._certificates_since(parent, vote.iteration)
         for certificate in certificates[:-PROOFS_MAX]:
