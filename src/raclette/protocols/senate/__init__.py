@@ -22,7 +22,10 @@ def make_engine(setup: EngineSetup) -> Engine:
 
 
 def _director(header: Header, known: Sequence[bytes]) -> bytes:
-    """Return the node id of the block's builder, or b"" if its header names none."""
+    """Return the node id of the block's builder, or b"" if its header names none.
+
+    `known` lists possible ids, for protocols whose headers hold only a prefix; this one does not need it.
+    """
     try:
         return read_extra(header).director
     except DecodeError:
@@ -31,6 +34,7 @@ def _director(header: Header, known: Sequence[bytes]) -> bytes:
 
 DECLARATION = Declaration(
     description="proof of stake; a senate drawn by stake for each block signs what a director drawn by lot writes",
+    # No published proof covers this design, only the argument in its specification.
     research=True,
     parameter_notes={
         "malicious": "protocol.malicious makes no node misbehave, as [[liars]] does; it only sets when a node joins "
@@ -39,9 +43,10 @@ DECLARATION = Declaration(
     # Stake counts once its node is enrolled, which takes effect after at most `enroll_delay_max` blocks.
     enrolls=True,
     enroll_delay_max=STAKE_AGE_MAX,
-    # The fault tolerance that the protocol claims.
+    # The fault tolerance that the protocol claims: one sixth of the stake. The strings are phrases for messages.
     claim=at_most_one_in(6, "holders", "a sixth of the stake", "which seldom draws a third of the seats"),
     proposer=_director,
+    # For display: `draw` describes a block's senate. `votes_needed` is 0, since the current quorum does not apply.
     draw=read_draw,
     votes_needed=lambda state, header: 0,  # each block has its own senate
     # Parameters for the conformance tests (`exam`) and for the state-space search (`explore`).

@@ -54,6 +54,7 @@ OWNER_BYTES_MAX = NODE_ID_BYTES + 8
 HASH_BYTES = 32
 ROUND_MAX = 2**64 - 1
 
+# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields.
 ENTRY, CANDIDATE, PROPOSAL, PREPARE, COMMIT, TIMEOUT, ROUND_CHANGE, COMMITTED, INQUIRY = range(1, 10)
 
 
@@ -151,6 +152,7 @@ class Codec(Immutable):
             round_item, owner_items, vote_items = rlp.decode_list(certificate, 3)
             round_number, votes = u64(round_item), self._votes(vote_items)
             owners = self._owners(owner_items)
+            # The header has the director's two lots (its lottery ticket and the next seed), and a hash of the senate.
             lots = self.statements.lots(header)
             root = read_extra(header).senate_root
         except DecodeError as error:
@@ -171,6 +173,7 @@ class Codec(Immutable):
             raise InvalidCertificate("certificate-quorum", f"{weight} seats where {self.quorum} are needed")
 
     def _owners(self, items: Item) -> tuple[tuple[bytes, int], ...]:
+        """Decode (node id, seats) pairs, which must add up to a whole senate. Raises DecodeError."""
         owners: list[tuple[bytes, int]] = []
         for item in as_list(items):
             node, count = expect(as_list(item), 2)
@@ -206,6 +209,7 @@ class Codec(Immutable):
         for excuse_item in as_list(excuse_items):
             sender, rank, lock_hash, signature = expect(as_list(excuse_item), 4)
             rank_number = u64(rank)
+            # `as_bytes` enforces the given length, so an excuse without a lock must have an empty hash.
             hash_bytes = as_bytes(lock_hash, HASH_BYTES if rank_number else 0)
             excuses.append(Excuse(as_bytes(sender, NODE_ID_BYTES), rank_number, hash_bytes, as_bytes(signature, 64)))
         _check_order([excuse.sender for excuse in excuses], "repeated-signer")
@@ -261,6 +265,7 @@ class Codec(Immutable):
         height = header.number
         lots = self.statements.lots(header)
         digest = self.statements.candidate_digest(height, header.hash)
+        # The author of a header's lots is its director.
         director_claims = (Claim(lots[0].author, digest, director_signature),) if director_signature else ()
         reason = reason_of(justification)
         claim = Claim(sender, self.statements.proposal_digest(height, round_number, header.hash, reason), signature)
@@ -275,6 +280,7 @@ class Codec(Immutable):
         height_item, seed_item, sender_item, ticket = expect(items, 4)
         height, seed = u64(height_item), as_bytes(seed_item, HASH_BYTES)
         sender = as_bytes(sender_item, NODE_ID_BYTES)
+        # `ticket_alpha` is the random function's input, which is the same for all tickets of this height.
         lot = Lot(sender, self.statements.ticket_alpha(height, seed), as_bytes(ticket, LOT_BYTES))
         return Entry(height, seed, sender, lot)
 
@@ -293,7 +299,8 @@ class Codec(Immutable):
         # SENATE-24: a proposal carries a justification of its own round, except in round 0, where it has none.
         if (justification.round if justification is not None else 0) != round_number:
             raise DecodeError("senate-justification", f"not one for round {round_number}")
-        # A quorum has checked a locked block's director signature, which may no longer be stored anywhere.
+        # A locked block comes without its director's signature. A quorum has already checked that signature, and no
+        # node need have stored it.
         is_locked = justification is not None and justification.lock is not None
         return self.make_proposal(
             round_number,

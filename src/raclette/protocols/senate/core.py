@@ -50,6 +50,7 @@ class Work:
     def __init__(self, parent: Header, seed: bytes, senate: Senate) -> None:
         self.parent = parent
         self.height = parent.number + 1
+        # The random value, fixed by the parent's director, from which this height's seats and tickets are drawn.
         self.seed = seed
         self.senate = senate
         # This node's persistent voting record.
@@ -74,6 +75,7 @@ class Work:
         self.is_refused = False
         # When this node last sent a new PREPARE, in ns.
         self.prepared_at: int | None = None
+        # A `Tally` holds one vote per senator, and sums their seats by round and block.
         self.prepares = Tally[Prepare](senate.weights)
         self.commits = Tally[Commit](senate.weights)
         self.timeouts: dict[bytes, Timeout] = {}
@@ -107,12 +109,16 @@ class Core(FinalisingCore):
     def begin(self, parent: Header) -> Work:
         """Return the initial state of the height above the final block `parent`."""
         seed = self.statements.seed_after(parent)
+        # The registered nodes with their stakes.
         members = self.chain.members(self._weighed(parent).hash)
         config = self.parameters
         return Work(parent, seed, Senate(members, seed, config.seats, config.seat_draw, config.leader_order))
 
     def _weighed(self, parent: Header) -> Header:
-        """Return the block whose state gives the stakes: `stake_age` below `parent`, or genesis (SENATE-8)."""
+        """Return the block whose state gives the stakes: `stake_age` below `parent`, or genesis (SENATE-8).
+
+        A director learns the next seed first. With current stakes, it could move its own to where the seats will fall.
+        """
         header = parent
         for _ in range(self.parameters.stake_age):
             below = self.chain.header(header.parent_hash) if header.number else None
@@ -132,6 +138,7 @@ class Core(FinalisingCore):
     def want_from(self, votes: Votes, block_hash: bytes) -> None:
         """Request a block from another voter (SENATE-56). If there is none, the round times out."""
         voters = dict(votes)
+        # `turns_without` lists the other senators, each as often as it has seats.
         other = next((node for node in self.work.senate.turns_without(self.me) if node in voters), None)
         if other is not None:
             self.want(block_hash, other)
@@ -149,8 +156,8 @@ class Core(FinalisingCore):
     def accuse(self, node: bytes, reason: str, evidence: bytes = b"") -> None:
         """Report misbehaviour once per node, reason, height and round.
 
-        SENATE-55: if the signer has no stake, the delivering peer is accused: keys are free, and messages are not
-        relayed.
+        SENATE-55: if the signer has no stake, the delivering peer is accused instead. Anyone can create such a key, and
+        honest peers do not relay these messages.
         """
         if self.peer and node not in self.work.senate.stakes:
             node = self.peer
@@ -183,6 +190,7 @@ class Core(FinalisingCore):
 
     def own_timeout(self, height: int, round_number: int, lock: Lock | None) -> Timeout:
         """Sign a TIMEOUT that shows the lock (SENATE-32)."""
+        # The signature names the lock by its round plus 1 and its block; rank 0 means no lock.
         rank, lock_hash = (lock.round + 1, lock.block_hash) if lock is not None else (0, b"")
         claim = self.sign(self.statements.timeout_digest(height, round_number, rank, lock_hash))
         return self.codec.make_timeout(height, round_number, lock, self.me, claim.signature)

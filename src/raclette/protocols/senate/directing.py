@@ -28,7 +28,7 @@ from raclette.protocols.senate.statements import Extra, read_extra
 # An entrant who expects x better tickets waits for x sixteenths of the window, at most for half of it.
 ENTRY_PARTS = 16
 ENTRY_PARTS_MAX = 8
-# Blocks kept of one height: those with the lowest tickets. A leader needs one; the rest is for later rounds.
+# The most candidates kept for one height, by best ticket. A leader needs only one; the rest serve later rounds.
 CANDIDATES_MAX = 8
 
 
@@ -51,7 +51,11 @@ class Directing:
             work.ticket = make_ticket(core.me, core.stake, Lot(b"", b"", work.lot).output)
 
     def entry_delay(self, window: int) -> int:
-        """Return the nanoseconds to wait before announcing the ticket (SENATE-16)."""
+        """Return the nanoseconds to wait before announcing the ticket (SENATE-16).
+
+        `window` is the time (ns) for which entries are gathered. `expected_better` multiplies it by the expected number
+        of better tickets.
+        """
         work = self.core.work
         if work.ticket is None:
             return window
@@ -78,13 +82,15 @@ class Directing:
     def write(self) -> None:
         """Build and broadcast a block if the window is over and the ticket qualifies (SENATE-17)."""
         core, work = self.core, self.core.work
+        # The height is open once a block is needed.
         if not (work.is_open and work.window_over) or work.ticket is None or core.me in work.candidates:
             return
+        # `is_over` says that this node has timed out in the current round.
         if work.rank(work.ticket) > work.round or work.word.is_over:
             return
         work.is_entered = True
         work.entries[core.me] = work.ticket
-        # After a restart, reuse the block on record: a second block for this height would be equivocation.
+        # `wrote` is the hash of a block built before a restart. Reuse it, since a second block would be equivocation.
         block = core.chain.block(work.word.wrote) if work.word.wrote else self._build()
         if block is None:
             return
@@ -97,6 +103,7 @@ class Directing:
         core.broadcast(candidate)
 
     def _build(self) -> Block:
+        """Build a block whose header has our ticket, our lot for the next height's seed, and the senate's hash."""
         core, work = self.core, self.core.work
         next_lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
         root = core.statements.senate_root(work.senate.owners)
@@ -141,7 +148,7 @@ class Directing:
         try:
             ticket = self.judge(candidate.header, candidate.sender)
         except NotYet:
-            # SENATE-19: its director will retransmit it.
+            # SENATE-19: the block is dated ahead of our clock. Drop it, since its director will retransmit it.
             return
         if ticket is None:
             # Keep the invalid block's signed header as evidence, in case its director signs another.
@@ -157,7 +164,8 @@ class Directing:
     def judge(self, header: Header, blamed: bytes, *, decided: bool = False) -> Ticket | None:
         """Check a header of this height and return its ticket; on failure accuse `blamed` and return None.
 
-        Raises NotYet for an early block, unless a senate has `decided` it (SENATE-19).
+        Raises NotYet for a block dated ahead of our clock, unless `decided` says that a quorum has prepared or
+        committed it (SENATE-19).
         """
         core, work = self.core, self.core.work
         try:
@@ -168,6 +176,7 @@ class Directing:
         except PeerFault as fault:
             core.accuse(blamed, fault.reason)
             return None
+        # Only the lot's output is read here, so its input is left empty.
         ticket = self.ticket_of(extra.director, Lot(extra.director, b"", extra.ticket))
         if ticket is None:
             core.accuse(blamed, "no-holding")

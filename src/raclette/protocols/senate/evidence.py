@@ -45,6 +45,7 @@ def two_candidates(first: Candidate, second: Candidate) -> bytes:
 
 def shows_amnesia(commit: Commit, timeout: Timeout) -> bool:
     """Return whether a TIMEOUT of the COMMIT's round or later omits the COMMIT's lock (SENATE-26)."""
+    # `timeout.excuse` is the TIMEOUT's short form, which names its lock by rank and block hash.
     return _forgets(commit.round, commit.block_hash, timeout.round, timeout.excuse.lock_rank, timeout.excuse.lock_hash)
 
 
@@ -65,6 +66,7 @@ def amnesia(commit: Commit, timeout: Timeout) -> bytes:
 def _encode(
     kind: int, height: int, round_number: int, a: Claim, first: Encodable, b: Claim, second: Encodable
 ) -> bytes:
+    # `a` and `b` are the author's signatures over the statements `first` and `second`.
     prefix: list[Encodable] = [int_to_bytes(kind), int_to_bytes(height), int_to_bytes(round_number), a.author]
     return rlp.encode([*prefix, first, a.signature, second, b.signature])
 
@@ -93,6 +95,7 @@ def check_evidence(statements: Statements, evidence: bytes) -> tuple[Claim, Clai
 
 
 def _digest(statements: Statements, kind: int, height: int, round_number: int, block_hash: bytes) -> bytes:
+    """Return the digest that a CANDIDATE, PREPARE or COMMIT signs for this block. Raises DecodeError otherwise."""
     if kind == CANDIDATE and round_number == 0:
         return statements.candidate_digest(height, block_hash)
     if kind in (PREPARE, COMMIT):

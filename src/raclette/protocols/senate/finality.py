@@ -32,6 +32,7 @@ class Finality:
         core, work = self.core, self.core.work
         block = core.chain.block(block_hash)
         if block is None:
+            # Request the block from one of its voters.
             core.want_from(votes, block_hash)
             return False
         certificate = core.codec.encode_finality(round_number, work.senate.owners, votes)
@@ -40,8 +41,9 @@ class Finality:
         self.finalize(block.header, certificate)
         own = work.commits.get(core.me)
         if core.seats and (own is None or own.round < round_number) and not work.word.has_ended(round_number):
-            # SENATE-29: the COMMITs arrived before the PREPAREs, and another node may lack just ours. There is no lock
-            # to persist; writing a record first also flushes the final block to disk (SENATE-30).
+            # SENATE-29: we own seats, and have neither committed nor timed out in this round. Send our COMMIT anyway,
+            # since another node may lack just that one. Writing a record first also flushes the final block to disk,
+            # which stands in for the usual record of the vote (SENATE-30).
             core.persist_votes()
             core.send_to_senate(core.own_vote(Commit, work.height, round_number, block_hash))
         if announces:
@@ -57,8 +59,8 @@ class Finality:
         """Process a peer's announcement of a final block."""
         core, work = self.core, self.core.work
         if message.header.number > work.height:
-            # SENATE-44: too far ahead: fetch it with its ancestors. Any peer can forge such a certificate, so all of
-            # them share one request slot.
+            # SENATE-44: the block is above our height, so fetch it with its ancestors. Its senate cannot be checked
+            # yet, so any peer can forge such a certificate. Keep only one such request, lest they displace the others.
             if message.header.hash not in core.wanted:
                 core.wanted.pop(self._ahead, None)
                 self._ahead = message.header.hash
@@ -89,6 +91,8 @@ class Finality:
         if block.parent_hash != work.parent.hash or proof.owners != work.senate.owners:
             core.accuse(blamed, "false-senate")
             return
+        # `judge` checks the header and the director's stake, and returns None on failure. With `decided`, it accepts a
+        # timestamp that is ahead of our clock.
         if self.directing.judge(block.header, blamed, decided=True) is not None and import_block(core.chain, block):
             self.finalize(block.header, certificate)
 

@@ -34,11 +34,14 @@ class Ticket(NamedTuple):
 
     def beats(self, other: "Ticket") -> bool:
         """Return whether this ticket is lower, weighted by stake; ties go by draw, then by node id (SENATE-15)."""
+        # Compare surprisal / stake by cross-multiplying, which avoids rounding.
         ours, theirs = self.surprisal * other.stake, other.surprisal * self.stake
         return ours < theirs or (ours == theirs and (self.draw, self.director) < (other.draw, other.director))
 
     def expected_better(self, total: int, scale: int) -> int:
         """Return `scale` times the expected number of lower tickets among holders of `total` stake."""
+        # This is scale * -ln(u) * total / stake. `_LN2` converts the logarithm, and the shift removes the fractional
+        # bits.
         return scale * total * self.surprisal * _LN2 // self.stake >> (FRACTION_BITS + _LN2_BITS)
 
 

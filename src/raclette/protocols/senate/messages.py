@@ -51,6 +51,7 @@ class Entry:
     """ENTRY: a holder's ticket in the directors' lottery of this height."""
 
     height: int
+    # The height's shared random value, from which each holder's VRF derives its ticket.
     seed: bytes
     sender: bytes
     ticket: Lot
@@ -176,7 +177,10 @@ class RoundChange:
 
 @dataclass(frozen=True, slots=True)
 class Committed(Decided):
-    """Announcement of a block with a quorum of COMMITs; the claims begin with the director's lots."""
+    """Announcement of a block with a quorum of COMMITs; the claims begin with the director's lots.
+
+    `Decided` supplies the fields: the header, its encoded certificate, and the signatures in that certificate.
+    """
 
     kind: ClassVar[str] = "committed"
 

@@ -20,6 +20,7 @@ def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     # The voting record (`records.encode_word`), flattened: six fields, then the lock's round and block hash, if any.
     fields = first_strings(value, 8)
     height, round_number, is_over = map(int.from_bytes, fields[:3])
+    # The hashes of the blocks that this node has voted for, proposed as leader, and built; empty for none.
     prepared, proposed, own_block, *lock = fields[3:]
     lock_rank = int.from_bytes(lock[0]) + 1 if lock else 0
     promises: list[Promise] = [
@@ -33,6 +34,7 @@ def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     if own_block:
         promises.append(VotePromise("candidate", (height,), own_block))
     if lock:
+        # A node stores a lock (a quorum of PREPAREs) before it sends COMMIT, so the lock is that vote's record.
         promises.append(VotePromise("commit", (height, lock_rank - 1), lock[1]))
     return promises
 
@@ -42,7 +44,8 @@ def _in_message(message: Message) -> Sequence[Promise]:
         slot = message.height, message.round
         return LockPromise("round", (*slot, 0)), VotePromise("prepare", slot, message.block_hash)
     if isinstance(message, Commit):
-        # SENATE-29: a senator also commits to a block that it has just finalised without a lock.
+        # SENATE-29: a node also commits to a block that it has just finalised without a lock. With `unless_final`, such
+        # a vote needs no record.
         return (VotePromise("commit", (message.height, message.round), message.block_hash, unless_final=True),)
     if isinstance(message, Proposal):
         return (VotePromise("proposal", (message.header.number, message.round), message.header.hash),)

@@ -1,7 +1,8 @@
 """Persistent records of a senate node and their restoration after a restart.
 
-One record holds the node's votes at the current height and is rewritten before each message. Others hold the round's
-justification, which no peer may have, and the bodies of prepared and own blocks, which the chain need not keep.
+One record holds the node's votes at the current height and is rewritten before each message. Another holds the round's
+justification, since this may be the only node that has it. The rest hold the blocks that the node has voted for or
+built, since the chain only guarantees to keep final ones.
 
 The senate protocol decides each height in rounds. A *justification* is the quorum of TIMEOUTs that starts a round, and
 a *lock* a quorum of PREPAREs for one block. SENATE-n are rules of spec/senate.md.
@@ -50,6 +51,7 @@ class Restored:
     """The persisted part of a node's state."""
 
     word: Word | None = None
+    # The justification, stored in the form of the message that carries it.
     round: RoundChange | None = None
     blocks: list[Block] = field(default_factory=list)
 

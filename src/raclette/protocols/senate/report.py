@@ -15,7 +15,8 @@ from raclette.protocols.senate.statements import Statements, read_extra
 def read_draw(history: History, header: Header | None) -> Draw | None:
     """Return a block's seats, quorum and deciding leader; None if the block has no valid certificate.
 
-    If `header` is None, describe the height in progress and its current leader.
+    `history` gives read access to the node's chain. If `header` is None, describe the height in progress and its
+    current leader.
     """
     # The engine's status output, in which node ids are hex strings that begin with "0x".
     status = history.consensus()
@@ -24,6 +25,7 @@ def read_draw(history: History, header: Header | None) -> Draw | None:
     staked_at = max(0, height - 1 - status["stake_age"])  # SENATE-8
     if header is None:
         seats = {bytes.fromhex(node[2:]): count for node, count in status["seats"].items()}
+        # A `Draw` has the seats by node id, the quorum, the leader's id (empty if there is no senate) and `staked_at`.
         return Draw(seats, status["quorum"], bytes.fromhex((status["leader"] or "0x")[2:]), staked_at)
     codec = Codec(Statements(history.chain_id, history.genesis.hash), status["total_seats"])
     try:
@@ -32,6 +34,7 @@ def read_draw(history: History, header: Header | None) -> Draw | None:
         return None
     seed = read_extra(header).seed
     if status["leader_order"] == BY_STAKE:
+        # The leaders' rotation follows from the (node id, seats) pairs and the seed alone.
         turns = order_turns(proof.owners, seed)
         leader = turns[proof.round % len(turns)]
     else:  # Leaders follow the order of the seats, which the certificate omits, so repeat the draw.

@@ -31,6 +31,7 @@ class Rounds:
     def time_out(self, round_number: int) -> bool:
         """Time out in the current or a later round, and return whether that is new (SENATE-32)."""
         core, record = self.core, self.core.work.word
+        # `core.seats` is the number of this node's seats; a node without any sends no TIMEOUT.
         if not core.seats or round_number < record.round or (round_number == record.round and record.is_over):
             return False
         if round_number > record.round:
@@ -56,11 +57,12 @@ class Rounds:
             core.accuse(timeout.sender, "no-seat")
             return
         if timeout.lock is not None and not self._is_lock(timeout.lock):
-            # SENATE-25: ignore a TIMEOUT with an invalid lock. Its author did not sign the PREPAREs, so the delivering
-            # peer may have removed some.
+            # SENATE-25: ignore a TIMEOUT with an invalid lock. Accuse the delivering peer, not the author: the author's
+            # signature does not cover the PREPAREs, so the peer may have removed some.
             core.accuse(peer, "bad-lock")
             return
         if timeout.round < work.round and work.justification is not None:
+            # The sender lags, so show it the justification of our round.
             self.help(peer, core.codec.make_round_change(work.height, work.justification))
         known = work.timeouts.get(timeout.sender)
         if known is None or known.round < timeout.round:
@@ -89,9 +91,10 @@ class Rounds:
     # --- acting ---------------------------------------------------------------------------------------------------
 
     def follow(self) -> bool:
-        """Join the highest round's timeout that more seats have reached than may be malicious (SENATE-33).
+        """Join the TIMEOUTs of others once they must include an honest senator (SENATE-33).
 
-        Return whether a TIMEOUT was sent.
+        Time out in the highest round that more seats have given up than may be malicious. Return whether a TIMEOUT was
+        sent.
         """
         core, work = self.core, self.core.work
         if not core.seats:
@@ -124,6 +127,7 @@ class Rounds:
         work = self.core.work
         self._enter(round_number)
         work.justification = justification
+        # Mark the height as needing a block, and store the justification before anything is sent in the round.
         work.is_open = True
         self.core.keep_round()
         self.on_begin()
@@ -143,6 +147,7 @@ class Rounds:
         record.round, record.is_over, record.prepared, record.proposed = round_number, False, b"", b""
         work.proposal = None
         work.justification = None
+        # No proposal has been refused in the new round, and its window for lottery entries starts anew.
         work.is_refused = False
         work.window_over = False
 

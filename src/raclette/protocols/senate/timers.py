@@ -22,15 +22,17 @@ ENTRY, WINDOW, ROUND, REPEAT, IDLE, DOUBT = "entry", "window", "round", "repeat"
 REPEATS_PER_TIMEOUT = 4
 # Bound on the exponent of a doubled timeout. The timeout reaches its cap before this bound.
 DOUBLINGS_MAX = 32
-# The cap doubles after so many rounds of one height, since a hop may be longer than the cap.
+# The timeout's cap doubles after so many rounds of one height, since the network may be too slow for the configured
+# cap.
 ROUNDS_PER_CAP = 32
 # Heights whose voting latency is kept. Their median ignores one outage, or one leader that delays its proposal to some
 # senators.
 VOTES_REMEMBERED = 3
-# The leader timeout is at least this many voting latencies. Voting takes two hops, and a round up to eight:
-# transaction, entry, candidate, proposal, PREPARE, COMMIT, and two to spare.
+# The leader timeout is at least this many voting latencies, of two hops each. That is well above the six hops of a
+# round: transaction, entry, candidate, proposal, PREPARE and COMMIT.
 VOTES_PER_ROUND = 6
-# REP-9: a senator repeats up to four statements at a time, so it pauses for longer than other protocols.
+# REP-9: the shortest retransmission interval. It is longer than in other protocols, since a senator repeats up to four
+# messages at a time.
 REPEAT_LEAST = 50 * MILLISECOND
 
 
@@ -49,7 +51,7 @@ class Timers:
     def learn(self) -> None:
         """Measure the voting latency of the finalised height (SENATE-37).
 
-        It is capped, so that one outage cannot lengthen the timeouts of the next without bound.
+        The sample is capped, so that an outage during one height cannot lengthen later timeouts without bound.
         """
         prepared_at = self.core.work.prepared_at
         if prepared_at is not None:
@@ -92,7 +94,7 @@ class Timers:
         self.set(DOUBT, parameters.round_timeout_ms * MILLISECOND)
         if interval := parameters.idle_interval_ms * MILLISECOND:
             # SENATE-36: after a restart, count from the last block's timestamp, or each restart would postpone the
-            # empty block. Links still get a second to come up.
+            # empty block. Wait at least a second, so that the node can first connect to its peers.
             end = self.core.final.timestamp * SECOND + interval
             left = max(SECOND, end - time_of_day(self.core.chain, self.core.now)) if is_restart else interval
             self._idle_end = end if left < interval else 0
@@ -108,6 +110,7 @@ class Timers:
         """SENATE-35: leader timeout in ns. Doubles per round up to the cap, and covers the measured latency."""
         parameters, round_number = self.core.parameters, self.core.work.round
         cap = parameters.round_timeout_cap_ms
+        # `LONGEST_MS` (four minutes) limits the cap's growth, but never lowers a configured cap.
         cap = max(cap, min(cap << min(round_number // ROUNDS_PER_CAP, DOUBLINGS_MAX), LONGEST_MS))
         timeout = min(cap, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
         return max(timeout * MILLISECOND, VOTES_PER_ROUND * self.vote)
