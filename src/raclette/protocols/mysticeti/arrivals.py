@@ -11,7 +11,8 @@ from collections.abc import Container, Iterator
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import PARENTS_MAX, Ref, Vertex
 
-# Room for a window of rounds from a few isolated replicas; more is a flood.
+# The most waiting vertices; beyond this, the one that arrived first is dropped. It leaves room for the recent rounds of
+# a few replicas that were cut off from the others.
 WAITING_MAX = 4_096
 
 
@@ -52,7 +53,8 @@ class Arrivals:
     def missing_below(self, top: Ref, teller: int, now: int, pause: int) -> list[Ref]:
         """Return the missing ancestors of `top`, which its sender `teller` must have.
 
-        Each waiting vertex is searched at most once per `pause` ns and teller.
+        `teller` is a replica's number. Each waiting vertex is searched at most once per `pause` ns and teller. The
+        result is cut at `PARENTS_MAX`, the most references that fit into one message.
         """
         missing: dict[Ref, None] = {}
         stack = [top] if top in self._waiting else []
@@ -69,7 +71,8 @@ class Arrivals:
     def is_needed(self, ref: Ref, chain: Container[Ref]) -> bool:
         """Return whether `ref` or a waiting descendant is in `chain`, or such a descendant has another author.
 
-        `chain` holds vertices that final blocks name. Either way, not only the author's own vertices need `ref`.
+        The caller uses this to decide whether to accept a second vertex of one author and round. `chain` holds the
+        vertices that final blocks name. False means that only the author's own vertices depend on `ref`.
         """
         seen = {ref}
         stack = [ref]
@@ -89,8 +92,9 @@ class Arrivals:
     def _buffer(self, ref: Ref, vertex: Vertex, missing: list[Ref]) -> None:
         """Buffer a vertex and track at least one of its missing parents.
 
-        The quota of unseen parents halves with each waiting vertex of the author: a Byzantine author can invent
-        references, and all of them are scanned at each event.
+        A Byzantine author can invent references, and every tracked one is scanned at each event. So the number of
+        missing parents that are tracked halves with each vertex of that author that already waits. The others are found
+        later, since `add` examines the vertex again when a tracked parent arrives.
         """
         quota = max(1, PARENTS_MAX >> sum(other.author == ref.author for other in self._waiting))
         self._waiting[ref] = vertex
@@ -103,6 +107,7 @@ class Arrivals:
             self._discard(next(iter(self._waiting)))
 
     def _discard(self, ref: Ref) -> None:
+        """Drop a waiting vertex, and stop tracking the parents for which no other vertex waits."""
         vertex = self._remove(ref)
         for parent in () if vertex is None else vertex.parents:
             children = self._children.get(parent, {})
@@ -114,7 +119,8 @@ class Arrivals:
         """Return the missing vertices, oldest first. Above the request limit, each waiting author gets a fair share."""
         missing = sorted((ref for ref in self._children if ref not in self._waiting), key=_age)
         if len(missing) > PARENTS_MAX:
-            # Round robin: a vertex ranks by how many older ones were counted for the least served author that needs it.
+            # Serve the authors in turn, so that one cannot fill the request. `served` counts, by author, the older
+            # missing vertices that it needs. A vertex's priority is the lowest count among the authors that need it.
             served: Counter[int] = Counter()
             priority: dict[Ref, int] = {}
             dependents = self._dependents()
@@ -127,7 +133,7 @@ class Arrivals:
     def _dependents(self) -> dict[Ref, set[int]]:
         """Return, for each missing vertex, the authors whose vertices wait for it directly or transitively."""
         dependents: dict[Ref, set[int]] = {}
-        # Later rounds first: no vertex refers to its own round.
+        # Go from later rounds to earlier ones, so that a vertex's children are computed before it.
         for ref in sorted(self._children, key=_age, reverse=True):
             dependents[ref] = {
                 author for child in self._children[ref] for author in (child.author, *dependents.get(child, ()))

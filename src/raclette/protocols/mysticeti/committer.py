@@ -66,21 +66,27 @@ class Committer:
 
     def awaits_votes(self, round: int) -> bool:
         """Return whether a leader vertex of `round` lacks a supporting quorum but can still get one."""
+        # `graph.authors(round)` maps each author to its vertices of that round; only an equivocator has several.
         committee, voters = self._committee, self._graph.authors(round + 1)
         proposals = self._graph.authors(round)
         for author in self._leaders(round):
             for proposal in proposals.get(author, ()):
                 votes = [voter for voter, refs in voters.items() if self._is_supported(proposal, refs)]
+                # `weigh` sums the seats of replicas. A replica whose vertex omits the proposal has voted against it.
                 seats_against = committee.weigh(voters) - committee.weigh(votes)
                 if not self._is_quorum(votes) and seats_against <= committee.seats - committee.quorum:
                     return True
         return False
 
     def _is_supported(self, proposal: Ref, voter_vertices: Sequence[Ref]) -> bool:
+        # `graph.link(ref, round, author)` is the vertex of that round and author to which `ref` refers, or None.
         return any(self._graph.link(ref, proposal.round, proposal.author) == proposal for ref in voter_vertices)
 
     def _directly(self, slot: Slot) -> Verdict | None:
-        """Commit if a quorum certifies the vertex (MYS-21); skip if a quorum omits the leader (MYS-22)."""
+        """Commit if a quorum certifies the vertex (MYS-21); skip if a quorum omits the leader (MYS-22).
+
+        Returns None if neither holds yet, which leaves the slot open.
+        """
         graph, author = self._graph, self._leaders(slot.round)[slot.rank]
         if not self._is_quorum(graph.authors(slot.round + 1)):
             return None
@@ -118,6 +124,7 @@ class Committer:
     def _seen_from(self, anchor: Ref, slot: Slot) -> Verdict:
         """Commit the slot's proposal if an ancestor of `anchor` certifies it; otherwise skip the slot."""
         author = self._leaders(slot.round)[slot.rank]
+        # The second argument is the lowest round to include.
         ancestors = self._graph.history(anchor, slot.round + WAVE)
         witnesses = [ref for ref in ancestors if ref.round == slot.round + WAVE]
         for proposal in self._graph.authors(slot.round).get(author, ()):

@@ -20,8 +20,9 @@ TURN = 8
 def parents(core: "MysticetiEngine", here: int) -> tuple[Ref, ...]:
     """Return the references for a vertex of round `here + 1`, at most one per author and round.
 
-    They are the usable vertices of round `here`, and older ones that nothing refers to.
+    `here` is the previous round. The references are its vertices, and older ones to which nothing refers yet.
     """
+    # `timely` gives each author's first vertex of the round. In round 1 it leaves out future-dated ones if it can.
     by_round_and_author = {(here, ref.author): ref for ref in core.pace.timely(here)}
     for ref in core.loose:
         if ref.round < here and len(by_round_and_author) < PARENTS_MAX:
@@ -36,11 +37,15 @@ def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
     in_graph = frozenset(tx_hash for body in bodies if body is not None for tx_hash in body.transaction_hashes)
 
     def is_ours(account: bytes) -> bool:
+        # `core.me` is this replica's number, from 0 to `size` - 1.
         return (int.from_bytes(sha256(account)[:8], "big") + turn) % size == core.me
 
+    # The mempool's transactions, except those in the graph and those whose sender is assigned to another replica.
     return core.chain.waiting(in_graph, is_ours)
 
 
 def is_due(core: "MysticetiEngine") -> bool:
     """Return whether the chain wants a block although no transaction waits for any replica."""
+    # `has_pending` holds if a block on the last final one would have a transaction, or is due without any. The second
+    # call lists the waiting transactions of all accounts.
     return core.chain.has_pending(core.final) and not core.chain.waiting(frozenset(), lambda account: True)

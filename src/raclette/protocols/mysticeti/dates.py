@@ -23,7 +23,10 @@ RECENT = 2 * SECOND
 
 
 def median_date(graph: Graph, refs: Iterable[Ref], weights: Sequence[int]) -> int:
-    """Return the lower median, by seats, of the timestamps of one or more vertices (MYS-33)."""
+    """Return the lower median, by seats, of the timestamps of one or more vertices (MYS-33).
+
+    The result is in seconds since 1970. `weights` has the seats by replica number.
+    """
     dates = sorted(graph.vertices[ref.digest].header.timestamp for ref in refs for _ in range(weights[ref.author]))
     return dates[(len(dates) - 1) // 2]
 
@@ -33,7 +36,8 @@ class Dates:
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
-        # The round from which all our vertices had parents with an old date; None if the last one's was recent.
+        # The first round of the current run of our vertices whose parents had an old date; None if there is no such
+        # run.
         self._old_since: int | None = None
 
     def admit_work(self, round: int) -> bool:
@@ -43,16 +47,18 @@ class Dates:
             # MYS-38: without parents, the leader's own clock would date the block. If ours is ahead, the others would
             # wait for that date, and we could not sign a corrected vertex.
             return False
+        # `pace.timely` returns the vertices of the previous round that will be our vertex's parents.
         if self._is_recent(core.pace.timely(round - 1)):
             self._old_since = None
             return True
         if self._old_since is None:
             self._old_since = round
-        # MYS-39: if one of our empty vertices has been ordered and the date is still old, the cause is no pause, but a
-        # wrong clock or slow rounds. Those must not keep transactions out.
+        # MYS-39: admit work anyway once one of our empty vertices of this run has been ordered (is in `order.done`). If
+        # the date is still old then, the cause is a wrong clock or slow rounds, which must not keep transactions out.
         return any(ref.author == core.me and ref.round >= self._old_since for ref in core.order.done or ())
 
     def _is_recent(self, parents: Sequence[Ref]) -> bool:
         core = self._core
+        # `core.clock` is the local wall clock, in nanoseconds.
         earliest = core.clock - RECENT - core.parameters.patience_ms * MILLISECOND
         return bool(parents) and median_date(core.graph, parents, core.committee.weights) * SECOND >= earliest

@@ -53,7 +53,8 @@ from raclette.protocols.parameters import repeat_interval
 
 # MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
 MILESTONE = 8
-# MYS-16: maximum decided but uncertified rounds. A replica further ahead waits, and keeps what the others need.
+# MYS-16: the most rounds that may be decided above the last certified block. A replica that is further ahead stops
+# proposing until a quorum has sealed its blocks.
 LAG_MAX = 256
 # MYS-15: most vertices sent to one replica within `repeat_ms`; usually all that a returning one lacks.
 HANDED_MAX = 2_048
@@ -61,7 +62,8 @@ HANDED_MAX = 2_048
 REPEATS_MAX = 32
 # Key prefix of the stored vertices.
 VERTEX = b"vertex/"
-# Cache of decoded vertex records, shared by the replicas of a simulation that restore the same graph.
+# The size limit of a cache of decoded vertices by (chain id, validators, stored bytes). The replicas of a simulation
+# share the cache, since they restore the same graph.
 READ_MAX = 4_096
 _vertices_read: dict[tuple[int, tuple[bytes, ...], bytes], Vertex] = {}
 
@@ -83,13 +85,15 @@ class MysticetiEngine(Replica):
         self.cargo: dict[Ref, Vertex] = {}
         # Filled by `restore`, which the base class's constructor calls.
         self._stored: list[Vertex] = []
-        # First seat -> leaders; there are as many leader orders as seats.
+        # A cache of `leaders`, by the round modulo the number of seats; the rotation repeats after that many rounds.
         self._leaders: dict[int, list[int]] = {}
         # Whether the graph has grown since the last search for decided slots.
         self._has_grown = True
         # The highest round with vertices of a quorum, and the highest with a vertex of ours.
         self.reached = self.heard_own = 0
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
+        # `committer` decides the slots, and `order` turns them into blocks. `pace` says when to propose, `dates`
+        # whether our vertex may hold transactions, and `intake` requests missing vertices.
         self.committer = Committer(self.graph, self.committee, self.leaders)
         self.order = Order(self, self.graph, self.committer, self.parameters.depth, self._last_certified())
         self.pace = Pace(self)
@@ -105,7 +109,8 @@ class MysticetiEngine(Replica):
         self.graph.forget(self.order.horizon)
         for vertex in sorted(self._stored, key=lambda vertex: vertex.round):
             self._admit(vertex, again=True)
-        # Our last vertex, in case a crash came before it entered the graph.
+        # Admit our last vertex, in case a crash came before it entered the graph. The kit has read its body into
+        # `restored`; an entry in `bodies` lets the kit delete a stored body later.
         last = self.said(Vertex)
         for block in self.restored:
             self.bodies[block.hash] = block.number
@@ -123,6 +128,7 @@ class MysticetiEngine(Replica):
     @property
     def round(self) -> int:
         """MYS-10: the round after the last one with vertices from a quorum."""
+        # `order.last` is the last decided slot. It is ahead of the graph after a block was adopted from a peer.
         return 1 + max(self.reached, self.order.last.round)
 
     def leaders(self, round: int) -> list[int]:
@@ -148,7 +154,7 @@ class MysticetiEngine(Replica):
         return slot_of(header, self.start).round
 
     def is_current(self, round: int) -> bool:
-        """Return whether `round` is above the horizon and within the window (MYS-32)."""
+        """Return whether `round` is above the horizon and at most `WINDOW` rounds ahead of ours (MYS-32)."""
         return self.order.horizon < round <= self.round + WINDOW
 
     # --- receiving ------------------------------------------------------------------------------------------------
@@ -158,6 +164,7 @@ class MysticetiEngine(Replica):
         ref = self._ref(vertex)
         first = self.heard(Vertex, vertex.round).get(ref.author, vertex)
         equivocates = first.claim.digest != vertex.claim.digest
+        # An author's second vertex of a round is accepted only if other vertices or final blocks depend on it.
         if vertex.block is None or (equivocates and not self.intake.takes_second(ref)):
             return
         fault = self._fault(vertex)
@@ -168,6 +175,7 @@ class MysticetiEngine(Replica):
             self.accuse(ref.author, "vertex-parents")
         self._admit(vertex)
         if ref in self.arrivals:
+            # The vertex waits for missing ancestors, which the peer that sent it must have.
             self.intake.ask_teller(ref)
 
     def _fault(self, vertex: Vertex) -> str:
@@ -188,7 +196,8 @@ class MysticetiEngine(Replica):
     def _names_unknown_replica(self, vertex: Vertex) -> bool:
         """Return whether the vertex refers to a non-existent replica (MYS-14).
 
-        It is not rejected: other versions accept it once that round is below the horizon, and may refer to it.
+        Such a vertex is not rejected. Other releases accept it once the false reference's round is below the horizon,
+        and their own vertices may then depend on it.
         """
         return any(ref.author >= self.committee.size for ref in vertex.parents)
 
@@ -238,6 +247,7 @@ class MysticetiEngine(Replica):
             self._recent_sends, self._recent_since = Counter(), self.now
         sent = self._handed.setdefault(peer, {})
         max_backoff = REPEATS_MAX * repeat
+        # These were sent recently, so they are sent again only if the peer names them, not as ancestors.
         in_flight = {ref for ref, (resend_at, _) in sent.items() if self.now < resend_at + max_backoff}
         for wanted in want.refs:
             # Stop before the search: each requested vertex may have the whole graph as its ancestors.
@@ -247,6 +257,7 @@ class MysticetiEngine(Replica):
             if self.now < resend_at:
                 continue
             in_flight.discard(wanted)
+            # Passing `peer` also adds the ancestors from before `since` that this replica seems to lack.
             for ref in self.graph.history(wanted, min(want.since, wanted.round), in_flight, peer):
                 if self._recent_sends[peer] < HANDED_MAX:
                     self._recent_sends[peer] += 1
@@ -258,10 +269,12 @@ class MysticetiEngine(Replica):
     def helps(self, round: int) -> list[Vertex]:
         """Return vertices from which a lagging replica can request the rest.
 
-        MYS-43: one vertex of the last round in its window, preferably ours; a whole round from every peer would
-        saturate a slow link. MYS-44: its own last vertex, if it has lost its records and does not know it.
+        `round` is that replica's round. MYS-43: it gets one vertex, preferably ours, of the latest round that it would
+        accept; a whole round from every peer would saturate a slow link. MYS-44: it also gets its own last vertex if
+        that is above `round`, since it may have lost its records.
         """
         by_author = self.graph.authors(min(self.reached, round + WINDOW))
+        # Here and below, -1 is a number that no replica has.
         sample = by_author.get(self.me if self.me is not None else -1) or next(iter(by_author.values()), ())
         peer = self.committee.numbers.get(self.teller, -1)
         of_peer = (
@@ -274,7 +287,8 @@ class MysticetiEngine(Replica):
         """Repeat requests and SEALs that may have been lost."""
         super().ask_again()
         self.intake.ask_next()
-        # MYS-16: a crash may have preceded our SEALs or erased them everywhere, and all replicas wait for a quorum.
+        # MYS-16: crashes may have lost our SEALs, and without a quorum of them no replica proposes again. Seal the next
+        # milestone, or each uncertified block if no milestone is among them.
         if self._awaits_seals():
             milestone = self.proven.number // MILESTONE * MILESTONE + MILESTONE
             last = self.final.number
@@ -294,12 +308,14 @@ class MysticetiEngine(Replica):
 
     def advance(self) -> None:
         """Commit, seal and propose, as far as the state allows."""
+        # `order.done`, the set of ordered vertices, is unknown after a start or a block from a peer; try to rebuild it.
         if self.order.done is None:
             self.order.recollect()
             self._has_grown = True
             self._forget()
         blocks = self._decide()
         if blocks:
+            # Tell the kit of the new final block, so that it drops the state of earlier rounds.
             self._moved(blocks[-1].header)
         for block in blocks:
             # MYS-34: a seal also proves the block's ancestors.
@@ -314,6 +330,7 @@ class MysticetiEngine(Replica):
         self._propose()
 
     def _decide(self) -> list[Block]:
+        """Execute the newly decided slots, if the graph has grown, and return their blocks."""
         if not self._has_grown:
             return []
         self._has_grown = False
@@ -328,12 +345,14 @@ class MysticetiEngine(Replica):
         last_proposed, quorum_round = self.spoke_last(), self.reached
         if not self.pace.is_busy():
             return
-        # A replica that joins midway first waits for the graph.
+        # Wait until a quorum has proposed in the round of our last vertex, and in that of the last decided slot. The
+        # latter matters to a replica that has synced blocks and still lacks the graph.
         if quorum_round < max(last_proposed, self.order.last.round) or self._awaits_seals():
             # A running timer makes the kit retransmit what others may have missed.
             self.over("others", quorum_round, self.parameters.patience_ms)
             return
-        # MYS-44: without a stored vertex of ours, a missing one may be ours from before a loss of the records.
+        # MYS-44: if no vertex of ours is stored, the records may have been lost, and a missing vertex may be our own.
+        # Wait for it for one timeout, so as not to sign a second vertex for its round.
         may_lack_own = self.said(Vertex) is None and bool(self.intake.lacking())
         if may_lack_own and not self.over("records", 0, self.parameters.patience_ms):
             return
@@ -342,7 +361,7 @@ class MysticetiEngine(Replica):
             return
         takes_work = self.dates.admit_work(round)
         raws = contents.transactions(self, round) if takes_work else ()
-        # MYS-36: a replica at which a border is due marks its vertices.
+        # MYS-36: `frame`, the enclosing engine, returns a non-zero mark if it wants the term to end.
         mark = self.frame.mark(self.final, self.now)
         header = Header(
             parent_hash=ZERO_HASH,
@@ -354,6 +373,7 @@ class MysticetiEngine(Replica):
             mix_hash=mark.mix_hash,
             nonce=mark.nonce,
         )
+        # Note the time for the rate limit. `due` then asks for a block although there are no transactions.
         self.pace.spoke.append(self.now)
         due = takes_work and not raws and not self.cargo and contents.is_due(self)
         self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, raws)))
@@ -406,12 +426,17 @@ class MysticetiEngine(Replica):
         self.order.certify(path[0])
         # Apply the new horizon at once: a waiting vertex may refer to an old one that its holders have discarded.
         self._forget()
+        # Only the leader whose vertex produced the block announces it to the whole network.
         if self.announces(path[0], quorum):
             certificate = self.codec.finality.encode(DecodedCertificate(quorum, ()))
             self.emit(Publish(Settled(path[0], certificate, quorum.votes, self.chain.block(path[0].hash))))
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
-        """Extend the kit's check to SEALs: a block is final on disk before its SEAL leaves (TERM-58)."""
+        """Return whether the message has a vote of our key `node_id` that proves a loss of our records (TERM-58).
+
+        This extends the kit's check to SEALs. A block is final on disk before its SEAL is sent, so this database cannot
+        have sealed a block above its last final one.
+        """
         if isinstance(message, Decided) and message.header.number > self.final.number:
             seals = self.check_certificate(message.header, message.certificate)
             return any(seal.author == node_id for seal in seals)
@@ -432,7 +457,11 @@ class MysticetiEngine(Replica):
             self.on_quorum(self.codec.finality.decode(told.header, told.certificate).proof)
 
     def on_block(self, block: Block, certificate: bytes) -> None:
-        """Process a block from sync. That of a term's last block also certifies the earlier ones (MYS-37)."""
+        """Process a block from sync.
+
+        If it is the term's marked last block and is already final here, use its certificate to certify it and the
+        blocks below it (MYS-37).
+        """
         if certificate and block.header.nonce != ZERO_NONCE and block.hash == self.final.hash:
             self.on_quorum(self.codec.finality.decode(block.header, certificate).proof)
         super().on_block(block, certificate)
@@ -517,6 +546,7 @@ class MysticetiEngine(Replica):
 
     def health_report(self) -> HealthReport:
         """Return the inputs to the health checks. A block takes up to eight paced rounds."""
+        # `pace_ms` is the minimum time for four rounds. `patience` is the extra time that the checks allow a block.
         patience = 2 * self.parameters.pace_ms * MILLISECOND
         return self.committee.health_report(self.turns_lost)._replace(patience=patience)
 

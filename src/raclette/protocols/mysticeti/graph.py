@@ -9,9 +9,9 @@ from weakref import WeakValueDictionary
 
 from raclette.protocols.mysticeti.messages import Ref, Vertex
 
-# Rounds below the horizon that are kept for returning replicas, which fetch them while the others continue.
+# So many rounds below the horizon are still kept, so that a replica that returns from an outage can fetch them.
 SPARE = 64
-# Rounds within which a replica refers to a vertex that it has, which may have arrived late.
+# A replica that has a vertex is expected to refer to it within this many rounds, even if it arrived late.
 LATE_MAX = 3
 
 
@@ -19,7 +19,8 @@ class Links(dict[tuple[int, int], Ref]):
     """A vertex's parents by (round, author). Unlike a plain dict, a subclass can be weakly referenced."""
 
 
-# By digest: all graphs of a process share them, for in a simulation of many replicas they take most of the memory.
+# The `Links` of each vertex, by its digest. All graphs of a process share these objects, which would otherwise take
+# most of the memory in a simulation of many replicas.
 _links: WeakValueDictionary[bytes, Links] = WeakValueDictionary()
 
 
@@ -28,7 +29,7 @@ class Graph:
 
     def __init__(self) -> None:
         self.horizon = 0
-        # Both by the vertex's digest.
+        # The vertices and their parents, both by the vertex's digest.
         self.vertices: dict[bytes, Vertex] = {}
         self.links: dict[bytes, Links] = {}
         # Round -> author -> its vertices in order of arrival. Only an author that equivocates has more than one.
@@ -79,7 +80,10 @@ class Graph:
         return sorted(visited, key=lambda ref: (ref.round, ref.author, ref.digest))
 
     def _is_unseen(self, ref: Ref, reader: int) -> bool:
-        """Return whether `reader` has a vertex in the next round but no reference to `ref` within LATE_MAX rounds."""
+        """Return whether `reader` has a vertex in the next round but no reference to `ref` within LATE_MAX rounds.
+
+        This suggests that the replica `reader` has passed the round of `ref` without receiving that vertex.
+        """
         by_reader = [self.authors(ref.round + 1 + delay).get(reader, ()) for delay in range(LATE_MAX)]
         seen = any(self.link(child, ref.round, ref.author) == ref for refs in by_reader for child in refs)
         return ref.author != reader and bool(by_reader[0]) and not seen

@@ -27,7 +27,8 @@ from raclette.protocols.mysticeti.messages import Ref
 
 # A header encodes its slot: the round, then the leader's rank in the last byte.
 RANK_BITS = 8
-# MYS-30: after this many rounds without a block, an empty one is made, so that the last certified round keeps up.
+# MYS-30: after this many rounds without a block, an empty one is made. Only blocks are certified, and old vertices are
+# dropped only when the certified round advances.
 QUIET_MAX = 24
 
 
@@ -47,9 +48,9 @@ def slot_of(header: Header, start: int = 0) -> Slot:
 class Order:
     """Ordering state: `last` is the last decided slot, `certified` the last block that a quorum sealed.
 
-    `done` holds the ordered vertices that a later leader can still reach; it is None until reconstructed from the chain
-    and the `missing` leader vertices. Rounds up to `horizon` are obsolete (MYS-32): a replica that lacks them starts
-    from `certified`.
+    `done` holds the ordered vertices that a later leader can still reach. After a start, or a block from a peer, it is
+    None until `recollect` has rebuilt it; meanwhile `missing` lists the leader vertices that must be fetched for that.
+    Rounds up to `horizon` are no longer needed (MYS-32), since a replica that lacks them can start from `certified`.
     """
 
     def __init__(self, core: CommitteeCore, graph: Graph, committer: Committer, depth: int, certified: Header) -> None:
@@ -61,6 +62,8 @@ class Order:
         self.missing: tuple[Ref, ...] = ()
         # Whether the last block built from the graph had no transactions.
         self.last_was_empty = False
+        # `core` is the replica's engine. `core.final` is its last final header, and `core.start` the number of the
+        # block from which this validator set began.
         self.last = self.slot_of(core.final)
         self.certify(certified)
 
@@ -97,6 +100,8 @@ class Order:
         if not self.missing:
             self.done = set()
             for ref in reversed(leaders):
+                # `history(top, lowest, without)` returns `top` and its ancestors from round `lowest` on, and stops at
+                # the vertices in `without`.
                 self.done.update(self._graph.history(ref, self.horizon + 1, self.done))
 
     def _leaders(self) -> Iterator[Ref]:
@@ -118,6 +123,7 @@ class Order:
         before = self.last
         for slot, verdict in self._committer.decide(self.last, top):
             self.last = slot
+            # `verdict.chosen` is the committed leader vertex, or None if the slot is skipped.
             block = self._execute(slot, verdict.chosen) if verdict.chosen is not None else None
             if block is not None:
                 blocks.append(block)
@@ -127,7 +133,10 @@ class Order:
         return blocks
 
     def _execute(self, slot: Slot, leader: Ref) -> Block | None:
-        """Build and finalise a block from the leader's unordered history, skipping invalid transactions (MYS-30)."""
+        """Build and finalise a block from the leader's unordered history, skipping invalid transactions (MYS-30).
+
+        Returns None if no block is needed, or if this validator set has already made its last block.
+        """
         if self.done is None:
             raise InvariantBroken("cannot execute the graph before the ordered vertices are known")
         core, vertices = self._core, self._graph.vertices
@@ -139,6 +148,7 @@ class Order:
             return None
         vertex, mark = vertices[leader.digest], self._mark(leader)
         has_recent_block = slot.round - self.slot_of(core.final).round < QUIET_MAX
+        # With `due`, the leader asks for a block even if there are no transactions.
         if not proposed and not vertex.due and has_recent_block and mark is None:
             # No block names this leader, so a replica that reconstructs `done` treats these vertices as unordered.
             # That is harmless, since they have no transactions.
@@ -150,22 +160,27 @@ class Order:
             mix_hash=leader.digest if mark is None else mark.mix_hash,
             nonce=ZERO_NONCE if mark is None else mark.nonce,
             transactions=tuple(raw for raw, _ in proposed),
+            # If not all transactions fit, each of their proposers gets an equal share of the block.
             proposers=tuple(author for _, author in proposed),
         )
         block = core.chain.build(core.final, draft)
         core.chain.check(block)
-        core.emit(Adopt(block.hash), Finalize(block.hash, b""))
+        # Make the block the head, and final. Its certificate is stored later, once a quorum has sealed it.
+        core.emit(Adopt(block.hash), Finalize(block.hash, certificate=b""))
         core.final = block.header
         self.last_was_empty = not block.transactions
         return block
 
     def _has_ended(self) -> bool:
-        """MYS-37: no block follows a marked one."""
+        """Return whether the last final block has this validator set's mark, so that no block may follow (MYS-37)."""
         final = self._core.final
         return final.nonce != ZERO_NONCE and final.number > self._core.start
 
     def _mark(self, leader: Ref) -> Mark | None:
-        """Return the lowest mark that over f seats carry among the leader's parents of the round before (MYS-36)."""
+        """Return the lowest mark that over f seats carry among the leader's parents of the round before (MYS-36).
+
+        Returns None if there is none. More than f seats include an honest replica that wants the validators to change.
+        """
         graph, committee = self._graph, self._core.committee
         authors: dict[Mark, list[int]] = {}
         for ref in graph.vertices[leader.digest].parents:
@@ -178,8 +193,8 @@ class Order:
     def _time(self, leader: Ref) -> int:
         """Return the seat-weighted median timestamp of the leader's parents (MYS-33).
 
-        The parents are a quorum, so Byzantine replicas alone cannot move it. References below round 1 are ignored,
-        since not all replicas may have them.
+        The parents are a quorum, so Byzantine replicas alone cannot move it. A leader of round 1 has no parents, so its
+        own timestamp is used. The result, in seconds, is never before that of the previous block.
         """
         graph, vertices = self._graph, self._graph.vertices
         parents = [ref for ref in vertices[leader.digest].parents if ref.round == leader.round - 1 and ref in graph]

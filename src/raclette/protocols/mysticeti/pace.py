@@ -21,7 +21,7 @@ from raclette.protocols.mysticeti.messages import Ref, Vertex
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# Rounds that one decision takes, plus one for the others to learn of it.
+# So many vertices may be sent within `pace_ms`: three rounds for one decision, and one for the others to learn of it.
 BURST = 4
 # MYS-18: the leader timeout grows by `patience_ms` for every so many undecided rounds. Normally three are undecided.
 STALLED = 8
@@ -42,12 +42,14 @@ class Pace:
         seals_overdue = core.proven.number < core.final.number and core.over(
             "seals", core.proven.number, core.parameters.patience_ms
         )
+        # `has_work` holds if the mempool has transactions, or if a block is due without any.
         return core.has_work(core.final) or self._has_cargo() or seals_overdue
 
     def _has_cargo(self) -> bool:
         """Return whether the graph holds an executable transaction.
 
-        Transactions are tried only after an empty block: a Byzantine replica can repeat old ones indefinitely.
+        A Byzantine replica can repeat old transactions indefinitely, and so keep an idle chain busy. After an empty
+        block, transactions therefore count only if a trial execution succeeds. Otherwise all of them count.
         """
         core = self._core
         if not core.order.last_was_empty:
@@ -63,8 +65,9 @@ class Pace:
         return False
 
     def _is_executable(self, vertex: Vertex) -> bool:
-        """Return whether any transaction of this vertex can execute on the final block; tries the first one first."""
+        """Return whether any transaction of this vertex can execute on the last final block."""
         core, transactions = self._core, () if vertex.block is None else vertex.block.transactions
+        # `build` leaves out what it cannot execute. If the first transaction succeeds, the rest need not be tried.
         drafts = (Draft(core.final.timestamp, transactions=some) for some in (transactions[:1], transactions[1:]))
         return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
 
@@ -74,6 +77,7 @@ class Pace:
         `last_spoken` is the round of our last vertex.
         """
         core = self._core
+        # `decided` is the last decided slot; its `rank` is its index among the round's leaders.
         here, decided = core.reached, core.order.last
         is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
         # The round whose vertices can certify the first undecided slot.
@@ -90,13 +94,14 @@ class Pace:
         if round <= here or not self._is_early(here):
             return True
         timed_out = core.over("leaders", here, self._patience_ms(here))
-        # MYS-19: if faults are tolerated, wait on for a quorum without the future-dated vertex.
+        # MYS-19: if the committee tolerates faults, keep waiting even after the timeout, until there is a quorum
+        # without the future-dated vertex.
         return timed_out and not (core.committee.faults and self._is_misdated(here))
 
     def _is_paced(self, round: int) -> bool:
         """Return whether `pace_ms` allows another vertex; BURST rounds may follow each other at once.
 
-        The timer is keyed by round, since time stands still after a clock is set back.
+        The timer's key is the round, not a time, since `core.now` stands still after the clock is set back.
         """
         core = self._core
         if len(self.spoke) < BURST:

@@ -13,13 +13,14 @@ from raclette.protocols.committee import VALIDATORS_MAX
 class Parameters(kit.Parameters):
     """MYS-60: `config.protocol` of a Mysticeti chain. Times in milliseconds."""
 
+    # The parameters that are leader timeouts, which the base class checks for its warnings.
     timeout_names = ("patience_ms",)
 
     # With more leaders, more transactions are final after three hops, but each crashed one may delay later slots.
     leaders: int = Field(
         2, ge=1, le=VALIDATORS_MAX, description="Leaders per round; limited to the number of validators."
     )
-    # Rounds advance at network speed, which on one machine is needlessly fast.
+    # Without this limit, rounds advance at network speed, which on one machine is needlessly fast.
     pace_ms: int = Field(40, ge=0, le=60_000, description="Minimum time for four rounds, in milliseconds.")
     # Well above one hop, yet tolerable for users: a crashed leader costs this each time it leads.
     patience_ms: int = Field(

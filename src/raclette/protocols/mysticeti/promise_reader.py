@@ -24,6 +24,7 @@ def with_seals(words: PromiseReader) -> PromiseReader:
         if key != _SEAL:
             return words.in_record(key, value)
         _, number, block_hash = first_fields(value, 3)  # the first field is the round
+        # The arguments are the kind of vote, its slot, and the only value that the replica may sign in that slot.
         return (VotePromise(Seal.kind, (int.from_bytes(number),), block_hash),)
 
     def in_message(message: Message) -> Sequence[Promise]:

@@ -16,8 +16,8 @@ from raclette.protocols.parameters import repeat_interval
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# MYS-13: equivocating vertices accepted per author that only its own vertices lead to. An honest replica that lost its
-# records may create a few; a Byzantine one any number.
+# MYS-13: the most second vertices (not a time) accepted per author, among those that only its own vertices depend on.
+# An honest replica that lost its records may create a few; a Byzantine one any number.
 SECONDS_MAX = 32
 
 
@@ -26,7 +26,7 @@ class Intake:
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
-        # Missing vertex -> replica -> when it was asked last.
+        # Missing vertex -> replica number -> the time (ns) at which that replica was last asked for it.
         self._asked: dict[Ref, dict[int, int]] = {}
         # The accepted second vertices that count against `SECONDS_MAX`.
         self._equivocations: set[Ref] = set()
@@ -34,6 +34,7 @@ class Intake:
     def takes_second(self, ref: Ref) -> bool:
         """Return whether a second vertex of one author and round is taken (MYS-13)."""
         core = self._core
+        # `is_needed` holds if a final block, or a vertex of another author, depends on `ref`.
         if ref in self._equivocations or core.arrivals.is_needed(ref, core.order.missing):
             return True
         if sum(other.author == ref.author for other in self._equivocations) >= SECONDS_MAX:
@@ -44,7 +45,7 @@ class Intake:
         return is_asked
 
     def lacking(self) -> tuple[Ref, ...]:
-        """Return the missing vertices whose authors exist, as many as fit into a WANT."""
+        """Return up to `PARENTS_MAX` missing vertices, the limit of a WANT, except those of non-existent authors."""
         core = self._core
         missing = (*core.order.missing, *core.arrivals.wanted())
         return tuple(ref for ref in missing if ref.author < core.committee.size)[:PARENTS_MAX]
@@ -55,6 +56,7 @@ class Intake:
         A Byzantine peer may never answer. Asking stops at more than f seats, which include an honest replica.
         """
         core = self._core
+        # If the sender is no validator, ask the vertex's author. `repeat` is the retransmission interval in ns.
         teller, repeat = core.committee.numbers.get(core.teller, top.author), repeat_interval(core.parameters.repeat_ms)
         refs = []
         for ref in core.arrivals.missing_below(top, teller, core.now, repeat) if teller != core.me else ():
@@ -65,7 +67,7 @@ class Intake:
         self._ask(tuple(refs), teller)
 
     def ask_first(self, refs: tuple[Ref, ...]) -> None:
-        """Ask for those of `refs` for which no replica was asked yet."""
+        """Request those of `refs` that were never requested, from the current sender or else the first one's author."""
         new = tuple(ref for ref in refs if ref not in self._asked)
         if new:
             self._ask(new, self._core.committee.numbers.get(self._core.teller, new[0].author))
@@ -81,7 +83,9 @@ class Intake:
         if refs:
             for ref in refs:
                 self._asked.setdefault(ref, {})[replica] = core.now
-            # A replica has nearly all vertices of rounds that reached a quorum, unless it joined midway.
+            # Also request the ancestors from round `since` on. Normally we have nearly all vertices up to `reached`,
+            # the highest round with a quorum. While the ordering state is being rebuilt (`order.done` is None), we may
+            # lack everything above the horizon, the last round that is too old to matter.
             since = 1 + (core.reached if core.order.done is not None else core.order.horizon)
             core.tell(Want(refs, since), replica)
 
