@@ -19,6 +19,7 @@ DECLARATION = Declaration(
         "HotStuff-2: votes go to leaders only, so n nodes send n messages, not n*n; fewer than a third may fail"
     ),
     fixed_committee=True,
+    # Only leaders get the deciding votes, so the other validators depend on their announcement of a final block.
     leaders_decide=True,
     # The fault tolerance that the protocol claims, with its source.
     claim=less_than_a_third("Malkhi and Nayak 2023, section 2"),

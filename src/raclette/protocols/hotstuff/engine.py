@@ -44,14 +44,16 @@ class HotStuffEngine(Replica):
         self.certificates: dict[int, Quorum[Vote]] = {}
         # The timeout certificate of the highest view.
         self.timeouts: Quorum[Timeout] | None = None
-        # `_relayed`, `_objected`: the last views in which `_relay_certificate` and `_object` acted. `_decided`: the
-        # view whose certificate, with the next one, made the last block final.
+        # `_relayed` and `_objected` are the last views in which `_relay_certificate` and `_object` acted. `_decided` is
+        # the view of the first of the two certificates that made the last block final.
         self._relayed = self._objected = self._decided = 0
         # The view whose leader was last sent our STANDPOINT, and our lock at that time.
         self._reported = (0, 0)
+        # An adaptive timeout: it doubles when views fail on a slow network, and halves after fast final blocks.
         self.delta = self.adapt(self.parameters.delta_ms, self.parameters.delta_cap_ms)
-        self.on_standpoint(self.kept(Standpoint) or Standpoint(None, None))
-        # HS-12: a crash may have come between a final block and the record of what made it final.
+        self.on_standpoint(self.kept(Standpoint) or Standpoint(high=None, timeouts=None))
+        # HS-12: a crash may have come after a block became final and before our STANDPOINT was stored, so also read
+        # that block's certificates. The starting block, number `start`, has none of this committee.
         certificate = self.chain.certificate(self.final.hash)
         if certificate and self.final.number > self.start:
             self.on_final(self.codec.finality.decode(self.final, certificate).proof)
@@ -87,7 +89,11 @@ class HotStuffEngine(Replica):
 
     @property
     def delta_ms(self) -> int:
-        """Delta in milliseconds (HS-33). Doubles per full rotation of failed views, which crashes cannot cause."""
+        """Delta in milliseconds (HS-33).
+
+        It is doubled once more for each full rotation of leaders (`seats` views) that has failed in a row. Crashed
+        leaders alone cannot cause that, so the network must be slow.
+        """
         return self.delta.after(self.failures // self.committee.seats)
 
     def tip(self) -> Header | None:
@@ -105,9 +111,10 @@ class HotStuffEngine(Replica):
                 self.certificates.setdefault(view, quorum)
             while len(self.certificates) > WINDOW:
                 del self.certificates[min(self.certificates)]
-        # A leader that holds a quorum of seats forms a quorum with any message, hence the type check.
+        # The kit reports quorums of other words too: a leader with a quorum's voting weight forms one by itself.
         elif isinstance(quorum.word, Timeout) and (self.timeouts is None or view > self.timeouts.word.round):
             self.timeouts = quorum
+            # Report the failed view to the kit, which may lengthen Delta.
             self.lose_turn(quorum)
 
     def on_proposal(self, proposal: Proposal) -> None:
@@ -135,7 +142,7 @@ class HotStuffEngine(Replica):
         }
 
     def shows(self) -> list[Standpoint]:
-        """Return the highest vote and timeout certificates (HS-8)."""
+        """Return our STANDPOINT, which the kit sends to lagging peers and repeats during a stall (HS-8)."""
         return [Standpoint(self.high, self.timeouts)]
 
     # --- acting ---------------------------------------------------------------------------------------------------
@@ -163,6 +170,7 @@ class HotStuffEngine(Replica):
         for proposal in self.heard(Proposal, view).values():
             certified_hash = self.final.hash if proposal.below is None else proposal.below.word.block_hash
             extends_certified = proposal.header.parent_hash == certified_hash
+            # `accepts` validates, executes and stores the block.
             if extends_certified and self.is_safe(proposal.below) and self.accepts(proposal):
                 self._vote(view, proposal.header.hash, rank(proposal.below))
         again = self.heard(Again, view).get(self.leader(view))
@@ -185,7 +193,10 @@ class HotStuffEngine(Replica):
         return proposal is not None and any(rank(proposal.below) < known < round for known in self.certificates)
 
     def _object(self, view: int) -> None:
-        """Broadcast the certificate that prevents our vote, so that no replica blames the network (HS-24)."""
+        """Broadcast the certificate that prevents our vote, once per view (HS-24).
+
+        The others then know why the view fails, and do not lengthen Delta.
+        """
         if view > self._objected and self.excuses(view):
             self._objected = view
             voted = self.said(Vote)
@@ -199,7 +210,10 @@ class HotStuffEngine(Replica):
             self.tell(self.shows()[0], self.leader(view))
 
     def _relay_certificate(self, view: int, tip: Header) -> None:
-        """As the previous view's leader, broadcast its certificate once `view` has lasted for one Delta (HS-22)."""
+        """As the previous view's leader, broadcast its certificate once `view` has lasted for one Delta (HS-22).
+
+        The current leader may have shown its proposal to only a few replicas, leaving the rest in the previous view.
+        """
         certificate = self.certificates.get(view - 1)
         if certificate is None or not self.leads(view - 1):
             return
@@ -213,6 +227,7 @@ class HotStuffEngine(Replica):
             return
         if self.failures and not self.over("standpoints", view, self.delta_ms):
             return
+        # Without `fill`, the kit builds no empty block just to finalise `tip`; `Again` does that instead.
         block = self.draft(tip, view, fill=False)
         if block is not None:
             self.say(Proposal(view, block.header, high, block=block))
@@ -274,6 +289,7 @@ class HotStuffEngine(Replica):
     def proves(self, proof: Decision) -> bytes:
         """Return the hash of the block that two consecutive certificates finalise (HS-41)."""
         first, second, child = proof.first.word, proof.second.word, proof.child
+        # Without a child, both certificates must name the same block. Otherwise the child's header must link the two.
         linked = (first.block_hash, first.block_hash) if child is None else (child.parent_hash, child.hash)
         if linked != (first.block_hash, second.block_hash) or not second.round - 1 == first.round == second.below:
             raise InvalidCertificate("certificate-views", "not two views in a row for one block")

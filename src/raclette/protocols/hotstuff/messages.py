@@ -30,12 +30,13 @@ class Proposal(BlockWord):
 class Again(Word):
     """HS-6: re-proposal of the certified block, which finalises it when there is nothing new to order."""
 
+    # Tells protocol-independent code that this is a proposal, although it carries no block.
     proposes = True
     below: Quorum[Vote]
 
     @property
     def refers_to(self) -> Vote:
-        """The part that names the block."""
+        """The vote from which protocol-independent code reads this message's block."""
         return self.below.word
 
 
@@ -65,5 +66,5 @@ class Decision(Note):
 
     @property
     def refers_to(self) -> Vote:
-        """The part that names view and block."""
+        """The vote from which protocol-independent code reads this message's view and block."""
         return self.first.word

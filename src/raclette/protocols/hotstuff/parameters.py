@@ -20,6 +20,7 @@ VIEW_DELTAS = 4
 class Parameters(kit.Parameters):
     """HS-60: `config.protocol` of a HotStuff chain. Times in milliseconds."""
 
+    # The parameters that are leader timeouts, which the base class checks for its warnings.
     timeout_names = ("delta_ms",)
 
     # Written into a new genesis in place of the field's default. A crashed leader delays a block by up to six Deltas:

@@ -25,6 +25,7 @@ def with_lock(words: PromiseReader) -> PromiseReader:
             return promises
         # A vote's fields are its view, the block's hash, and the view of the certificate below the block.
         _, _, lock_view = first_fields(value, 3)
+        # A `LockPromise` has a name for error messages, and a rank that must never fall.
         return *promises, LockPromise("lock", (int.from_bytes(lock_view),))
 
     return PromiseReader(in_record, words.in_message)
