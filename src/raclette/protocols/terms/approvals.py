@@ -16,7 +16,7 @@ from raclette.protocols.terms.record import LIFETIME_S, MARGIN_S, Approval, Appr
 
 # Seconds by which an approval may be dated ahead of the node's clock.
 DRIFT_S = 60
-# Records with unusable parameters that are remembered: any peer can replay them, and the check is expensive.
+# The most records remembered as having unusable parameters. Any peer can replay them, and the check is expensive.
 UNUSABLE_MAX = 128
 # Ranks of complete approvals; each implies those before. The approvals are still complete without the expired ones
 # (`_UNEXPIRED`), also without the withdrawn ones (`_STANDING`), and also without those that are dated ahead or about to
@@ -60,7 +60,8 @@ class ApprovalBook:
         self.complete: dict[bytes, Approvals] = {}
         self.withdrawals: dict[bytes, Approvals] = {}
         self.version = 0
-        # The latest approval of each validator, also if it has expired: an earlier one must not come back.
+        # Current validator -> its latest approval or withdrawal, with the record. An expired entry stays, so that a
+        # replay of an earlier approval cannot take its place.
         self._latest: dict[bytes, tuple[TermRecord, Approval]] = {}
         # Record hash -> approvals of its newcomers, for records that are in `_latest`.
         self._joining: dict[bytes, dict[bytes, Approval]] = {}
@@ -71,6 +72,7 @@ class ApprovalBook:
     def check(self, approvals: Approvals, now: int) -> None:
         """Raise Refused, with the reason, unless `add` would keep each of these approvals. Ignores signatures."""
         term, record = self.term, approvals.record
+        # `precedes` holds if the record has the next term's number and names this term as its predecessor.
         if not term.precedes(record):
             other = f"term {record.number}" + (" of another chain" if record.number == term.number + 1 else "")
             raise Refused("approval-term", f"the approval is for {other}; the next term here is {term.number + 1}")
@@ -91,10 +93,12 @@ class ApprovalBook:
                 )
             if not self._replaces(approval, now):
                 known, latest = self._latest[approval.signer]
+                # Submitting the same approval or withdrawal again is no error.
                 if (known, latest.is_withdrawal) != (record, approval.is_withdrawal):
                     action = "withdrawn its approval" if latest.is_withdrawal else "approved a record"
                     raise Refused("approval-replaced", f"{signer} has {action} in the same second or since")
-        # Last, and once for each record: it takes milliseconds, and any client can submit or replay an approval.
+        # Check the parameters last, and only for a new record: that takes milliseconds, and any client can submit or
+        # replay an approval.
         if record.hash not in backed:
             try:
                 term.check_parameters(record)
@@ -138,6 +142,7 @@ class ApprovalBook:
         return self._complete(approvals, now) or self._complete(self._held(record).unexpired(now), now)
 
     def _add_of_validator(self, record: TermRecord, approval: Approval, now: int) -> None:
+        """Record a current validator's approval or withdrawal, unless a stored one supersedes it."""
         signer, known = approval.signer, self.withdrawals.get(approval.signer)
         if self._replaces(approval, now):
             self._latest[signer] = record, approval
@@ -148,6 +153,7 @@ class ApprovalBook:
 
     def _is_usable(self, approvals: Approvals) -> bool:
         """Return whether a validator backs the record, and the protocol accepts its parameters (TERM-13)."""
+        # `_joining` has a key for each record that a validator backs; those have passed this check before.
         if approvals.record.hash in self._joining:
             return True
         if approvals.record.hash in self._unusable or not seats_of(self.term.committee, approvals.signers):
@@ -192,10 +198,11 @@ class ApprovalBook:
         return sum(map(self._suffice, (approvals.unexpired(now), standing, self._proposable(standing, now))))
 
     def _proposable(self, approvals: Approvals, now: int) -> Approvals:
-        """Return the approvals that are not dated ahead and outlast the margin (TERM-20)."""
+        """Return the approvals that are not dated ahead and stay valid for over `MARGIN_S` seconds (TERM-20)."""
         return self._timely(approvals, now).unexpired(now + MARGIN_S)
 
     def _suffice(self, approvals: Approvals) -> bool:
+        """Return whether the signers make the approvals complete, regardless of dates and withdrawals."""
         return not self.term.shortfall(approvals.record, approvals.signers)
 
     def _held(self, record: TermRecord) -> Approvals:
@@ -240,7 +247,8 @@ class ApprovalBook:
     def offers(self, now: int) -> list[Approvals]:
         """Return the messages to pass on to peers: withdrawals, complete approvals and incomplete ones."""
         incomplete = [proposal.approvals for proposal in self.proposals(now) if proposal.shortfall]
-        # A signer chooses its dates, so an old withdrawal may cancel complete approvals that have not expired.
+        # Pass a withdrawal on for `LIFETIME_S`, the default lifetime of an approval. While complete approvals are held,
+        # pass all on: a signer chooses its dates, so even an old withdrawal may cancel one that has not expired.
         since = -1 if self.complete else now - LIFETIME_S
         withdrawals = [message for message in self.withdrawals.values() if message.signed[0].issued > since]
         return [*withdrawals, *self.complete.values(), *incomplete]

@@ -93,7 +93,7 @@ _OWN_EVENTS = (BlockReceived, Started)
 
 def has_terms(protocol: Protocol) -> bool:
     """Return whether the protocol's validators can change."""
-    # A user's own protocol has terms if it is built on the base classes of `protocols.kit`.
+    # `protocol.own` is None for a built-in protocol. A user's own has terms if it is built on `protocols.kit`.
     return protocol.declared.fixed_committee if protocol.own is None else protocol.is_of_kit
 
 
@@ -104,7 +104,7 @@ class TermsEngine:
     `is_ready(record)` says whether the node has the blocks and links to join that record's set.
     `is_linked(node_id)` says whether it has a link to a peer that has reached the current term, and
     `is_silent(node_id)` whether a linked peer has reported that it does not sign.
-    `may_sign(terms)` says whether its database may sign in the last of these terms; each is asked before it starts.
+    `may_sign(terms)` is called before each term starts, and says whether this database may sign in the last of `terms`.
     Raises ConfigError, StoreDamaged.
     """
 
@@ -166,6 +166,7 @@ class TermsEngine:
         approvals = Approvals.decode(value)
         if self.book.term.precedes(approvals.record):
             self._saved.add(key)
+            # No event has supplied the time yet. At time 0, no approval counts as expired.
             self.book.keep(approvals, 0)
 
     def _enter(self, terms: Terms) -> None:
@@ -173,9 +174,11 @@ class TermsEngine:
         self.terms, self.book = terms, ApprovalBook(terms.current)
         self._setup = self._setup._replace(active=self._is_active and self._may_sign(terms))
         self._presence = Presence(terms.current, self._is_in_reach, self._is_absent)
+        # `attempts` makes this node pause before it proposes a border again that has failed.
         self.attempts = BorderAttempts(self._chain)
         # The database keys of this term's stored approvals.
         self._saved: set[bytes] = set()
+        # The validators to which `_repeat_opening` has resent this term's first messages.
         self._opening_sent_to: set[bytes] = set()
         # When the term was entered, and when each validator of an earlier one was last answered with a handover.
         self._entered_at = self._now
@@ -221,6 +224,7 @@ class TermsEngine:
         self.attempts.add(border, self._seconds(self._now))
 
     def _is_in_reach(self, node_id: bytes) -> bool:
+        """Return whether the node is this one or is linked to it, and is not known to have stopped signing."""
         is_linked = node_id == self._setup.signer.public_key or self._is_linked(node_id)
         return is_linked and not self._is_absent(node_id)
 
@@ -238,6 +242,7 @@ class TermsEngine:
         is_own = type(event.message) in _OWN_MESSAGES if type(event) is Received else isinstance(event, _OWN_EVENTS)
         if self._fast_path and instance is not None and not is_own:
             effects = instance.engine.handle(event)
+            # Effects are ordinary unless they finalise or certify a border or filler.
             if not effects or instance.is_ordinary(effects):
                 return effects
             self._fast_path = False
@@ -247,6 +252,7 @@ class TermsEngine:
         else:
             self._feed(event)
         self._end_if_decided()
+        # `book.version` counts the changes to this term's approvals, so it is 0 until the first one arrives.
         self._fast_path = self._fast_path and not (self.book.version or self.terms.current.number or self._resets)
         effects, self._effects = tuple(self._effects), []
         return effects
@@ -284,6 +290,7 @@ class TermsEngine:
             self._effects += instance.handle(event)
             if instance.is_stopped and not was_stopped:
                 self._fast_path = False
+                # The instance has reached a border or a reset's block. Cause an event in which the next term can start.
                 self._effects.append(SetTimer(BEGIN, 0))
 
     # --- approvals --------------------------------------------------------------------------------------------------
@@ -334,6 +341,7 @@ class TermsEngine:
                 return
 
     def _can_serve(self, record: TermRecord) -> bool:
+        """Return whether this release knows the rules that the record names, and the node is ready to join."""
         return record.rules <= RULES_KNOWN and self._is_ready(record)
 
     def _keep_ticking(self) -> None:
@@ -384,6 +392,7 @@ class TermsEngine:
 
     def _on_ancestor(self, block: Block) -> None:
         """Import a decided block that has no certificate. The next certified one makes it final (TERM-36)."""
+        # `problem` is non-empty if this release cannot follow the term.
         if self.terms.current.problem or not import_block(self._chain, block):
             return
         if block.hash in self._reset_blocks:
@@ -398,13 +407,15 @@ class TermsEngine:
                 return  # no proof reaches across the end of a term
             path.append(header.hash)
             header = self._chain.header(header.parent_hash)
-        # Blocks that lie too deep for certificates of their own need not wait in memory.
+        # A block more than `descendants_max` below a certified one gets no certificate of its own. So finalise it now,
+        # with an empty certificate, instead of keeping it in memory.
         if len(path) > self._setup.descendants_max:
             mark("deep-ancestor-final")
             deep = path[self._setup.descendants_max]
             self._effects += Adopt(deep), Finalize(deep, b"")
 
     def _on_handover(self, peer: bytes, border: Border) -> None:
+        """Help a peer that has just started our term, or else use its border to end the term here."""
         term, header = self.terms.current, border.header
         if header.hash == term.base.hash:
             self._repeat_opening(peer)
@@ -455,7 +466,7 @@ class TermsEngine:
         self._is_due = False
         self._effects += [Persist(key, None) for key in sorted(self._obsolete)]
         self._obsolete = set()
-        # Single approvals may add up to complete ones that a crash has kept from being saved as such.
+        # A crash may have come after single approvals were saved, and before the complete set that they form was.
         for approvals in self.book.complete.values():
             self._save(COMPLETE + approvals.record.hash, approvals)
         self._hand_over()
@@ -596,15 +607,15 @@ class TermsEngine:
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check a header by the rules of its term (TERM-34). Raises InvalidHeader, or NotYet beyond a border."""
         term = self.terms.at(header.number)
-        # Two kinds of header are not judged: a filler of an ended term, and any other block above a border or reset
-        # that this node has not passed.
+        # `is_open` says whether the header can be judged now. That excludes a filler of an ended term, and any other
+        # block above a border or reset that this node has not passed.
         if header.nonce == FILLER:
             is_open = term is self.terms.current and header.mix_hash != term.base.hash
         else:
             is_open = parent.number <= term.base.number or not self.ends_term(parent)
         if not is_open or term.problem:
             raise NotYet("not-yet", f"block {header.number} is not of a term that runs here")
-        with suppress(Unapproved):  # a certificate brings the approvals
+        with suppress(Unapproved):  # we may lack a border's approvals, but its certificate will contain them
             self._checker(term).check_header(header, parent, lookup, now)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
@@ -646,6 +657,7 @@ class TermsEngine:
         if not isinstance(message, Enveloped):
             return None if instance.term.number else instance.ballot(message)
         vote = instance.ballot(message.inner) if message.term.label == instance.term.label else None
+        # The host adds up votes with the same `place`, so the term's number keeps those of different terms apart.
         return None if vote is None else vote._replace(place=(instance.term.number, vote.place))
 
     @property
@@ -684,8 +696,9 @@ class TermsEngine:
         if type(message) not in _OWN_MESSAGES:
             first = self.terms.all[0]
             payload = self._checker(first).encode(message)
-            # TERM-8: older releases cannot read an envelope; they would mistake the marked block.
-            # A validator that is a quorum by itself has ended term 0 in the event in which it proposed the border.
+            # TERM-8: a proposed border gets an envelope even in term 0. Releases without terms cannot read that, and so
+            # stop instead of misjudging the block. Term 0 may be over by now, if the proposer is a quorum by itself;
+            # the approved record is then that of term 1.
             approved = [self.terms.all[1].record.hash] if self.terms.current.number else self.book.complete
             is_marked = approved and carries_block(message) and message.header.mix_hash in approved
             return ENVELOPE + first.label + payload if is_marked else payload
@@ -697,7 +710,10 @@ class TermsEngine:
         return message.payload  # type: ignore[attr-defined, no-any-return]
 
     def decode(self, payload: bytes) -> Message:
-        """Decode a message; one of another term is `Closed` (TERM-7). Thread-safe. Raises DecodeError."""
+        """Decode a message; one of another term is `Closed` (TERM-7). Thread-safe. Raises DecodeError.
+
+        `Closed` holds the undecoded payload and the number of the sender's term. No instance sees it.
+        """
         terms, kind = self.terms, payload[:1]
         term, rest = terms.all[-1], payload
         if kind == APPROVALS or payload.startswith(SIGNS_OF_LIFE):
@@ -711,9 +727,11 @@ class TermsEngine:
                 return Closed(payload, label_of(payload[1:])[0])
             rest = payload[1 + LABEL.size :]
         elif term.border is not None:
+            # A message without an envelope is of term 0, which has ended here.
             return Closed(payload, 0)
         inner = self._checker(term).decode(rest)
         if announces_end(inner):
+            # TERM-26: only a handover may announce a border as final, since the protocol's message lacks the record.
             return Closed(payload, term.number)
         return inner if term.border is None else envelop(term, inner)
 

@@ -23,7 +23,7 @@ ENDED = frozenset({BORDER, FILLER})
 Approved = Callable[[bool], Sequence[bytes]]
 TO_VOTE, TO_PROPOSE = False, True
 # TERM-20: seconds before a leader proposes a record's border again. They double with each attempt.
-# After shorter pauses, failed turns follow each other until the timeouts of `pbft` and `simplex` are at their caps.
+# With shorter pauses, failed borders would cost so many turns in a row that the leader timeouts reached their caps.
 RETRY_S, RETRY_MAX_S = 60, 480
 
 
@@ -52,7 +52,8 @@ class BorderAttempts:
     def allows(self, record_hash: bytes, now: int) -> bool:
         """Return whether this node may propose the record's border now.
 
-        The record's pause must be over. If transactions wait, a block must also be final at the last border's height.
+        The record's pause must be over. If transactions wait, an ordinary block must also have become final at the
+        height of the failed border.
         """
         attempted_at, pause = self._pauses.get(record_hash, (0, 0))
         final = self._chain.finalized
@@ -62,7 +63,10 @@ class BorderAttempts:
 
 
 class TermFrame:
-    """The frame of the term above `base`. It leaves ordinary blocks to the enclosing frame `around`."""
+    """The frame of the term above `base`. It leaves ordinary blocks to the enclosing frame `around`.
+
+    The default, `ALONE`, stands for no enclosing engine: it leaves blocks unmarked and allows no empty ones.
+    """
 
     def __init__(self, base: Header, around: Frame = ALONE, approved: Approved = lambda _: ()) -> None:
         self._base = base.number
@@ -132,7 +136,7 @@ class TermView:
     ) -> None:
         self._chain, self._frame, self._unlabel, self._on_border = chain, frame, unlabel, on_border
         self.chain_id, self.genesis = domain, base
-        # Bound once: an engine calls them at most events.
+        # Bind these two directly, bypassing `__getattr__`, because an engine calls them in nearly every event.
         self.header, self.block = chain.header, chain.block
 
     def __getattr__(self, name: str) -> Any:
@@ -150,6 +154,7 @@ class TermView:
         return self._chain.finalized
 
     def certificate(self, block_hash: bytes) -> bytes:
+        # The base's certificate was made by the previous term's validators, so the instance must not read it.
         return b"" if block_hash == self.genesis.hash else self._unlabel(self._chain.certificate(block_hash))
 
     def has_pending(self, parent: Header) -> bool:

@@ -40,7 +40,7 @@ from raclette.protocols.terms.record import (
 from raclette.version import VERSION
 
 # TERM-6: a label has the byte `LABELLED`, the term's number, the height of its base, and its domain. An unlabelled RLP
-# list begins with a higher byte.
+# list begins with a higher byte. (`Term` defines base and domain.)
 LABELLED = b"\x01"
 LABEL = Struct(">cIQQ")
 
@@ -90,6 +90,8 @@ class Term:
 
     def committee_of(self, record: TermRecord) -> Committee:
         """Return the seats and quorum of any record under this protocol."""
+        # The protocol's parameter class says whether faults may be Byzantine (`bears_liars`), and may set its own
+        # quorum.
         model = self.protocol.parameters
         make_committee = partial(Committee, record.validators, self.domain, record.weights, lies=model.bears_liars)
         try:
@@ -122,7 +124,7 @@ class Term:
         Raises ConfigError for unusable parameters.
         """
         chain = cast(ChainView, _BaseOnly(self.domain, self.base, self.base, self.base))
-        # The engine is inactive and has no stored state, so a dummy key suffices.
+        # The engine is inactive (`False`) and has no stored records (`{}`), so a dummy key and beneficiary suffice.
         signer = IdealSignatures(b"").signer(b"")
         setup = EngineSetup(self.record.parameters, chain, signer, ZERO_ADDRESS, {}, False, TermFrame(self.base))
         return self.protocol.make(setup)
@@ -149,6 +151,8 @@ class Term:
     def settings_for(self, seats: Mapping[bytes, int], parameters: Mapping[str, Any] | None = None) -> bytes:
         """Return the encoded parameters of a next term with these `seats` and changed `parameters` (TERM-9)."""
         chosen = {**self.record.parameters, **(parameters or {}), "weights": list(seats.values())}
+        # With a weight above 1, `with_even_turns` by default spreads each validator's turns as leader over the
+        # rotation.
         return encode_parameters(with_even_turns(chosen))
 
     def reset_at(self, header: Header, seats: Mapping[bytes, int]) -> Border:
@@ -162,6 +166,7 @@ class Term:
     def check_parameters(self, record: TermRecord) -> None:
         """Raise ConfigError if the protocol refuses the record's parameters; those of unknown rules pass (TERM-13)."""
         if record.rules <= RULES_KNOWN:
+            # Creating an engine for the record validates its parameters.
             Term(self.protocol, record, self.base, self.domain).judge  # noqa: B018
 
     def precedes(self, record: TermRecord) -> bool:
@@ -202,6 +207,7 @@ class Term:
     def following(self, border: Border) -> "Term":
         """Return the term after `border`, which the caller has verified."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
+        # The new domain is the digest's first 64 bits, with the highest bit set.
         return Term(self.protocol, border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, border)
 
     # --- certificates -----------------------------------------------------------------------------------------------
@@ -352,7 +358,8 @@ class Terms:
         # Term 0's certificates must have no label, except that of its border. All others must have their term's.
         is_unlabelled = not term.number and header.nonce != BORDER
         if certificate.startswith(LABELLED) if is_unlabelled else not certificate.startswith(term.label):
-            # After a reset, honest nodes that lack it may have another history.
+            # A reset that only one side has followed gives honest nodes different histories. If that may be the cause,
+            # report a conflict instead of a malformed certificate.
             is_reset = claimed >= max(term.number, 1) or (term.border is not None and term.border.is_reset)
             detail = f"block {header.number} belongs to term {term.number}, its certificate to another ({claimed})"
             raise InvalidCertificate("conflicts-with-final" if is_reset else "certificate-term", detail)
@@ -423,7 +430,10 @@ def _is_final(chain: ChainView, header: Header) -> bool:
 
 
 def _kept_below(chain: ChainView, number: int) -> Header | None:
-    """Return the base of the term before a reset whose block has no certificate, and whose parent is pruned."""
+    """Return the highest header below `number` that pruning has kept; None if the chain cannot tell.
+
+    A reset's block may have neither a certificate nor a stored parent. This finds the previous term's base then.
+    """
     return chain.kept_below(number) if isinstance(chain, ChainReads) else None
 
 

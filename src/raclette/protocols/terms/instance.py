@@ -57,7 +57,10 @@ def announces_end(message: Message) -> bool:
 
 
 class Instance:
-    """One term's engine. It gets no event once it `is_stopped`. `keys` are those of its records in the store."""
+    """One term's engine. It gets no event once it `is_stopped`. `keys` are those of its records in the store.
+
+    It stops when it has a certificate for the border, which is then in `decision`, or has finalised a reset's block.
+    """
 
     def __init__(
         self,
@@ -78,6 +81,8 @@ class Instance:
         self._timers = f"{TIMERS}{term.number}/" if term.number else ""
         records = self._own(setup.records)
         self.keys = {self._prefix + key for key in records}
+        # The engine sees the previous border (`base`) as its genesis block, and the term's `domain` as its chain id, so
+        # that its signatures count in no other term.
         view = cast(ChainView, TermView(setup.chain, term.base, term.domain, self.frame, unlabelled, on_border))
         setup = setup._replace(chain=view, records=records, frame=self.frame)
         if term.number:
@@ -111,6 +116,7 @@ class Instance:
             inner = self._inner(event.message)
             return None if inner is None else Received(event.now, event.peer, inner)
         if isinstance(event, Gathered):
+            # A batch of votes that the host has collected.
             votes = tuple(inner for vote in event.votes if (inner := self._inner(vote)) is not None)
             return Gathered(event.now, votes) if votes else None
         if isinstance(event, TimerFired):
@@ -119,7 +125,11 @@ class Instance:
         return event
 
     def _inner(self, message: Message) -> Message | None:
-        """Return the message for the engine; None for another term's, as one decoded before a border (TERM-7)."""
+        """Return the message without its envelope, or None if it belongs to another term (TERM-7).
+
+        That includes a *closed* message, which the outer engine left undecoded, and one decoded before the term
+        changed.
+        """
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
         return None if self.term.number or is_closed(message) else message
@@ -133,6 +143,7 @@ class Instance:
                 (self.keys.discard if effect.value is None else self.keys.add)(effect.key)
             elif type(effect) is Finalize or type(effect) is Certify:
                 header = self._chain.header(effect.block_hash)
+                # `ENDED` holds the two nonces that mark a border and a filler.
                 if header is not None and header.nonce in ENDED:
                     return False
         return True
@@ -140,7 +151,8 @@ class Instance:
     def translate(self, effects: tuple[Effect, ...]) -> list[Effect]:
         """Return the engine's effects for the host.
 
-        After a stop only certificates of earlier blocks pass, so the records are those of a crash there (TERM-24).
+        Once the instance has stopped, only `Certify` effects pass, which store the certificates of earlier blocks. So
+        its records stay as if it had crashed at that point (TERM-24).
         """
         passed = (self._translated(effect) for effect in effects if not self.is_stopped or isinstance(effect, Certify))
         return [effect for effect in passed if effect is not None]
@@ -162,6 +174,7 @@ class Instance:
         return effect
 
     def _enveloped(self, effect: Broadcast | Send | Publish) -> Effect:
+        """Wrap the effect's message for this term, and remember it in `opening` unless it is gossip (`Publish`)."""
         effect = effect._replace(message=envelop(self.term, effect.message))
         if self.opening is not None and len(self.opening) < OPENING_MAX and not isinstance(effect, Publish):
             self.opening.append(effect)

@@ -16,7 +16,7 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.terms.history import Term
 from raclette.protocols.terms.record import Border
 
-# Kind bytes, above those of the protocols.
+# The first byte of each of the outer engine's messages. The protocols' own messages begin with lower bytes.
 ENVELOPE, APPROVALS, HANDOVER = b"\xf0", b"\xf1", b"\xf2"
 # TERM-18: the prefix of validators' heartbeats (presence.py). It looks like an envelope without a label, which earlier
 # releases drop as a message of another term.
@@ -92,6 +92,7 @@ class Closed:
     """
 
     kind: ClassVar[str] = "other-term"
+    # Lets other modules recognise an undecoded message without importing this class (`is_closed`).
     closed: ClassVar[bool] = True
 
     payload: bytes

@@ -54,7 +54,10 @@ class Presence:
         self._signed: dict[bytes, dict[bytes, Approval]] = {}
 
     def add(self, signs: SignsOfLife, now: int) -> None:
-        """Record verified heartbeats, except those that are not newer than the signer's last or far from `now`."""
+        """Record verified heartbeats, except those that are not newer than the signer's last or far from `now`.
+
+        A heartbeat's date may differ from `now` by up to `DRIFT_S` seconds, since clocks differ.
+        """
         latest = self._signed.setdefault(signs.record.hash, {})
         for heartbeat in signs.signed:
             earlier = latest.get(heartbeat.signer)
@@ -68,6 +71,7 @@ class Presence:
     def sign(self, record: TermRecord, signer: Signer, now: int) -> SignsOfLife:
         """Return this node's new signature, with the recent ones of other nodes."""
         own_id, latest = signer.public_key, self._signed.setdefault(record.hash, {})
+        # The fields of an `Approval` are signer, time of issue, expiry (0 in a heartbeat) and signature.
         latest[own_id], self._seen[own_id] = Approval(own_id, now, 0, signer.sign(_digest(record, now))), now
         recent = (heartbeat for heartbeat in latest.values() if self._runs(heartbeat.signer, now))
         return SignsOfLife(record, tuple(sorted(recent)))
@@ -80,8 +84,9 @@ class Presence:
     def shortfall(self, record: TermRecord, now: int) -> str:
         """Describe the signs of life that the record's border waits for; empty if a quorum of its seats runs."""
         committee = self._term.committee_of(record)
-        # A renewal gives a seat to another database with the same key. Such a seat does not count, since its signs of
-        # life may come from the machine that is being replaced.
+        # A record *renews* a validator that has lost its stored votes by giving its seats to a new database with the
+        # same key. These seats do not count, since their signs of life may come from the machine that is being
+        # replaced.
         renewed = self._term.renewed(record)
         silent = [node_id for node_id in record.validators if self._is_silent(node_id) or node_id in renewed]
         absent = [node_id for node_id in record.validators if node_id not in silent and not self._runs(node_id, now)]

@@ -22,6 +22,7 @@ def term_reader(inner: PromiseReader) -> PromiseReader:
     def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
         if key.startswith(RECORDS):
             promises = inner.in_record(key[_PREFIX_BYTES:], value)
+            # `InnerPromises` tags the promises with a scope. Promises of different scopes never conflict.
             return promises and (InnerPromises(key[:_PREFIX_BYTES], promises),)
         return inner.in_record(key, value)
 

@@ -27,13 +27,14 @@ RULES_KNOWN = 1
 BORDER, FILLER = b"\0\0border", b"\0\0filler"
 # Seconds for which an approval counts, unless its signer chooses otherwise.
 LIFETIME_S = 7 * 86_400
-# TERM-20: seconds that approvals must outlast the proposal of a border, since the voters' clocks may be ahead.
+# TERM-20: a leader proposes a border only if its approvals stay valid for this many more seconds, since the voters'
+# clocks may be ahead.
 MARGIN_S = 20
 # Limits on the parameters' JSON. Brackets are counted because a parser's maximum depth depends on the machine.
 PARAMETERS_BYTES_MAX, BRACKETS_MAX = 4_096, 64
 # The highest term number, and the highest value of `rules`.
 TERMS_MAX = 2**32 - 1
-# The largest record, with approvals of two disjoint sets.
+# The size limit of encoded approvals. It fits the largest record, signed by two full sets with no common validator.
 APPROVALS_BYTES_MAX = 48 * 1_024
 
 
@@ -89,7 +90,7 @@ class TermRecord:
             raise ConfigError(f"{sum(self.weights)} seats; accepted: at most {SEATS_MAX}")
         if not (0 <= self.number <= TERMS_MAX and 1 <= self.rules <= TERMS_MAX):
             raise ConfigError(f"term {self.number} with rules {self.rules}; accepted: rules from 1, both below 2^32")
-        if self.number:  # Term 0 has the parameters of genesis, and no encoding.
+        if self.number:  # Term 0 takes its parameters from genesis, and its record is never sent.
             _check_settings(self.settings)
 
     @property
@@ -205,7 +206,7 @@ def _read_approval(item: Item) -> Approval:
 
 def approve(record: TermRecord, signer: Signer, now_s: int, lifetime_s: int = LIFETIME_S) -> Approvals:
     """Sign an approval of `record` at `now_s` (seconds since 1970)."""
-    unsigned = Approval(signer.public_key, now_s, now_s + lifetime_s, b"")
+    unsigned = Approval(signer.public_key, issued=now_s, expires=now_s + lifetime_s, signature=b"")
     return Approvals(record, (unsigned._replace(signature=signer.sign(unsigned.claim(record).digest)),))
 
 

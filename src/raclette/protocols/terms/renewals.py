@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from raclette.primitives.hashing import sha256
 
-# With a shorter prefix of the node id, a validator could find a key whose code also names another's seat.
+# `SEAT_BYTES` is the length of the node id's prefix. With a shorter one, a validator could find a key whose code also
+# names another's seat.
 SALT_BYTES, SEAT_BYTES, CHECKSUM_BYTES = 16, 8, 4
 # Group 1 is the salt: "r", which keeps a code from being read as a number, and hex digits. Group 2 is the prefix of the
 # node id; the short form of a code lacks it and the checksum.
