@@ -10,7 +10,7 @@ from raclette.primitives.rlp import STRING_PREFIXES
 
 # keccak256(b""): the code of an account without code.
 EMPTY_CODE_HASH = bytes.fromhex("c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470")
-# The encoded last two fields, the same in every record.
+# The encoded last two fields of an account without a contract. In RLP, 0xa0 announces a string of 32 bytes.
 _TAIL = b"\xa0" + EMPTY_ROOT + b"\xa0" + EMPTY_CODE_HASH
 
 
@@ -20,6 +20,7 @@ def encode_account(nonce: int, balance: int, tail: bytes = _TAIL) -> bytes:
     A nonce below 2**64 and a balance below 2**256 keep the payload under 256 bytes, so the prefix has two bytes.
     """
     payload = encode_integer(nonce) + encode_integer(balance) + tail
+    # 0xf8 announces an RLP list whose length follows in one byte.
     return b"\xf8" + len(payload).to_bytes(1) + payload
 
 

@@ -39,7 +39,7 @@ from raclette.primitives.errors import ConfigError, DecodeError, InvalidBlock, M
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import did_you_mean, quoted
 
-# Most money a genesis may hold, in wei. Rewards of 2**64 blocks at 2**128 wei still fit a balance's 256 bits.
+# Maximum total of genesis balances. Even after 2**64 blocks with a reward of 2**128 wei each, a balance fits 256 bits.
 SUPPLY_WEI_MAX = 2**192
 # Any number of at most this many digits, decimal or hexadecimal, is below `SUPPLY_WEI_MAX`.
 _SAFE_DIGITS = 48
@@ -70,7 +70,7 @@ class Bank:
         All switches default to false. `allowUnprotected` accepts legacy transactions without a chain id, which can
         be replayed on any chain. With `rollByStake`, a new entry in a full validator registry displaces the one with
         the least stake (`chain.validator_registry`). `freeGas` requires the base fee 0, and changes only what
-        nodes suggest and propose (`has_free_gas`). For `permissions`, see `ledgers.permissions`.
+        nodes do locally: they suggest no fee, and let senders take turns in blocks. See also `ledgers.permissions`.
         """
         parameters = parameters or {}
         for key in parameters:
@@ -107,6 +107,7 @@ class Bank:
                 state[owner] = encode_account(nonce, balance)
         if total > SUPPLY_WEI_MAX:
             raise ConfigError(f"alloc holds more than {SUPPLY_WEI_MAX} wei together")
+        # Add the initial validator registry, from the entries' "node" keys, and the initial holders of permissions.
         state.update(genesis_roll(alloc) | first_permissions(self.permission_rules, alloc))
         return state
 
@@ -130,6 +131,7 @@ class Bank:
             raise Refused("intrinsic-gas", f"intrinsic gas too low: gas {detail.gas}, minimum needed {gas}")
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
+        # These two addresses take requests. Their data is parsed here only to refuse it if it is malformed.
         if detail.to == directory.DIRECTORY_ADDRESS:
             directory.parse_registration(detail.data, sender)
             if detail.value:
@@ -138,6 +140,8 @@ class Bank:
             parse_entry(detail.data, self.chain_id, sender)
             if detail.value:
                 raise Refused("bad-roll-entry", "roll: takes no money")
+        # After the nonce come the price per gas, by which the mempool ranks, the gas used, the conflicts (none, since
+        # nonces order the transactions), and `detail`, the Ethereum transaction's fields.
         return Transaction(raw, hash_, sender, detail.nonce, min(cap, self.base_fee + tip), gas, (), detail)
 
     @staticmethod
@@ -150,7 +154,10 @@ class Bank:
         yield Mention(MET, transaction.detail.to)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Check nonce, permission, fee cap and the funds for this transaction alone. Raises Refused."""
+        """Check nonce, permission, fee cap and funds for admission to the mempool. Raises Refused.
+
+        With the returned `Standing`, the mempool checks that the balance covers all the sender's pending transactions.
+        """
         detail: EthereumTransaction = transaction.detail
         sender = transaction.sender
         next_nonce, balance = decode_account(state.get(sender))
@@ -171,6 +178,7 @@ class Bank:
                 f"insufficient funds for gas * price + value: balance {balance}, tx cost {cost}, "
                 f"overshot {cost - balance}{free_gas_advice(self, detail.max_fee)}",
             )
+        # The None is `futile`, which would give the reason if the transaction were known to fail in the next block.
         return tuple.__new__(Standing, (next_nonce, balance, cost, None))  # faster than the constructor
 
     @enforces_permissions
@@ -181,6 +189,7 @@ class Bank:
 
         `strict` means validating a block. Otherwise the block is being built, and invalid transactions are left out.
         """
+        # `Execute` buffers all changes. Its `finish` pays the reward and writes them to the state.
         block = Execute(context, state, self.chain_id, self.stakes_before(state))
         result = Execution()
         included, receipts, gas_limit = result.included, result.receipts, context.gas_limit
@@ -189,7 +198,7 @@ class Bank:
                 if strict:
                     raise InvalidBlock("gas-limit", f"transaction {len(included)} exceeds the block's {gas_limit} gas")
                 break
-            reason = block.obstacle(transaction)
+            reason = block.obstacle(transaction)  # why it cannot be executed now, or None
             if reason is None:
                 receipts.append(block.run(transaction))
                 included.append(transaction)

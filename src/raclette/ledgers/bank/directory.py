@@ -10,7 +10,7 @@ Each account has at most one name, first come first served, which allows squatti
 permanent, since a reassigned name would misdirect payments. A name moves only when the ledger `community` recovers an
 account to a new key (spec/treasury.md).
 
-State records, beside accounts (20-byte keys):
+The directory's state records (key -> value; `|` concatenates, and sizes are in bytes) are:
 
     0x01 | address (20)          -> RLP [public key, name]
     0x02 | keccak256(name) (32)  -> address
@@ -39,7 +39,7 @@ from raclette.primitives.spelling import name_meant, parse_hex, quoted
 
 # An address without a known private key.
 DIRECTORY_ADDRESS = bytes(11) + b"directory"
-# Two permanent records: twice Ethereum's price of a new storage slot.
+# A registration writes two permanent records, so it costs twice Ethereum's price of a new storage slot.
 GAS_PER_REGISTRATION = 40_000
 NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit"
 _NAME = re.compile(rb"[a-z0-9][a-z0-9-]{0,31}")
@@ -67,7 +67,7 @@ def encode_entry(entry: Entry) -> bytes:
     return rlp.encode([entry.public_key, entry.name.encode()])
 
 
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def read_entry(address: bytes, state: StateReader) -> Entry | None:
     """Return the entry that `address` has published, or None."""
     record = state.get(record_key(address))
@@ -119,7 +119,7 @@ def parse_registration(data: bytes, sender: bytes) -> Entry:
 def check_name(name: bytes) -> bytes:
     """Return `name` if it is valid. Raises Refused."""
     if not _NAME.fullmatch(name):
-        hint = name_meant(name.decode(errors="ignore"))
+        hint = name_meant(name.decode(errors="ignore"))  # a "did you mean" suffix, or ""
         raise Refused("bad-name", f"directory: name {quoted(name)} is not {NAME_RULE}{hint}")
     return name
 

@@ -40,9 +40,9 @@ class Execute:
         chain_id: int,
         stake: Callable[[bytes], int] | None = None,
     ) -> None:
-        """Start a block. `stake` returns an account's stake before the block, or is None: see `Registry`."""
+        """Start a block. `stake`, if given, returns stakes before the block, which decide who stays in a full roll."""
         self._context = context
-        self._registry = Registry(state, chain_id, stake)
+        self._registry = Registry(state, chain_id, stake)  # buffers the changes of both directory and roll
         self._state = state
         # Touched accounts in order of first use, which is the order of writing.
         self._accounts: dict[bytes, _Account] = {}
@@ -57,12 +57,13 @@ class Execute:
     def obstacle(self, transaction: Transaction) -> str | None:
         """Return the reason code if the transaction cannot be executed now, else None. Changes nothing."""
         detail: EthereumTransaction = transaction.detail
+        # The direct lookup saves a call if the account is loaded already.
         account = self._accounts.get(transaction.sender) or self._account(transaction.sender)
         if detail.nonce != account.nonce:
             return "nonce-too-low" if detail.nonce < account.nonce else "nonce-too-high"
         if detail.max_fee < self._context.base_fee:
             return "fee-below-base"
-        # EIP-1559: the balance must cover the most it may cost, though less is charged.
+        # EIP-1559: the balance must cover the transaction's maximum cost, even if less is charged.
         if detail.gas * detail.max_fee + detail.value > account.balance:
             return "insufficient-funds"
         return None
@@ -74,6 +75,7 @@ class Execute:
         sender = self._accounts.get(transaction.sender) or self._account(transaction.sender)
         sender.nonce += 1
         if detail.max_fee:
+            # `price` is the effective gas price of EIP-1559. The beneficiary gets all of it; no base fee is burnt.
             fee = gas * detail.price(self._context.base_fee)
             sender.balance -= fee
             self._account(self._context.beneficiary).balance += fee
@@ -86,6 +88,7 @@ class Execute:
         elif value and to is not None:
             sender.balance -= value
             self._account(to).balance += value
+        # The fields are success, cumulative gas, transaction type, logs, and internal transfers.
         return tuple.__new__(Receipt, (succeeded, self.gas_used, detail.type, (), ()))  # faster than the constructor
 
     def finish(self) -> None:

@@ -17,7 +17,11 @@ class Registry:
     __slots__ = ("_chain_id", "_records", "_roll", "_stake", "_state")
 
     def __init__(self, state: StateWriter, chain_id: int, stake: Callable[[bytes], int] | None = None) -> None:
-        """Start a block. With `stake` (an account's stake before it), a higher stake can enter a full roll."""
+        """Start a block.
+
+        `stake` returns an account's stake before the block. If it is given, a new entry in a full roll displaces the
+        one with the lowest stake, provided that it has more. Otherwise a full roll takes no new entry.
+        """
         self._state = state
         self._chain_id = chain_id
         self._stake = stake
@@ -29,6 +33,7 @@ class Registry:
     def register(self, sender: bytes, data: bytes) -> bool:
         """Publish key and name; return False if the account has a name or the name is taken."""
         entry = directory.parse_registration(data, sender)
+        # A registration has two state records: account -> key and name, and name -> account.
         record_key, name_key = directory.record_key(sender), directory.name_key(entry.name)
         for key in (record_key, name_key):
             if key in self._records or self._state.get(key) is not None:
@@ -41,6 +46,7 @@ class Registry:
         """Add the sender's node to the roll, or remove it if `data` is empty. Return whether the roll changed."""
         if self._roll is None:
             self._roll = ValidatorRegistry(read_roll(self._state), self._stake)
+        # `parse_entry` verifies the node's signature and returns its id, or None for empty data.
         return self._roll.change(sender, parse_entry(data, self._chain_id, sender))
 
     def write(self) -> None:

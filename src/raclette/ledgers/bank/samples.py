@@ -49,7 +49,7 @@ def sample_transfers(
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the demanded transfers."""
+    """Sign the transfers that `demand` describes by count, seed and amounts. Each pays the genesis' base fee."""
     return sample_transfers(
         demand.count,
         demand.seed,
