@@ -12,13 +12,14 @@ from raclette.ledgers.traits import Traits
 make_ledger = Coins
 traits = Traits(
     "unspent outputs with a small script, as in Bitcoin",
-    model="outputs",
-    hunt_weight=2,
-    open_registry=True,
-    recommended=FRESH,
-    cautions=cautions,
+    model="outputs",  # the transaction format that commands and tools may rely on
+    hunt_weight=2,  # relative frequency in randomised tests
+    open_registry=True,  # even accounts without stake can register a validator's node
+    recommended=FRESH,  # the parameters of a new genesis
+    cautions=cautions,  # yields warnings about risky parameters
     noun="payments",
     unsupported={"inbox": "it carries no messages: raclette balance shows received payments"},
+    # Commands that `raclette up` suggests, given the genesis parameters and one or two account names.
     examples=lambda _, people: [f"raclette send {people[-1]} 1", f"raclette balance {people[-1]}"],
 )
 

@@ -97,6 +97,8 @@ class Coins:
             seen.add(owner)
             balance = _parse_balance(entry, path)
             if balance:
+                # The balance is output 0 of a pseudo transaction. `lock_to` gives a script that needs the owner's
+                # signature.
                 coins.append(Coin(genesis_hash(owner), 0, Output(balance, lock_to(owner))))
             directory.publish_genesis(owner, entry, path, state)
         if sum(coin.output.amount for coin in coins) > AMOUNT_MAX:
@@ -121,31 +123,41 @@ class Coins:
         if gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {gas}, limit {self.gas_limit}")
         outpoints = tuple(coin.outpoint for coin in spend.coins)
-        return Transaction(raw, keccak256(raw), spend.owner, None, spend.fee // gas, gas, outpoints, spend)
+        return Transaction(
+            raw,
+            keccak256(raw),
+            spend.owner,
+            nonce=None,
+            fee=spend.fee // gas,
+            gas=gas,
+            conflicts=outpoints,
+            detail=spend,
+        )
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
         """Yield the owners of all inputs and outputs as involved addresses (`MET`), for the explorer's index."""
         spend: Spend = transaction.detail
         for output in (*(coin.output for coin in spend.coins), *spend.outputs):
-            if output.amount:
+            if output.amount:  # an output of amount 0 is a request, which pays nobody
                 yield Mention(MET, owner_of(output.lock))
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check the fee, and that each input matches an unspent output. Raises Refused, or Early for missing outputs.
 
-        The mempool holds an early transaction until a block contains its parents, so payments from change survive a
-        reorganisation. Bitcoin's packages of dependent transactions would save only one block.
+        `Early` lists the hashes of the transactions that would create the missing outputs. While those are pending, the
+        mempool holds this one until a block contains them. So a payment that spends another's change is not lost when a
+        reorganisation returns both to the mempool.
         """
         spend: Spend = transaction.detail
-        obstacle = find_obstacle(spend, state, self.base_fee, transaction.gas)
+        obstacle = find_obstacle(spend, state, self.base_fee, transaction.gas)  # (reason code, message), or None
         if obstacle is not None:
             missing = dict.fromkeys(coin.hash for coin in spend.coins if read_output(coin.outpoint, state) is None)
             raise Early(*obstacle, tuple(missing)) if missing else Refused(*obstacle)
         # There is no nonce, and the inputs are both the sender's funds and the transaction's cost.
-        return Standing(None, spend.spent, spend.spent)
+        return Standing(next_nonce=None, funds=spend.spent, cost=spend.spent)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
-        """Raise Refused if the transaction would be invalid after `earlier`, e.g. by misstating their outputs."""
+        """Raise Refused if the transaction stays invalid after `earlier`, the pending ones for which it waits."""
         spend: Spend = transaction.detail
         outputs_by_hash = {parent.hash: parent.detail.outputs for parent in earlier}
         # An input that equals the output at its index in an `earlier` transaction is valid; the others must be in the
@@ -160,7 +172,11 @@ class Coins:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute in order and create the coinbase. With `strict`, raise InvalidBlock before anything is written."""
+        """Execute in order and create the coinbase. With `strict`, raise InvalidBlock before anything is written.
+
+        The coinbase is the output that pays fees and reward. `strict` means validating a block; without it, invalid
+        transactions are left out.
+        """
         block = Execute(context, state, by_size=self._by_size, roll_by_stake=self._roll_by_stake)
         result = run_in_order(context, transactions, block.attempt, strict=strict)
         block.finish()
@@ -193,7 +209,7 @@ class Coins:
 
 
 def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the risks of these values: see `ledgers.cautions_of`."""
+    """Yield a warning for each risk of these genesis parameters."""
     if not parameters.get("indexBySize"):
         yield (
             "indexBySize false: thousands of tiny outputs to one owner make each later payment to it slow and large; a "

@@ -13,20 +13,21 @@ AMOUNT_MAX = 2**192
 ITEM_BYTES_MAX = 80
 # Signatures that one output may require; more signers need a dedicated protocol.
 LOCK_SIGNATURES_MAX = 16
-# Items on the stack: that many signatures, and the address that one of them is compared with.
+# Items on the script's stack: all signatures of one output, and the address against which the top one is checked.
 STACK_DEPTH_MAX = LOCK_SIGNATURES_MAX + 1
 # Bytes of one script: `LOCK_SIGNATURES_MAX` signatures of 67 bytes each (with opcode and length).
 SCRIPT_BYTES_MAX = 1_072
 # Operations of the unlocking and locking scripts together. A signature takes three: push it, push an address, check.
 OPERATIONS_MAX = 3 * LOCK_SIGNATURES_MAX
 
-# Inputs and signatures of a transaction. At about 50 us per signature, a transaction with nonexistent inputs costs a
-# node at most 3 ms. A wallet with more coins merges them in several transactions.
+# Inputs and signatures of a transaction. Signatures are verified before the inputs are looked up, at about 50 us each,
+# so a transaction with invented inputs wastes at most 3 ms. A wallet that needs more inputs must first merge them.
 INPUTS_MAX = 64
 SIGNATURES_MAX = 64
 # Outputs of a transaction: enough for a payroll.
 OUTPUTS_MAX = 256
-# Bytes of a transaction: 64 inputs of one signature each, and 256 outputs, take 25 KB; with large locks more.
+# Bytes of a transaction. With one signer each, 64 inputs and 256 outputs take 25 KB; scripts of several signers need
+# more.
 TRANSACTION_BYTES_MAX = 64 * KIBIBYTE
 
 # Gas. A byte and a signature cost as in Ethereum (EIP-2028; ecrecover). An output costs the writing of its three

@@ -51,7 +51,7 @@ def read_output(outpoint: bytes, state: StateReader) -> Output | None:
     return None if record is None else _decode_output(record)
 
 
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def _decode_output(record: bytes) -> Output:
     amount, lock = rlp.decode_list(record, 2)
     return Output(bytes_to_int(amount), as_bytes(lock))
@@ -90,6 +90,7 @@ def read_largest(owner: bytes, state: StateReader, count: int, least: int = 1) -
 
 
 def _coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin]:
+    """Load the unspent output at each outpoint, and split the outpoint into transaction hash and index."""
     for outpoint in outpoints:
         output = read_output(outpoint, state)
         if output is not None:
@@ -105,7 +106,7 @@ class _OwnerIndex(Protocol):
         """Yield the outpoints after `after`, in order."""
 
     def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
-        """Yield groups of outpoints by descending amount. Outputs below `least` may be missing."""
+        """Yield unsorted groups of outpoints, each with smaller amounts than the last. May skip those below `least`."""
 
     def change(self, outpoint: bytes, amount: int) -> None:
         """Add an output, or remove it if `amount` is its negated amount."""
@@ -118,6 +119,7 @@ class _OwnerIndex(Protocol):
 def _load_index(owner: bytes, state: StateReader, *, by_size: bool = False) -> _OwnerIndex:
     """Load an owner's index in its stored format; `by_size` chooses the format of a new one."""
     record = state.get(_OWNER + owner)
+    # The second field shows the format: a list of counts with `indexBySize`, else a bitmap. b"" is RLP's 0.
     empty_record: list[Item] = [b"", [] if by_size else b""]
     total, index = empty_record if record is None else rlp.decode_list(record, 2)
     if isinstance(index, list):
@@ -159,7 +161,7 @@ class _SizeIndex:
 
     def change(self, outpoint: bytes, amount: int) -> None:
         self.total += amount
-        size = amount.bit_length()
+        size = amount.bit_length()  # ignores the sign, so a removal finds the same size
         self._counts[size] = self._counts.get(size, 0) + (1 if amount > 0 else -1)
         self._changes[self._key(size, outpoint)] = amount > 0
 
@@ -180,7 +182,7 @@ class _PageIndex:
 
     def __init__(self, owner: bytes, state: StateReader, total: int, page_bitmap: int) -> None:
         self.total = total
-        self._page_bitmap = page_bitmap
+        self._page_bitmap = page_bitmap  # bit n is set if the state has page n
         self._owner = owner
         self._state = state
         # The pages loaded so far, by number.

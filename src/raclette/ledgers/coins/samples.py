@@ -3,8 +3,8 @@
 A *coin* is an unspent output. The *sample accounts* have publicly known keys, and get their first coin from `alloc`,
 the accounts of genesis. Wallets also use `sign_payment`.
 
-Payments with several outputs follow "Leader selection in proof of stake": one output of the payer is split among the
-next few accounts in random parts, and the rest returns to the payer.
+A payment with several receivers splits an amount among the next few accounts in random parts, and returns the rest to
+the payer. That is the workload of design D in docs/project/five-designs.md.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,7 +22,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.randomness import Random
 
-# Bytes of a payment from one input to its payer only, and of each further output, with amounts of 32 bytes each.
+# Upper bounds in bytes: of a transaction with one input and only the change as output, and of each receiver's output.
 _PAYMENT_BYTES_MAX, _OUTPUT_BYTES_MAX = 320, 64
 # An amount is split in proportion to random weights from 1 to this value.
 _WEIGHT_MAX = 1_000
@@ -32,6 +32,7 @@ def genesis_coin(owner: bytes, alloc: Mapping[str, Any]) -> Coin | None:
     """Return the genesis coin of `owner`, or None. `alloc` must use checksummed addresses."""
     entry = alloc.get(checksum_address(owner), {})
     amount = quantity(entry.get("balance", 0), "balance")
+    # A genesis balance is output 0 of a pseudo transaction. `lock_to` gives a script that needs the owner's signature.
     return Coin(genesis_hash(owner), 0, Output(amount, lock_to(owner))) if amount else None
 
 
@@ -56,6 +57,7 @@ def sign_split(
     outputs = [Output(amount, lock_to(to)) for to, amount in parts]
     if change:
         outputs.append(Output(change, lock_to(key.address)))
+    # The last argument lists the signers of each input: here `key` alone.
     raw = sign_spend(chain_id, coins, outputs, [[key]] * len(coins))
     return raw, coins_made(keccak256(raw), outputs)[-1] if change else None
 
@@ -104,6 +106,7 @@ def sample_payments(
     payments = []
     for index in range(count):
         sender = index % accounts
+        # Start with one random receiver, which is replaced below if the payment is split.
         receivers = [random.below(accounts)]
         amount = values[index] if values else 1 + random.below(value_max)
         parts = [amount]
@@ -126,7 +129,7 @@ def _gas_max(receivers: int) -> int:
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the demanded payments."""
+    """Sign the payments that `demand` describes by count, seed and amounts. Each covers the genesis' base fee."""
     return sample_payments(
         demand.count,
         demand.seed,

@@ -42,6 +42,7 @@ NAMES = {DATA: "DATA", CHECK_SIG: "CHECK_SIG"}
 
 # r (32), s (32), y_parity (1): fixed widths, so that a signature has one encoding.
 SIGNATURE_BYTES = 65
+# The bytes before and after the address in a locking script with one owner, and that script's length.
 _LOCK_HEAD = bytes((DATA, ADDRESS_BYTES))
 _LOCK_TAIL = bytes((CHECK_SIG,))
 _LOCK_BYTES = len(_LOCK_HEAD) + ADDRESS_BYTES + len(_LOCK_TAIL)
@@ -136,6 +137,7 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
     if len(signature) != SIGNATURE_BYTES:
         raise Refused("bad-signature", f"script: a signature has {SIGNATURE_BYTES} bytes, not {len(signature)}")
     r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
+    # Only the low s is valid. Otherwise anyone could negate s and give the transaction a second hash.
     if not (0 < r < CURVE_ORDER and 0 < s <= LOW_S_MAX and signature[64] <= 1):
         raise Refused("bad-signature", "script: a signature is r, s in the lower half, and a parity of 0 or 1")
     try:

@@ -39,11 +39,12 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import COMPRESSED_KEY_BYTES, AccountKey
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 
-# The envelope's first byte (EIP-2718): "U" for unspent. Ethereum has given out 0 to 4.
+# The transaction's first byte, its type under EIP-2718: ASCII "U" for unspent. Ethereum itself uses the types 0 to 4.
 TRANSACTION_TYPE = 0x55
 INDEX_BYTES = 4
 OUTPOINT_BYTES = 32 + INDEX_BYTES
-_DOMAIN = b"raclette/coins"
+_DOMAIN = b"raclette/coins"  # separates the signed digests from those of other messages
+# The beginnings of the scripts of the two kinds of request.
 _ROLL_PUSH = push(ROLL_ADDRESS)
 _NAME_PUSH = push(directory.DIRECTORY_ADDRESS)
 
@@ -125,6 +126,7 @@ def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
     if signatures_needed > SIGNATURES_MAX:
         raise Refused("too-many-signatures", f"{signatures_needed} signatures to check, at most {SIGNATURES_MAX}")
     body = body_hash(chain_id, coins, created)
+    # `run` executes an input's two scripts, raises Refused if they fail, and returns how many signatures it verified.
     signatures = sum(
         run(unlock, coin.output.lock, sighash(body, index)) for index, (coin, unlock) in enumerate(consumed)
     )
@@ -156,7 +158,10 @@ def encode_spend(chain_id: int, coins: Sequence[Coin], unlocks: Sequence[bytes],
 def sign_spend(
     chain_id: int, coins: Sequence[Coin], outputs: Sequence[Output], keys: Sequence[Sequence[AccountKey]]
 ) -> bytes:
-    """Sign a spend of `coins`; `keys` lists each input's keys in lock order. Raises Misuse for invalid amounts."""
+    """Sign a transaction that spends `coins`. Raises Misuse for invalid amounts.
+
+    `keys` has a list for each input, in the order of the addresses in that input's locking script.
+    """
     for output in outputs:
         if not 0 <= output.amount <= AMOUNT_MAX:
             raise Misuse(f"an amount is from 0 to {AMOUNT_MAX}, not {output.amount}")
@@ -169,7 +174,10 @@ def sign_spend(
 
 
 def roll_output(data: bytes) -> Output:
-    """Return an output that joins the validator registry (`data` from its `sign_entry`) or leaves it (empty)."""
+    """Return a request to change the validator registry.
+
+    To join, `data` is the node id (32 bytes) followed by the node's signature. To leave, it is empty.
+    """
     return Output(0, _ROLL_PUSH + (push(data[:32]) + push(data[32:]) if data else b""))
 
 
@@ -179,7 +187,7 @@ def name_output(name: str, public_key: bytes) -> Output:
 
 
 def coins_made(raw_hash: bytes, outputs: Sequence[Output]) -> list[Coin]:
-    """Return the coins that the transaction with this hash creates."""
+    """Return the coins that the transaction with this hash creates. A request, which has amount 0, creates none."""
     return [Coin(raw_hash, index, output) for index, output in enumerate(outputs) if output.amount]
 
 
@@ -262,4 +270,5 @@ def _parse_roll_request(script: bytes, chain_id: int, owner: bytes) -> RollChang
         raise Refused("bad-roll-entry", "roll: the roll's address, then a node id and its signature, or nothing")
     if len(steps) == 3 and len(steps[1].item) != 32:
         raise Refused("bad-roll-entry", "roll: a node id has 32 bytes")
+    # `parse_entry` verifies the node's signature and returns its id, or None if only the address was pushed.
     return RollChange(parse_entry(b"".join(step.item for step in steps[1:]), chain_id, owner))

@@ -18,7 +18,8 @@ from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey
 
-# Most bytes of an input with one signature, and of everything else: a receiver, the change, chain id and lengths.
+# Upper bounds in bytes: of one input with one signature, and of the rest of a payment (the receiver's output, the
+# change, the chain id and RLP's length prefixes).
 _INPUT_BYTES_MAX, _REST_BYTES_MAX = 176, 128
 
 
@@ -35,8 +36,8 @@ def pay_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], to: bytes, a
     """
     if not amount:
         raise Refused("no-amount", "the amount is 0; expected at least 1 wei")
-    selected, fee = _select_coins(coins, amount, price, 0)
-    return sign_payment(key, chain_id, selected, to, amount, fee)[0]
+    selected, fee = _select_coins(coins, amount, price, extra_gas=0)
+    return sign_payment(key, chain_id, selected, to, amount, fee)[0]  # the raw transaction, without its change coin
 
 
 def name_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], name: str, price: int) -> bytes:
@@ -45,14 +46,18 @@ def name_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], name: str, 
 
 
 def entry_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], data: bytes, price: int) -> bytes:
-    """Sign a change of the validator registry (`data` as in `roll_output`). Raises Refused like `pay_from`."""
+    """Sign a change of the validator registry. Raises Refused like `pay_from`.
+
+    To join, `data` is a node's id and signature. To leave, it is empty.
+    """
     return _sign_request(key, chain_id, coins, roll_output(data), price, GAS_PER_ENTRY + GAS_PER_BYTE * len(data))
 
 
 def _sign_request(key: AccountKey, chain_id: int, coins: Iterable[Coin], output: Output, price: int, gas: int) -> bytes:
     """Sign a transaction with a request `output` that costs `gas`; the coins return to the payer, less the fee."""
-    selected, fee = _select_coins(coins, 0, price, gas)
+    selected, fee = _select_coins(coins, amount=0, price=price, extra_gas=gas)
     change = Output(sum(coin.output.amount for coin in selected) - fee, lock_to(key.address))
+    # The last argument lists the signers of each input: here `key` alone.
     return sign_spend(chain_id, selected, [output, change] if change.amount else [output], [[key]] * len(selected))
 
 
@@ -69,6 +74,7 @@ def _select_coins(coins: Iterable[Coin], amount: int, price: int, extra_gas: int
         if len(selected) == INPUTS_MAX:
             message = f"the {INPUTS_MAX} largest coins hold {format_amount(total)} together: send it in parts"
             raise Refused("coins-too-small", message)
+    # Even a free request must spend one coin, and a coin holds at least 1 wei.
     needed = max(1, amount + price * (payment_gas(max(1, len(selected))) + extra_gas))
     message = f"insufficient funds: {format_amount(total)} at hand, {format_amount(needed)} needed"
     raise Refused("insufficient-funds", message)
@@ -78,6 +84,7 @@ def read_coin(shown: dict[str, Any]) -> Coin:
     """Parse a coin from `query("outputs")`; over RPC, large numbers are 0x text."""
     outpoint, amount = bytes.fromhex(shown["outpoint"][2:]), shown["amount"]
     output = Output(int(amount, 16) if isinstance(amount, str) else amount, bytes.fromhex(shown["lock"][2:]))
+    # An outpoint is the hash of the creating transaction, followed by the output's index.
     return Coin(outpoint[:-INDEX_BYTES], int.from_bytes(outpoint[-INDEX_BYTES:]), output)
 
 
