@@ -35,24 +35,26 @@ def make_ledger(
 
 
 def _examples(parameters: Mapping[str, Any], people: Sequence[str]) -> list[str]:
-    """Return the first example command of each ledger that this one combines."""
+    """Return the first example command of each combined ledger, for `raclette up`. `people` are account names."""
     ledgers = (bank.traits.examples, poll.traits.examples, data.traits.examples)
     return [examples(parameters, people)[0] for examples in ledgers if examples is not None]
 
 
 traits = Traits(
     "payments, names, elections, entries and a notary on one chain, without fees; contracts if wished",
-    model="accounts",
-    also=(ELECTIONS, ENTRIES, STAMPS),
+    model="accounts",  # the transaction format: Ethereum's
+    also=(ELECTIONS, ENTRIES, STAMPS),  # features beyond payments, names and messages
     optional_contracts=True,
     optional_treasury=True,
-    open_registry=True,
+    open_registry=True,  # even accounts without stake can register a validator's node
+    # The parameters of a new genesis. Simulations omit those that `unsimulated` names.
     recommended={FREE_GAS: True, GAS_PER_DAY: GAS_PER_DAY_DEFAULT, **poll.traits.recommended},
     recommended_with_contracts={"fork": evm.traits.recommended["fork"]},
     unsimulated=evm.traits.unsimulated,
+    # Warnings about risky parameters. `ASSUMED` has this ledger's values for absent ones.
     cautions=lambda parameters: poll.traits.cautions({**ASSUMED, **parameters}),
-    hunt_weight=0,
-    pages=(*poll.traits.pages, *data.traits.pages),
+    hunt_weight=0,  # randomised tests use this ledger only on request
+    pages=(*poll.traits.pages, *data.traits.pages),  # pages of the block explorer
     examples=_examples,
 )
 

@@ -34,7 +34,8 @@ from raclette.ledgers.poll.organisers import check_one_list, set_first_organiser
 from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, UnknownQuery
 
-# Values of absent parameters. Chains depend on them, so they do not follow what `poll` recommends.
+# The values of parameters that genesis omits; `poll.poll` explains all but the first. Changing one would change the
+# rules of existing chains, so they are fixed here instead of following `poll`'s recommendations for new chains.
 ASSUMED: Mapping[str, Any] = {FREE_GAS: True, "keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
 
 
@@ -42,6 +43,7 @@ class Community(Bank):
     """`bank` with parts and a limit per sender. Implements `chain.ledger.Ledger`."""
 
     name = "community"
+    # The genesis parameters and the queries that go to the host. Subclasses extend them.
     host_parameters: tuple[str, ...] = (FREE_GAS, "rollByStake", PERMISSIONS)
     host_queries: tuple[str, ...] = (*QUERIES, PERMISSIONS)
 
@@ -57,19 +59,21 @@ class Community(Bank):
         effective = {**ASSUMED, **(parameters or {})}
         poll_keys = [name for name in POLL_PARAMETERS if name not in self.host_parameters]
         check_keys(effective, (CONTRACTS, TREASURY, GAS_PER_DAY, *self.host_parameters, *poll_keys), "config.ledger")
+        # Neither can be turned off. With `keepFailed`, `poll` includes a failed action in the block, as the host does.
         for name in (FREE_GAS, "keepFailed"):
             if effective[name] is not True:
                 raise ConfigError(f"config.ledger.{name} is {effective[name]!r:.60}; accepted with {self.name}: true")
         if base_fee:
             raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger {self.name} has no fees")
         super().__init__(chain_id, gas_limit=gas_limit, parameters=_select(effective, self.host_parameters))
+        # Genesis may name the organisers of elections by a permission or by a fixed list, but not by both.
         check_one_list(self.permission_rules, effective)
         self._limit = SenderLimit(effective)
         self._poll = poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_select(effective, poll_keys))
-        self.idle_seconds = poll.idle_seconds
+        self.idle_seconds = poll.idle_seconds  # the interval of empty blocks while `awaits_block` is true
         self._elections = Part(POLL_ADDRESS, poll)
-        entries = Part(ENTRIES_ADDRESS, Entries(chain_id, 0, self.gas_limit))
-        notary = Part(NOTARY_ADDRESS, Notary(chain_id, 0, self.gas_limit))
+        entries = Part(ENTRIES_ADDRESS, Entries(chain_id, base_fee=0, gas_limit=self.gas_limit))
+        notary = Part(NOTARY_ADDRESS, Notary(chain_id, base_fee=0, gas_limit=self.gas_limit))
         self._parts: dict[bytes | None, Part] = {part.address: part for part in (self._elections, entries, notary)}
         # The part that answers each query. Queries that are neither here nor the host's go to the elections.
         self._queries = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
@@ -80,7 +84,10 @@ class Community(Bank):
         return read_permissions(parameters, contracts=self.has_contracts, elections=True, is_invited=self._is_invited)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """Build the host's state and the parts', whose members are the accounts without code. Raises ConfigError."""
+        """Build the initial state of host and parts from `alloc`, the accounts of genesis. Raises ConfigError.
+
+        The parts get only the addresses of the accounts that are not contracts, without balances or names.
+        """
         state = DictState(super().genesis(alloc))
         members: dict[str, Any] = {}
         for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
@@ -90,6 +97,7 @@ class Community(Bank):
                 raise ConfigError(f"alloc.{text}.code: the address is reserved for {self._parts[owner].ledger.name}")
         for part in self._parts.values():
             state.entries.update(part.genesis(members))
+        # Copy the permission to open elections into that part's state. `view` gives a part's section of the state.
         set_first_organisers(self.permission_rules, alloc, state, self._elections.view(state))
         return state.entries
 
@@ -101,6 +109,7 @@ class Community(Bank):
             return outer
         inner = part.ledger.decode(raw)
         gas = max(outer.gas, inner.gas)  # `bank` counts the used gas, `evm` the sender's limit
+        # This is the host's transaction with the new gas and `inner`. The empty tuple is its `conflicts`.
         return PartTransaction(
             raw, outer.hash, outer.sender, outer.nonce, outer.fee, gas, (), outer.detail, outer.prepared, inner=inner
         )
@@ -134,16 +143,16 @@ class Community(Bank):
 
     def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
         """Return whether an election accepts this transaction from a sender that lacks the permission `send`."""
-        action = self._elections.own(transaction)
+        action = self._elections.own(transaction)  # as `poll` has decoded it; None if it has another recipient
         return action is not None and self._poll.is_invited(action, self._elections.view(state))
 
     def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
-        """Return the pending verification of the proofs in an election's transaction, or None."""
+        """Return a function that verifies an election action's proofs ahead, in any thread; None if none is needed."""
         action = self._elections.own(transaction)
         return None if action is None else self._poll.slow_check(action, self._elections.view(state))
 
     def awaits_block(self, state: StateReader) -> bool:
-        """Return whether an election waits for a time or a height."""
+        """Return whether an idle chain must keep making blocks, so that an election reaches its next phase."""
         return self._poll.awaits_block(self._elections.view(state))
 
     def next_deadline(self, state: StateReader) -> int | None:
@@ -175,11 +184,12 @@ class Community(Bank):
 
         result = super().execute(context, within_limit(), state, strict=strict)
         result.refused += refused
-        self._limit.charge(result, state, context.timestamp)
+        self._limit.charge(result, state, context.timestamp)  # counts the used gas towards each sender's daily limit
         actions = {index: tx for index, tx in enumerate(result.included) if isinstance(tx, PartTransaction)}
         succeeded: set[bytes] = set()
         for address, part in self._parts.items():
             succeeded |= part.execute(context, [tx for tx in actions.values() if tx.detail.to == address], state)
+        # To the host, an action is a transfer of nothing. The part decides whether its receipt shows success.
         for index, action in actions.items():
             result.receipts[index] = result.receipts[index]._replace(succeeded=action.hash in succeeded)
         # Carry this block's changes of permissions into the elections' own list of organisers.
@@ -194,6 +204,7 @@ class Community(Bank):
         try:
             return part.ledger.query(path, arguments, part.view(state))
         except Misuse:
+            # A known query had bad arguments. For an unknown one, go on to list the queries of host and all parts.
             if path in self._queries or path in self._poll.queries:
                 raise
         accepted = ", ".join(dict.fromkeys((*self.host_queries, *self._poll.queries, *self._queries)))

@@ -15,11 +15,16 @@ from raclette.ledgers.evm.ledger import Evm
 class ContractCommunity(Community, Evm):
     """`evm` with parts and a gas limit per sender. By the order of the bases, `Community`'s `super()` is `Evm`."""
 
+    # The genesis parameters and the queries that `Community` passes on to the host, extended by those of `Evm`.
     host_parameters = (*Community.host_parameters, "fork", "forkFields", "market", "targetGasLimit")
     host_queries = (*Community.host_queries, "market")
 
     def message(self, sender: bytes, detail: EthereumTransaction) -> Message:
-        """Build the EVM's call, with a part's gas beyond the intrinsic gas as a surcharge. Raises Refused."""
+        """Convert a transaction to the message that the EVM executes. Raises Refused.
+
+        The EVM would charge a transaction to a part only Ethereum's intrinsic gas. The rest of the part's price is
+        passed to `message_of` as a surcharge.
+        """
         part = self._part_for(detail)
         if part is None:
             return super().message(sender, detail)

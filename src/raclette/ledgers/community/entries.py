@@ -18,17 +18,19 @@ from raclette.primitives.keys import AccountKey
 
 # An address without a known private key.
 ENTRIES_ADDRESS = bytes(13) + b"entries"
-# Gas for permanent state: two of Ethereum's new storage slots, and its price of a byte of deployed code.
+# An entry stays in the state, so it costs as much as two new storage slots in Ethereum, and each of its bytes as much
+# as a byte of deployed code.
 GAS_PER_RECORD, GAS_PER_BYTE = 40_000, 200
 
 
 class Entries(Register):
-    """The list of entries, with the queries of `data`. The base classes document the overridden methods."""
+    """The list of entries. For each transaction, `Register` calls `obstacle`, and `append` if there is none."""
 
     name = "entries"
-    queries = ("count", "entries", "by")
+    queries = ("count", "entries", "by")  # their number, a range of them, and those of one author
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> Entry:
+        """Return the entry that a decoded Ethereum transaction adds."""
         return Entry(sender, detail.data)
 
     @staticmethod
@@ -38,6 +40,7 @@ class Entries(Register):
         return intrinsic_gas(data, access_list) + GAS_PER_RECORD + GAS_PER_BYTE * len(data)
 
     def obstacle(self, transaction: Transaction, state: StateReader) -> tuple[str, str] | None:
+        """Return (reason code, message) if the sender has already added this value, else None."""
         return DUPLICATE if self.read(transaction.detail, transaction.sender) in Past(state) else None
 
     def append(self, transaction: Transaction, context: BlockContext, state: StateWriter) -> None:

@@ -8,6 +8,8 @@ Each author stamps a file once. Stamps are numbered per file in the order of the
     0x01 | hash (32)               -> number of stamps
     0x02 | hash (32) | number (8)  -> RLP [author, block time, block number, transaction hash]
     0x03 | hash (32) | author      -> number (8) of the author's stamp
+
+The table maps state keys to values; `|` concatenates, and sizes are in bytes.
 """
 
 from collections.abc import Sequence
@@ -27,9 +29,9 @@ from raclette.primitives.spelling import parse_hex
 
 # An address without a known private key.
 NOTARY_ADDRESS = bytes(14) + b"notary"
-# Three permanent records, each at Ethereum's price of a new storage slot.
+# A stamp writes three permanent records, each at Ethereum's price of a new storage slot.
 GAS_PER_STAMP = 60_000
-# Stamps in one answer.
+# Maximum stamps in the answer to one query.
 LISTED_MAX = 1_000
 _COUNT, _STAMP, _AUTHOR = b"\x01", b"\x02", b"\x03"
 
@@ -41,6 +43,7 @@ class Notary(Register):
     queries = ("stamps", "stamp")
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> bytes:
+        """Return the file's hash from a decoded Ethereum transaction. `gas_for` checks its length."""
         return detail.data
 
     @staticmethod
@@ -50,6 +53,7 @@ class Notary(Register):
         return intrinsic_gas(data, access_list) + GAS_PER_STAMP
 
     def obstacle(self, transaction: Transaction, state: StateReader) -> tuple[str, str] | None:
+        """Return (reason code, message) if the sender has already stamped this file, else None."""
         if state.get(_AUTHOR + transaction.detail.data + transaction.sender) is None:
             return None
         return "duplicate", f"{checksum_address(transaction.sender)} has stamped this file already"
@@ -90,7 +94,7 @@ def _page(digest: bytes, first: int, state: StateReader) -> dict[str, Any]:
     return {"count": count, "stamps": [_stamp_json(digest, number, state) for number in numbers]}
 
 
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def _stamp_json(digest: bytes, number: int, state: StateReader) -> dict[str, Any]:
     author, time, block, transaction = rlp.decode_list(state.get(_STAMP + digest + number.to_bytes(8)) or b"", 4)
     return {

@@ -20,7 +20,8 @@ from raclette.ledgers.bank.account import encode_account
 class PartLedger(Ledger, Protocol):
     """A ledger with Ethereum's transactions and no fees.
 
-    Its `execute` must finish each transaction before it takes the next from the iterator, which switches the sender.
+    Its `execute` must finish each transaction before it takes the next from the iterator, because taking one makes the
+    state show that transaction's sender instead of the previous one.
     """
 
     def gas_for(self, to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
@@ -53,7 +54,7 @@ class PartState:
 
     def show_sender(self, sender: bytes, nonce: int) -> None:
         """Present the sender's account with this next nonce, instead of the previous sender's."""
-        self._sender, self._account = sender, encode_account(nonce, 0)
+        self._sender, self._account = sender, encode_account(nonce, balance=0)
 
     def get(self, key: bytes) -> bytes | None:
         return self._account if key == self._sender else self._state.get(self._prefix + key)
@@ -89,7 +90,11 @@ class Part:
         return {self._prefix + key: value for key, value in self.ledger.genesis(members).items()}
 
     def admit(self, transaction: PartTransaction, next_nonce: int, state: StateReader) -> tuple[str, str] | None:
-        """Return (reason code, message) if the action would fail, else None. Raises Refused."""
+        """Check a transaction for the mempool, given the sender's `next_nonce` from the host. Raises Refused.
+
+        Returns (reason code, message) if it is *futile*: a block could include it, but it would fail. Otherwise returns
+        None.
+        """
         if self._hides_record(transaction.sender, state):
             return "reserved-address", f"the sender's address is the key of a record of {self.ledger.name}"
         view = self.view(state)
@@ -109,7 +114,8 @@ class Part:
                     view.show_sender(transaction.sender, transaction.detail.nonce)
                     yield transaction.inner
 
-        # The host has paid the reward and fixed the block's contents, so no local policy may omit a transaction.
+        # The host has paid the reward and fixed the block's contents. `is_ordered` forbids the part to omit a
+        # transaction by a local policy. With `strict=False`, it skips an invalid one instead of rejecting the block.
         result = self.ledger.execute(
             replace(context, reward=0, is_ordered=True), with_sender_shown(), view, strict=False
         )

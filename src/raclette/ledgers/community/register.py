@@ -16,7 +16,7 @@ from raclette.ledgers.accounts import Accounts
 
 
 class Register(Accounts):
-    """A part whose transactions each append one record. The host checks their nonces."""
+    """A part whose transactions each append one record. The base `Accounts` decodes them, in Ethereum's format."""
 
     # Names of the queries that `community` forwards to this part.
     queries: ClassVar[tuple[str, ...]]
@@ -34,17 +34,20 @@ class Register(Accounts):
         return {}
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Return no accounts: a record concerns only its sender."""
+        """Return no further accounts for the explorer's address index: a record concerns only its sender."""
         return ()
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Report in `Standing.futile` why the transaction would fail. Nonce, funds and cost are left to the host."""
-        return Standing(None, 0, 0, self.obstacle(transaction, state))
+        """Tell the mempool, as `futile`, why the transaction would fail. The host supplies nonce, funds and cost."""
+        return Standing(next_nonce=None, funds=0, cost=0, futile=self.obstacle(transaction, state))
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Append the records in order; a transaction with an obstacle fails."""
+        """Append the records in order. A transaction with an obstacle is included with a failed receipt.
+
+        At the block's gas limit, execution stops or, with `strict` (validation), raises InvalidBlock.
+        """
 
         def attempt(transaction: Transaction) -> bool:
             if self.obstacle(transaction, state) is not None:

@@ -18,6 +18,7 @@ from raclette.ledgers.samples import Demand
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 
+# The name of the first election of `sample_elections`, in which every genesis account may vote.
 ELECTION = "sample-0"
 # More gas than any transaction of the workload uses.
 _GAS_EACH = 100_000
@@ -28,19 +29,25 @@ _ENTRY, _STAMP, _VOTE = range(3)
 
 
 def sample_parameters(accounts: int, count: int) -> dict[str, Any]:
-    """Return `config.ledger` with an election for all accounts, and a higher `gasPerDay` if the workload needs one."""
+    """Return the ledger's genesis parameters for `count` transactions by `accounts` senders.
+
+    They define `ELECTION`, and raise each sender's daily gas limit if the workload would exceed the default.
+    """
     needed = _GAS_EACH * (count // accounts + 1)
     limit = {GAS_PER_DAY: needed} if needed > GAS_PER_DAY_DEFAULT else {}
-    return {"elections": sample_elections(accounts, 1)["elections"][:1], **limit}
+    return {"elections": sample_elections(accounts, count=1)["elections"][:1], **limit}
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the demanded calls or amounts, or else random transactions, valid in any order that keeps nonces."""
+    """Sign the workload: the contract calls `demand.calls`, else payments of `demand.values`, else a random mix.
+
+    The transactions are valid in any order that keeps each sender's nonces ascending.
+    """
     chain_id = genesis.chain_id
     if demand.calls:
         from raclette.ledgers.evm.planned_calls import sign_calls
 
-        return sign_calls(demand.calls, chain_id, 0)
+        return sign_calls(demand.calls, chain_id, fee=0)
     random, keys = Random(demand.seed), [sample_key(index) for index in range(demand.accounts)]
     has_election = any(item["id"] == ELECTION for item in genesis.ledger_parameters.get("elections", ()))
     yet_to_vote, transactions = set(range(demand.accounts) if has_election else ()), []
@@ -49,7 +56,7 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
         key, kind = keys[sender], None if demand.values else random.below(_KINDS)
         if kind == _ENTRY:
             raw = sign_entry(key, chain_id=chain_id, nonce=nonce, data=b'"sample %d"' % index)
-        elif kind == _STAMP:  # accounts stamp the same file with the same nonce
+        elif kind == _STAMP:  # the file depends only on the nonce, so several accounts may stamp it, each once
             raw = sign_stamp(key, chain_id=chain_id, nonce=nonce, digest=keccak256(b"file %d" % nonce))
         elif kind == _VOTE and sender in yet_to_vote:
             yet_to_vote.remove(sender)

@@ -19,7 +19,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.rlp import int_to_bytes
 
 GAS_PER_DAY = "gasPerDay"
-# About 9,500 payments, 2,400 stamps of files or 1 MB of data entries.
+# This is enough for about 9,500 payments, 2,400 notarised file hashes or 1 MB of stored data.
 GAS_PER_DAY_DEFAULT = 200_000_000
 DAY_S = 86_400
 _PREFIX = prefix_of("limit")
@@ -37,7 +37,7 @@ class SenderLimit:
         """Raise Refused if a block on `state` with this time may not contain the sender's transactions."""
         if not self.gas_per_day:
             return
-        # The sender may send once its bucket will be empty in less than a day.
+        # A bucket holds less than a day's gas if it will be empty in less than a day. The + 1 makes that bound strict.
         wait_s = _scaled_empty_time(sender, state) // self.gas_per_day - DAY_S - timestamp + 1
         if wait_s > 0:
             raise Refused(
@@ -56,9 +56,11 @@ class SenderLimit:
             used[transaction.sender] = used.get(transaction.sender, 0) + receipt.cumulative_gas - previous_cumulative
             previous_cumulative = receipt.cumulative_gas
         for sender, gas in used.items():
+            # A bucket that has already run empty starts filling from the block's time.
             empty_at = max(_scaled_empty_time(sender, state), timestamp * self.gas_per_day) + gas * DAY_S
             state.set(_PREFIX + sender, int_to_bytes(empty_at))
 
 
 def _scaled_empty_time(sender: bytes, state: StateReader) -> int:
+    """Return the time at which the sender's bucket is empty, times `gasPerDay`; 0 if it has never sent."""
     return int.from_bytes(state.get(_PREFIX + sender) or b"")

@@ -19,7 +19,8 @@ RESERVE = bytes(13) + b"reserve"
 TICKETS_MAX = 200
 
 
-# These are not named tuples, with which `Refuse()` would be false, and a `Join` could equal a `Cancel`.
+# The actions are dataclasses because named tuples compare as tuples: the empty `Refuse()` would be falsy, and a `Join`
+# would equal a `Cancel` with the same address.
 @dataclass(frozen=True)
 class Issue:
     """A move of `amount` wei from the reserve to the sender."""
@@ -29,7 +30,10 @@ class Issue:
 
 @dataclass(frozen=True)
 class Invite:
-    """Invitations with `amount` wei each. They expire at `until`, in seconds since 1970; 0 withdraws them."""
+    """One invitation for each ticket, which pays the new member `amount` wei from the reserve.
+
+    They expire at `until`, in seconds since 1970. An `until` of 0 withdraws the tickets' invitations instead.
+    """
 
     amount: int
     until: int
@@ -66,7 +70,7 @@ class Cancel:
 
 @dataclass(frozen=True)
 class Claim:
-    """The completion of a recovery, sent by the new key."""
+    """The completion of the recovery of `old`, sent by the new account, whose compressed key is `public_key`."""
 
     old: bytes
     public_key: bytes
@@ -74,7 +78,8 @@ class Claim:
 
 Action: TypeAlias = Issue | Invite | Join | Recover | Refuse | Cancel | Claim
 
-# Patterns of the arguments, each with its leading space.
+# Patterns of the arguments, each with its leading space. Numbers have no leading zeros; an amount has up to 58 digits,
+# like the maximum supply of 2**192 wei.
 _ADDRESS, _KEY = " 0x[0-9a-f]{40}", " 0x[0-9a-f]{66}"
 _AMOUNT, _TIME = " (0|[1-9][0-9]{0,57})", " (0|[1-9][0-9]{0,10})"
 # Usage text for error messages -> pattern of the line. The lookahead forbids issuing 0.

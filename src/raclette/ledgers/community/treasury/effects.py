@@ -44,11 +44,12 @@ def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[
             return _join(sender, member, state)
         case Recover(old, new, not_before):
             due = max(due, not_before or 0)
+            # The proposal stores the old account's nonce, so that any later transaction of the old key voids it.
             state.set(records.RECOVERY + old, records.Recovery(sender, new, records.nonce_of(old, state), due).encode())
-            state.set(records.PREDECESSOR + new, old)
-        case Refuse():
+            state.set(records.PREDECESSOR + new, old)  # lets a query find the proposal by the new key
+        case Refuse():  # the old key rejects its recovery
             state.set(records.RECOVERY + sender, None)
-        case Cancel(old):
+        case Cancel(old):  # an administrator withdraws a recovery
             state.set(records.RECOVERY + old, None)
         case Claim(old, public_key):
             return _claim(old, sender, public_key, state)
@@ -59,10 +60,11 @@ def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[
 
 def _join(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
     """Retire the ticket, admit `member`, and pay it the invitation's amount."""
-    amount = open_invitation(ticket, state).amount
+    amount = open_invitation(ticket, state).amount  # reads the invitation, which is still open
     state.set(records.SUCCESSOR + ticket, member)
+    # Membership is an entry in the list of members, and the permission `SEND` to send transactions.
     records.add_to_list(member, state)
-    set_listed(SEND, member, True, state)
+    set_listed(SEND, member, listed=True, state=state)
     return _move(RESERVE, member, amount, state)
 
 
@@ -71,8 +73,9 @@ def _claim(old: bytes, new: bytes, public_key: bytes, state: StateWriter) -> tup
     state.set(records.RECOVERY + old, None)
     state.set(records.SUCCESSOR + old, new)
     records.replace_on_list(old, new, state)
-    set_listed(SEND, old, False, state)
-    set_listed(SEND, new, True, state)
+    set_listed(SEND, old, listed=False, state=state)
+    set_listed(SEND, new, listed=True, state=state)
+    # The directory of names has two records for an account: address -> name and public key, and name -> address.
     if entry := directory.read_entry(old, state):
         state.set(directory.record_key(old), None)
         state.set(directory.record_key(new), directory.encode_entry(entry._replace(public_key=public_key)))

@@ -44,6 +44,7 @@ from raclette.primitives.rlp import int_to_bytes
 class TreasuryCommunity(Community):
     """A community with its own currency. Implements `chain.ledger.Ledger`."""
 
+    # The queries that `Community` does not forward to its embedded ledgers.
     host_queries = (*Community.host_queries, *queries.QUERIES)
 
     def __init__(
@@ -67,6 +68,11 @@ class TreasuryCommunity(Community):
         self._rules = Rules(self.settings, self._permissions)
 
     def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
+        """Create the permission rules with the treasury's hooks; the base class's constructor calls this.
+
+        `check_first` runs before each check of a transaction's permissions. `is_own_change` marks the transactions
+        after whose block the mempool must check its pending ones again.
+        """
         return read_permissions(
             parameters,
             elections=True,
@@ -87,13 +93,14 @@ class TreasuryCommunity(Community):
         reserve = _reserve_in(alloc, alloc_keys.pop(RESERVE, None))
         member_alloc = {key: alloc[key] for key in alloc_keys.values()}
         state = DictState(super().genesis(member_alloc))
-        state.set(RESERVE, encode_account(0, reserve) if reserve else None)
+        state.set(RESERVE, encode_account(nonce=0, balance=reserve) if reserve else None)
+        # The first members are the accounts of `alloc`, and all others to which genesis gives a permission.
         founders = set(alloc_keys)
         for name in self._permissions.names:
             # The holders of `connect` are nodes, not accounts.
             founders.update(() if name == CONNECT else self._permissions.first_holders(name, member_alloc))
         for account in sorted(founders):
-            if records.is_reserved(account):
+            if records.is_reserved(account):  # the address range of services such as the reserve
                 raise ConfigError(f"{checksum_address(account)} is reserved; remove it from alloc and permissions")
             records.add_to_list(account, state)
         for account in (*alloc_keys, RESERVE):
@@ -116,7 +123,7 @@ class TreasuryCommunity(Community):
         return transaction
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Also yield the accounts that an action admits or recovers."""
+        """Yield the involved (`MET`) accounts for the address index, with those that an action admits or recovers."""
         yield from super().mentions(transaction, receipt)
         action = action_of(transaction.detail) if receipt.succeeded else None
         match action:
@@ -130,7 +137,11 @@ class TreasuryCommunity(Community):
                 assert_never(action)
 
     def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
-        """Return whether the sender needs no permission `send`. `Rules.check` has checked these actions' senders."""
+        """Return whether the transaction is allowed even if its sender lacks the permission `send`.
+
+        `Join` comes from an invitation's key, `Claim` from a recovery's new key, and `Refuse` from its old key, which
+        may be suspended. `Rules.check` has already verified those senders.
+        """
         action = action_of(transaction.detail)
         return super()._is_invited(transaction, state) if action is None else isinstance(action, Join | Refuse | Claim)
 
@@ -147,8 +158,9 @@ class TreasuryCommunity(Community):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute the block's payments and grants, and then its actions in order (TRE-9)."""
+        """Execute the block's payments and changes of permissions, and then its actions in order (TRE-9)."""
         result = super().execute(context, transactions, state, strict=strict)
+        # An account that gets a permission joins the list of members. `change_data` is None for other transactions.
         for transaction, receipt in zip(result.included, result.receipts, strict=True):
             if receipt.succeeded and (data := change_data(transaction)) is not None:
                 for account in grantees_of(Change.decode(data)):
@@ -166,6 +178,7 @@ class TreasuryCommunity(Community):
             check_time(sender, action, state, now)
         except Refused:
             return receipt._replace(succeeded=False)
+        # `moves` are the action's transfers. The last argument is when a recovery proposed now can first be claimed.
         return receipt._replace(moves=effects.apply(sender, action, state, now + (self.settings.recovery_seconds or 0)))
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:

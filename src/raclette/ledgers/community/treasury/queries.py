@@ -21,7 +21,7 @@ from raclette.primitives.keys import checksum_address
 
 # Maximum members in one answer.
 PAGE = 100
-# Each query with its arguments.
+# Query name -> description of its arguments, for error messages. A "place" is an index in the list of members.
 QUERIES = {
     "treasury": "no argument",
     "member": "an address",
@@ -36,7 +36,7 @@ def answer(settings: Settings, path: str, arguments: Sequence[Any], state: State
     """Answer one of `QUERIES`. Raises Misuse."""
     match path, *arguments:
         case ("treasury",):
-            return settings.section() | _totals(state)
+            return settings.section() | _totals(state)  # `section` gives the settings as genesis has them
         case "member", account:
             return _member(asked_address(account), state)
         case ("members",):
@@ -73,6 +73,7 @@ def _member(account: bytes, state: StateReader) -> dict[str, Any]:
         "roles": roles_of(account, state),
         "balance": str(records.balance_of(account, state)),
         "successor": successor and checksum_address(successor),
+        # An unused address can only be the target of a recovery; for any other, show the recovery away from it.
         "recovery": _recovery_for(account, state) if status == "new" else _open_recovery(account, state),
     }
 
@@ -92,6 +93,11 @@ def _latest_successor(account: bytes, state: StateReader) -> bytes:
 
 
 def _status(account: bytes, state: StateReader) -> str:
+    """Classify an address; "new" means unused.
+
+    `is_listed` tests for a permission. `is_on_list` tests the list of members, which also keeps those that have lost
+    the permission to send.
+    """
     if is_listed(SEND, account, state) or is_listed(ADMIN, account, state):
         return "member"
     if records.is_on_list(account, state):
@@ -120,7 +126,7 @@ def _open_recovery(old: bytes, state: StateReader) -> dict[str, Any] | None:
         "name": _name(old, state),
         "new": checksum_address(recovery.new),
         "proposer": checksum_address(recovery.proposer),
-        "due": recovery.due,
+        "due": recovery.due,  # the end of the waiting time, in seconds since 1970
         "obstacle": obstacle,
     }
 
@@ -138,11 +144,12 @@ def _recovery_for(new: bytes, state: StateReader) -> dict[str, Any] | None:
 
 def _invitation(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
     """Describe an invitation. The state has no clock, so an "open" one may have expired."""
+    # The successor of a used ticket is the member that joined with it.
     invitation, member, status = records.invitation_of(ticket, state), state.get(records.SUCCESSOR + ticket), "open"
     if invitation is None:
         return None
     try:
-        open_invitation(ticket, state)
+        open_invitation(ticket, state)  # changes nothing; raises unless the invitation is still open
     except Refused as refusal:
         status = _STATUSES[refusal.reason]
     return {

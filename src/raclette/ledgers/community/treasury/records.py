@@ -39,7 +39,10 @@ class Invitation(NamedTuple):
 
 
 class Recovery(NamedTuple):
-    """A proposal to move an account to `new` from the time `due`, if the account's nonce is then still `nonce`."""
+    """A proposal to move an account to `new` from the time `due`, if the account's nonce is then still `nonce`.
+
+    So any transaction of the old key voids it. `due` is in seconds since 1970, and `proposer` is an administrator.
+    """
 
     proposer: bytes
     new: bytes
@@ -56,6 +59,7 @@ def invitation_of(ticket: bytes, state: StateReader) -> Invitation | None:
     record = state.get(TICKET + ticket)
     if record is None:
         return None
+    # The inviter's address has 20 bytes and `until` 8; the amount takes the rest.
     return Invitation(record[:20], int.from_bytes(record[20:28]), int.from_bytes(record[28:]))
 
 
@@ -64,6 +68,7 @@ def recovery_of(old: bytes, state: StateReader) -> Recovery | None:
     record = state.get(RECOVERY + old)
     if record is None:
         return None
+    # The two addresses have 20 bytes each and the nonce 8; `due` takes the rest.
     return Recovery(record[:20], record[20:40], int.from_bytes(record[40:48]), int.from_bytes(record[48:]))
 
 

@@ -5,6 +5,8 @@ accounts a permission. A *ticket* is the address of an invitation's single-use k
 new key, which *claims* it after a waiting time. A used ticket or a recovered account is *retired*. An account is
 *listed* if it is a member or a suspended one, and *new* if it is neither listed, retired, a ticket nor a service's
 address. TRE-n are rules of spec/treasury.md.
+
+In the code, `records.is_on_list` tests for a listed account, whereas `is_listed` tests for a granted permission.
 """
 
 from collections.abc import Sequence
@@ -30,6 +32,7 @@ from raclette.ledgers.permissions import ADMIN, CONNECT, ISSUE, ORGANISE, SEND, 
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import address_of, checksum_address
 
+# The permissions of administrators, of treasurers (who issue money) and of organisers of elections.
 ROLES = (ADMIN, ISSUE, ORGANISE)
 _ASK_AGAIN = "ask an administrator for a new one"
 
@@ -52,7 +55,7 @@ class Rules:
         if detail.max_priority_fee:
             raise Refused("no-tips", f"this chain has no fees; the tip is {detail.max_priority_fee} wei, and must be 0")
         self._check_decimals(detail.value)
-        action = action_of(detail)
+        action = action_of(detail)  # None unless the transaction has a command for the reserve
         if action is not None and detail.value:
             raise Refused("bad-action", f"the action {verb_of(action)} holds money; send it without any")
         match action:
@@ -68,7 +71,7 @@ class Rules:
 
     def _check_decimals(self, amount: int) -> None:
         currency = self._settings.currency
-        if amount % currency.step:
+        if amount % currency.step:  # `step` is the currency's smallest amount, in wei
             message = f"{currency.show(amount)} has too many decimals; {currency.name} has {currency.decimals}"
             raise Refused("too-many-decimals", message)
 
@@ -79,7 +82,7 @@ class Rules:
         _check_not_retired(detail.to, state)
         if (action := action_of(detail)) is not None:
             self.check_action(sender, action, state)
-        elif (data := self._permissions.data_of(transaction)) is not None:
+        elif (data := self._permissions.data_of(transaction)) is not None:  # a grant or revocation
             _check_grant(Change.decode(data), state)
         elif detail.value and detail.to == RESERVE:
             self._permissions.require(ISSUE, sender, state)  # TRE-7: this takes money out of circulation
@@ -98,12 +101,14 @@ class Rules:
                 self._permissions.require(ADMIN, sender, state)
                 self._check_invite(amount, until, tickets, state)
             case Join(member):  # TRE-13
+                # The sender is the ticket. The reserve pays the invitation's amount to the new member.
                 self._check_reserve(open_invitation(sender, state).amount, state)
                 _check_new(member, state)
             case Recover(old, new):
                 self._permissions.require(ADMIN, sender, state)
                 self._check_recover(old, new, state)
             case Refuse():  # TRE-15
+                # The sender is the old key, which rejects the recovery of its own account.
                 _require_recovery(sender, state)
             case Cancel(old):
                 self._permissions.require(ADMIN, sender, state)
@@ -141,6 +146,7 @@ def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> N
     """Raise Refused for an expired invitation (TRE-13) or an early claim (TRE-16)."""
     match action:
         case Join():
+            # An `until` of 0 marks a withdrawn invitation, which `open_invitation` refuses.
             if (invitation := records.invitation_of(sender, state)) and 0 < invitation.until <= now:
                 message = f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
                 raise Refused("invitation-expired", message)
@@ -156,6 +162,7 @@ def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> N
 def is_withdrawable(ticket: bytes, state: StateReader) -> bool:
     """Return whether the ticket has an invitation that is neither used nor withdrawn."""
     invitation = records.invitation_of(ticket, state)
+    # Withdrawal sets `until` to 0. Use writes a `SUCCESSOR` record, which names the member that joined.
     return invitation is not None and invitation.until > 0 and state.get(records.SUCCESSOR + ticket) is None
 
 
@@ -219,7 +226,7 @@ def _check_grant(change: Change, state: StateReader) -> None:
 
 
 def grantees_of(change: Change) -> tuple[bytes, ...]:
-    """Return the accounts that a change gives a permission."""
+    """Return the accounts that get a permission; none for a revocation, or for `connect`, which is given to nodes."""
     return change.subjects if change.grants and CONNECT not in change.names else ()
 
 

@@ -17,6 +17,7 @@ from raclette.primitives.errors import ConfigError
 PATH = "config.ledger.treasury"
 RECOVERY_SECONDS = "recoverySeconds"
 RECOVERY_SECONDS_MAX = 366 * 86_400
+# Maximum characters of the community's name, the currency's name and its symbol.
 _LENGTHS_MAX = {"name": 64, "currency": 32, "symbol": 8}
 # Control characters, line separators, overrides of direction and surrogates. They are listed by code point because
 # Unicode categories depend on Python's version.
@@ -49,6 +50,7 @@ def read_settings(section: Any) -> Settings:
     name, currency, symbol = (_label(section[key], key) for key in _LENGTHS_MAX)
     if re.match("[-+.,0-9]", symbol):
         raise ConfigError(f"{PATH}.symbol is {symbol!r}, which reads as part of an amount; begin it with a letter")
+    # `quantity` parses an integer within bounds. A unit is 10**18 wei, so it has at most `DECIMALS` (18) decimals.
     decimals = quantity(section["decimals"], f"{PATH}.decimals", high=DECIMALS)
     wait_s = None
     if RECOVERY_SECONDS in section:
