@@ -55,6 +55,7 @@ def sign_entry(key: AccountKey, *, chain_id: int, data: bytes) -> bytes:
 
 def decode_entry(raw: bytes, chain_id: int) -> Entry:
     """Decode a transaction and recover its author. Raises DecodeError."""
+    # A rough bound before decoding: twice the signature's size leaves room for it and for RLP's headers.
     if len(raw) > DATA_BYTES_MAX + 2 * _SIGNATURE_BYTES:
         raise DecodeError("oversized", f"{len(raw)} bytes; data has at most {DATA_BYTES_MAX}")
     data_item, signature_item = rlp.decode_list(raw, 2)
@@ -69,7 +70,7 @@ def decode_entry(raw: bytes, chain_id: int) -> Entry:
 
 def change_data(transaction: Transaction) -> bytes | None:
     """Return the change of permissions that an entry holds; None for an ordinary entry."""
-    data: bytes = transaction.detail.data
+    data: bytes = transaction.detail.data  # in this ledger, `detail` is the `Entry`
     return data[ADDRESS_BYTES + SALT_BYTES :] if data.startswith(PERMISSIONS_ADDRESS) else None
 
 

@@ -54,7 +54,7 @@ from raclette.primitives.text import TextError, check_depth
 Rule: TypeAlias = Callable[[Entry, Past], bool]
 """Pure function that returns whether an entry may follow the earlier ones."""
 
-# Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
+# Maximum total of genesis balances. Even after 2**64 blocks with a reward of 2**128 each, a balance fits 256 bits.
 SUPPLY_MAX = 2**192
 ENTRIES_SHOWN_MAX = 1_000
 # Rejections, as (reason code, message).
@@ -64,7 +64,7 @@ _UNDECIDED = ("rule", "the rule needs more steps than are left for now")
 _PARAMETERS = ("rule", "maxDepth", STEP_LIMIT, PERMISSIONS)
 # Upper bound of `maxDepth`: the deepest nesting that the JSON parsers of all peers can read.
 DEPTH_MAX = 254
-# "name" and "publicKey" are accepted and ignored, so that the sample accounts can be used.
+# Keys of an account in `alloc`. "name" and "publicKey" are ignored, but the sample accounts of demos have them.
 _ACCOUNT_KEYS = ("balance", "node", "name", "publicKey")
 
 
@@ -106,7 +106,9 @@ class Data:
         self._rule = rule
         self.permission_rules = read_permissions(parameters, data_of=change_data)
         self._steps_max = check_steps_max(getattr(rule, "steps_max", STEPS_MAX))
+        # With `stepLimit`, steps are limited in the validation of blocks too, not only in admission and proposals.
         self._validates_steps = read_flag(parameters, STEP_LIMIT)
+        # Bounds the steps that this node spends on all admissions and proposals in a *turn*: one event or submission.
         self._step_budget = StepBudget()
         self._depth_max = (
             quantity(parameters["maxDepth"], "config.ledger.maxDepth", high=DEPTH_MAX)
@@ -132,6 +134,7 @@ class Data:
                 state[owner] = int_to_bytes(balance)
         if self.supply(state.items()) > SUPPLY_MAX:
             raise ConfigError(f"alloc holds more than {SUPPLY_MAX} together")
+        # Add the initial validator registry, from the accounts' "node" keys, and the initial holders of permissions.
         return state | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
 
     def decode(self, raw: bytes) -> Transaction:
@@ -156,10 +159,11 @@ class Data:
             raise Refused(*DUPLICATE)
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
+        # `is_local`: the result decides only admission to this node's mempool, so the node's step budget applies.
         rejection = self._objection(transaction, state, Steps(self._steps_max, is_local=True))
         if rejection is not None and rejection is not _UNDECIDED:
             raise Refused(*rejection)
-        return Standing(None, 0, 0)
+        return Standing(next_nonce=None, funds=0, cost=0)
 
     @enforces_permissions
     def execute(
@@ -167,7 +171,8 @@ class Data:
     ) -> Execution:
         """Append in order, then pay the reward. A proposer stops once the included entries have used `steps_max`."""
         result, steps_used = Execution(), 0
-        # `strict` means validating a block. `is_local` means that this node proposes it and may leave entries out.
+        # `strict` means validating a block, and `is_ordered` that all replicas build it from the same ordered entries.
+        # Otherwise (`is_local`) this node proposes the block and may leave entries out.
         is_local = not strict and not context.is_ordered
         for transaction in transactions:
             if steps_used >= self._steps_max and is_local:
@@ -180,11 +185,12 @@ class Data:
             rejection = self._objection(transaction, state, steps)
             if rejection is None:
                 steps_used += steps.used
+                # A change of permissions is only recorded against replay; `enforces_permissions` applies it afterwards.
                 write = mark_used if self._changes_permissions(transaction.detail) else append
                 write(state, transaction.detail)
                 result.gas_used += transaction.gas
                 result.included.append(transaction)
-                result.receipts.append(Receipt(True, result.gas_used))
+                result.receipts.append(Receipt(succeeded=True, cumulative_gas=result.gas_used))
             elif strict:
                 raise InvalidBlock(rejection[0], f"entry {len(result.included)}: {rejection[1]}")
             else:
@@ -239,6 +245,7 @@ class Data:
             return "too-deep", "lists and objects are nested more deeply than this chain allows"
         if self._rule is None:
             return None
+        # `GuardedState` charges steps for the rule's reads, and remembers failures of the store.
         guarded, cause = GuardedState(state), ""
         try:
             with self._step_budget.run(transaction.hash, steps):
@@ -260,7 +267,7 @@ _QUERIES = ("count", "entries", "by", "balance", "nonce")
 
 
 def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the risks of these values: see `ledgers.cautions_of`."""
+    """Yield a warning for each risk of these genesis parameters."""
     if "rule" in parameters and "maxDepth" not in parameters:
         yield (
             "maxDepth is missing: peers with different versions of Python may disagree on deeply nested entries; a new "
@@ -275,6 +282,7 @@ def is_nested_deeper(data: bytes, levels: int) -> bool:
     if data.count(b"[") + data.count(b"{") <= levels:
         return False
     try:
+        # Latin-1 decodes any bytes, and keeps the ASCII brackets and quotes that determine the depth.
         check_depth(data.decode("latin-1"), levels)
     except TextError:
         return True

@@ -61,12 +61,16 @@ class Past(Sequence[Entry]):
             yield entry
 
     def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
-        """Return `reader(state, *arguments)`. It counts as one state access towards a rule's limit of steps."""
+        """Return `reader(state, *arguments)`.
+
+        While a rule runs, the state is a `GuardedState`, which charges each access against the rule's limit on work.
+        The whole call then costs as much as one access.
+        """
         if isinstance(self._state, GuardedState):
             return self._state.read(reader, *arguments)
         return reader(self._state, *arguments)
 
-    @decodes_record
+    @decodes_record  # reports a malformed record as StoreDamaged
     def _at(self, index: int) -> tuple[Entry, int]:
         """Return the entry at `index`, and the link to its author's previous entry."""
         record = self._state.get(_index_key(index))
@@ -83,7 +87,7 @@ def data_in(record: bytes) -> bytes:
         # The low six bits of an RLP header are a length below 56, or 55 + the number of length bytes that follow.
         length_code = record[start] & 0x3F if start < len(record) else 0
         start += 1 if length_code < 56 else length_code - 54
-    # Skip the author: a header of one byte, and the address.
+    # Skip the author: a header of one byte, and the address. `header_at` gives the bounds of the next item's payload.
     _, start, end = rlp.header_at(record, start + 1 + ADDRESS_BYTES, len(record))
     return record[start:end]
 
@@ -100,7 +104,7 @@ def append(state: StateWriter, entry: Entry) -> None:
 
 
 def mark_used(state: StateWriter, entry: Entry) -> None:
-    """Record an entry against replay, without listing it."""
+    """Record the id of an entry that changes permissions, so that it cannot be replayed. It does not join the list."""
     state.set(_id_key(entry.id), b"\x00")
 
 

@@ -21,5 +21,5 @@ def sample_entries(count: int, seed: int, chain_id: int, *, accounts: int) -> li
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the demanded entries."""
+    """Sign entries for this genesis, with the count, seed and number of accounts in `demand`."""
     return sample_entries(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts)
