@@ -23,7 +23,7 @@ def _examples(parameters: Mapping[str, Any], voters: Sequence[str]) -> list[str]
     public = next((entry for entry in parameters.get("elections", []) if entry["voters"] == "alloc"), None)
     vote_commands = []
     if public is not None:
-        choice = shlex.quote(public["choices"][0])  # noqa: TID251  # a ledger cannot ask which system it runs on
+        choice = shlex.quote(public["choices"][0])  # noqa: TID251  # POSIX quotes: a ledger must not depend on the OS
         vote_commands.append(f"raclette election vote {public['id']} {choice}")
     voter_options = " ".join(f"-v {voter}" for voter in voters)
     opening = f'raclette election open board "Who?" -c Ann -c Bo {voter_options} --lasting 1min --revealing 1min'
@@ -36,12 +36,13 @@ make_ledger = Poll
 sample_parameters = sample_elections
 traits = Traits(
     "elections: one vote for each registered voter, secret until the election closes if wished",
-    model="votes",
-    hunt_weight=2,
+    model="votes",  # the transaction format that commands and tools may rely on
+    hunt_weight=2,  # relative frequency in randomised tests
     recommended=FRESH,
-    unsimulated=("secretBallots", "corrections"),
-    cautions=cautions,
+    unsimulated=("secretBallots", "corrections"),  # recommended parameters that simulations omit
+    cautions=cautions,  # yields warnings about risky parameters
     noun="votes",
+    # Command -> the explanation that users get when they try it on this ledger.
     unsupported={
         "send": "it has votes and no payments: raclette election vote ELECTION CHOICE",
         "register": "only genesis assigns names, but elections accept addresses: raclette election open",

@@ -112,9 +112,10 @@ def encode_action(action: Action | SecretAction) -> bytes:
 def decode_action(data: bytes, sender: bytes) -> Action | SecretAction:
     """Decode transaction data; `sender` becomes the organiser of a new election. Raises Refused if it is malformed."""
     try:
+        # An empty list is read as action 0, which is refused below.
         kind, *fields = rlp.decode_list(data) or [b""]
         number = bytes_to_int(kind, size_max=1)
-        if FIRST_KIND <= number < FIRST_KIND + len(KINDS):
+        if FIRST_KIND <= number < FIRST_KIND + len(KINDS):  # an action of an election with encrypted ballots
             return check_secret(read_secret(number, fields))
         if not 1 <= number <= len(_KINDS) or len(fields) != _FIELD_COUNTS[number - 1]:
             raise Refused("bad-action", f"poll: no action {number} with {len(fields)} fields")
@@ -124,6 +125,7 @@ def decode_action(data: bytes, sender: bytes) -> Action | SecretAction:
 
 
 def _read_action(number: int, fields: list[Item], sender: bytes) -> Action:
+    """Build action 1 to 6 from the `fields` after its number, which the module's docstring lists."""
     kind, name = _KINDS[number - 1], as_bytes(fields[0])
     if kind is Open:
         opens, closes, reveals = (bytes_to_int(field, size_max=8) for field in fields[3:6])
@@ -156,7 +158,7 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
     gas = intrinsic_gas(data, access_list)
     if to == ROLL_ADDRESS:  # a change of the validator registry
         return gas + GAS_PER_ENTRY
-    if to == PERMISSIONS_ADDRESS:
+    if to == PERMISSIONS_ADDRESS:  # a grant or revocation of permissions
         return gas
     if to != POLL_ADDRESS:
         raise Refused("no-money", f"the poll ledger has ballots only, for 0x{POLL_ADDRESS.hex()}")

@@ -25,7 +25,7 @@ PARAMETERS = (
     "corrections",
     "permissions",
 )
-# Maximum of `idleSeconds`; a longer wait for each height would be useless.
+# Maximum of `idleSeconds`, the interval of the empty blocks with which an idle chain advances a running election.
 IDLE_SECONDS_MAX = 3_600
 # Newest value of `rules`, the version of the ledger's rules: 2 refuses choices that look alike, and 3 adds elections
 # that close at a time instead of a block height.
@@ -78,6 +78,8 @@ def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[El
         name=_text(entry.get("id"), f"{path}.id"),
         question=_text(entry.get("question"), f"{path}.question"),
         choices=tuple(_text(item, f"{path}.choices") for item in _list(entry.get("choices"), f"{path}.choices")),
+        # These are block heights. Voting lasts from `opens` to `closes`; `NEVER` is a height that no chain reaches. A
+        # `reveals` other than 0 selects commit and reveal, and ends the revealing.
         opens=quantity(entry.get("opens", 0), f"{path}.opens", high=NEVER),
         closes=quantity(entry.get("closes", NEVER), f"{path}.closes", high=NEVER),
         reveals=quantity(entry.get("reveals", 0), f"{path}.reveals", high=NEVER),
@@ -93,6 +95,7 @@ def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[El
 
 
 def _addresses(value: Any, path: str, alternative: str = "") -> list[bytes]:
+    """Parse a list of distinct addresses. `alternative` is as in `_list`."""
     addresses = [address(item, f"{path}[{number}]") for number, item in enumerate(_list(value, path, alternative))]
     if len(set(addresses)) < len(addresses):
         raise ConfigError(f"{path}: an address appears twice")

@@ -26,7 +26,7 @@ def start_deadlines(state: StateWriter) -> None:
     state.set(_KEY, rlp.encode([]))
 
 
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def read_deadlines(state: StateReader) -> list[int]:
     """Return the ends that the chain's time has not reached, earliest first."""
     record, time = state.get(_KEY), read_time(state)
@@ -44,5 +44,6 @@ def change_deadlines(state: StateWriter, *, add: Iterable[int] = (), remove: int
     ends = read_deadlines(state)
     if remove in ends:
         ends.remove(remove)
+    # Skip times that have passed, including the 0 of an absent phase, and `NEVER`, which marks a phase without end.
     ends += [end for end in add if read_time(state) < end < NEVER]
     state.set(_KEY, rlp.encode([int_to_bytes(end) for end in sorted(ends)]))

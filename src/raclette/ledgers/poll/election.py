@@ -63,9 +63,10 @@ class Election(NamedTuple):
     def started(self, time: int) -> "Election":
         """Return this timed election as it is stored when a block at `time` opens it.
 
-        Voting begins at once. So that no phase is shortened, the ends move by the time that the transaction waited
-        after `opens`. They never move back, since under the protocol `mysticeti` the first block after a pause can have
-        a timestamp from before the pause. A `reveals` of 0 stays 0.
+        Voting begins at once, so `opens` becomes 0. If the block is later than the requested `opens`, both ends move by
+        that delay, so that no phase is shortened. They never move to an earlier time, since a block's timestamp can be
+        stale: under the consensus protocol `mysticeti`, the first block after a pause can have one from before the
+        pause. A `reveals` of 0 stays 0, and `NEVER` is the greatest possible end.
         """
         delay = max(0, time - self.opens)
         closes, reveals = (end and min(end + delay, NEVER) for end in (self.closes, self.reveals))
@@ -78,7 +79,7 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
     `takes_lookalikes` skips `check_choices`, which does not apply if the genesis parameter `rules` is below 2.
     """
     if not _NAME.fullmatch(election.name):
-        hint = name_meant(election.name.decode(errors="ignore"))
+        hint = name_meant(election.name.decode(errors="ignore"))  # a "did you mean" suffix, or ""
         raise Refused("bad-election", f"an election's name is {NAME_RULE}, not {quoted(election.name)}{hint}")
     check_text(election.question, QUESTION_BYTES_MAX, "a question")
     if not 2 <= len(election.choices) <= CHOICES_MAX:
@@ -101,7 +102,7 @@ def check_choices(choices: Sequence[bytes], noun: str = "choice") -> None:
     """Raise Refused if a choice is blank or looks like another."""
     by_shape: dict[str, str] = {}
     for text in (choice.decode() for choice in choices):
-        shape = look_of(text)
+        shape = look_of(text)  # drops invisible characters, and unifies letters that look alike
         if not shape:
             raise Refused("bad-election", f"the {noun} {text!r} is blank")
         if shape in by_shape:
@@ -137,6 +138,7 @@ def commitment(chain_id: int, election: bytes, voter: bytes, choice: int, salt: 
 
 def winners(choices: Sequence[bytes], counts: Sequence[int]) -> list[str]:
     """Return the choices with the most votes, except abstentions: several in a tie, none without votes."""
+    # Rank the choices as a question with one answer per voter. `result_of` recognises choices such as "Abstain".
     question = {"question": "", "answers": [choice.decode() for choice in choices], "max": 1}
     result = result_of(question, counts, sum(counts))
     return result.winners + result.tied

@@ -76,7 +76,7 @@ def find_obstacle(
 def _cannot_vote(
     action: Vote | Commit, election: Election, ballot: Ballot, sender: bytes, position: int
 ) -> tuple[str, str] | None:
-    if ballot.standing != ENROLLED:
+    if ballot.standing != ENROLLED:  # ENROLLED is the status of a voter that has not voted yet
         return "duplicate-vote", f"{DUPLICATE}: {checksum_address(sender)} has voted in {election.name.decode()}"
     if election.is_sealed != isinstance(action, Commit):
         kind = "secret: it takes commitments" if election.is_sealed else "open: it takes votes"
@@ -98,7 +98,7 @@ def _find_election(name: bytes, state: StateReader) -> Election | None:
 
 def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -> tuple[str, str] | None:
     name = action.election.name
-    if state.get(organiser_key(sender)) is None:
+    if state.get(organiser_key(sender)) is None:  # this record is the right to open elections
         return "no-organiser", f"{checksum_address(sender)} may not open elections"
     if _find_election(name, state) is not None or exists(name, state):  # `exists` finds those with secret ballots
         return "election-exists", f"there is an election {name.decode()} already"
@@ -149,6 +149,7 @@ def _cannot_reveal(
 
 
 def _wrong_phase(election: Election, position: int, wanted: str) -> tuple[str, str] | None:
+    """Return the obstacle unless the election is in the phase `wanted`, which is VOTING or REVEALING."""
     phase = election.phase(position)
     if phase == wanted:
         return None
@@ -157,6 +158,7 @@ def _wrong_phase(election: Election, position: int, wanted: str) -> tuple[str, s
     if phase == CLOSED or wanted == VOTING:
         when = "" if election.is_timed else f" at height {position}"
         return ("election-closed", f"it is too late{when}: {election.name.decode()} is {phase}")
+    # The remaining case is a reveal while voting is still going on.
     until = "" if election.is_timed else f" until height {election.closes}"
     return "election-open", f"voting in {election.name.decode()} goes on{until}"
 
@@ -165,6 +167,7 @@ def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> N
     """Apply an action that passed `find_obstacle` in a block at `height`."""
     match action:
         case Open(election, voters):
+            # `started` begins voting now, and postpones the ends by the time that the transaction has waited.
             begin(election.started(read_time(state)) if election.is_timed else election, voters, state, height)
         case Enrol(name, voters):
             enrol(name, voters, state)
@@ -184,12 +187,14 @@ def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> N
 def begin(election: Election, voters: tuple[bytes, ...], state: StateWriter, height: int = 0) -> None:
     """Write a new election, which a block at `height` opens."""
     write_election(election, state)
-    write_tally(election.name, Tally(0, 0, (0,) * len(election.choices)), state)
+    write_tally(election.name, Tally(enrolled=0, cast=0, counts=(0,) * len(election.choices)), state)
     if has_newer_rules(state):
+        # This lists the name, and records the end for the organiser's limit and for an idle chain's blocks.
         write_name(election, height, state)
     else:
         write_names(state, [*read_names(state), election.name])
     if election.is_timed:
+        # Ask for a block at the end of each phase, since the chain's time advances only with blocks.
         change_deadlines(state, add=(election.closes, election.reveals))
     enrol(election.name, voters, state)
 

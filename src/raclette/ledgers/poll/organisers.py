@@ -30,7 +30,11 @@ def check_one_list(rules: Permissions | None, parameters: Mapping[str, Any]) -> 
 def set_first_organisers(
     rules: Permissions | None, alloc: Mapping[str, Any], state: StateReader, elections: StateWriter
 ) -> None:
-    """Make the flags of the genesis state match the permission. By default, all initial accounts (`alloc`) have one."""
+    """Make the flags of the genesis state match the permission, if genesis restricts it (it is in `rules.names`).
+
+    At this point every initial account (`alloc`) has the flag, so those without the permission lose it. Holders of the
+    permission get it even if they are not in `alloc`.
+    """
     if rules is not None and ORGANISE in rules.names:
         holders = rules.first_holders(ADMIN, alloc) + rules.first_holders(ORGANISE, alloc)
         _copy(rules, [*owners_of(alloc), *holders], state, elections)

@@ -144,13 +144,14 @@ class Poll(Accounts):
         self._has_secret_ballots = read_secret_ballots(parameters)
         self._has_corrections = read_flag(parameters, CORRECTIONS)
         self.queries = {**QUERIES, **SECRET_QUERIES} if self._has_secret_ballots else QUERIES
+        # Genesis may restrict who sends or organises. It must not name organisers both there and in `organisers`.
         self.permission_rules = read_permissions(parameters, is_invited=self.is_invited, elections=True)
         check_one_list(self.permission_rules, parameters)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from `alloc` and the configured elections. Raises ConfigError with the path."""
         state = DictState({})
-        accounts = self.open_accounts(alloc, state)
+        accounts = self.open_accounts(alloc, state)  # writes balances and names, and returns the addresses
         if self._rules >= 2:
             state.set(COUNT_KEY, bytes(8))  # `has_newer_rules` tests whether this record exists
         if self._has_deadlines:
@@ -160,9 +161,11 @@ class Poll(Accounts):
         for number, (election, voters) in enumerate(self._elections):
             if read_election(election.name, state) is not None:
                 raise ConfigError(f"config.ledger.elections[{number}].id: {election.name.decode()!r} appears twice")
+            # Store the election with its voters; None stands for all accounts.
             begin(election, tuple(accounts) if voters is None else voters, state)
         write_height(state, 0)
         state.entries |= genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
+        # Copy the permission `organise`, if genesis restricts it, to the flags above. One state is source and target.
         set_first_organisers(self.permission_rules, alloc, state, state)
         return state.entries
 
@@ -181,6 +184,7 @@ class Poll(Accounts):
             raise Refused(
                 "bad-action", "poll: removing links, extending and cancelling need a genesis with corrections"
             )
+        # A secret ballot (`Cast`) is signed for one nonce, so that it cannot be replayed in a later transaction.
         if isinstance(action, Cast) and action.nonce != detail.nonce:  # SEC-13
             raise Refused("bad-action", f"poll: the ballot is for nonce {action.nonce}, not {detail.nonce}")
         if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
@@ -204,7 +208,7 @@ class Poll(Accounts):
         return action is not None and is_invited(action, transaction.sender, state)
 
     def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
-        """Return the pending verification of a transaction's proofs: see `chain.ledger.ChecksSlowly`."""
+        """Return a function that verifies and caches the action's proofs, in any thread; None if none is needed."""
         action = self._secret_action(transaction)
         return None if action is None else pending_check(action, transaction.sender, state)
 
@@ -230,13 +234,14 @@ class Poll(Accounts):
             self.permission_rules.check(transaction, state)
         obstacle = self._obstacle(transaction, state, read_height(state) + 1)
         if obstacle is None:
-            return Standing(next_nonce, 0, 0)
+            return Standing(next_nonce, funds=0, cost=0)
         is_organiser = state.get(organiser_key(transaction.sender)) is not None
-        # An earlier nonce may remove these obstacles: an organiser can submit an election and a vote together.
+        # The sender's pending transactions with lower nonces may still open the election or enrol the sender. So an
+        # organiser can submit an election and its own vote together.
         if is_organiser and detail.nonce > next_nonce and obstacle[0] in ("unknown-election", "not-enrolled"):
-            return Standing(next_nonce, 0, 0)
+            return Standing(next_nonce, funds=0, cost=0)
         if self._keeps_failed and (is_organiser or obstacle[0] not in _UNAUTHORISED):
-            return Standing(next_nonce, 0, 0, obstacle)
+            return Standing(next_nonce, funds=0, cost=0, futile=obstacle)
         raise Refused(*obstacle)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
@@ -251,6 +256,7 @@ class Poll(Accounts):
             raise Refused(*obstacle)
 
     def _obstacle(self, transaction: Transaction, state: StateReader, height: int) -> tuple[str, str] | None:
+        """Return the transaction's obstacle at `height`, or None. Raises Refused if no block may include it."""
         detail: EthereumTransaction = transaction.detail
         if self.changes_permissions(detail):
             return None
@@ -269,6 +275,7 @@ class Poll(Accounts):
         With `strict`, an invalid transaction raises InvalidBlock and the caller reverts; otherwise it is left out.
         """
         result = self._execute(context, transactions, state, strict=strict)
+        # `enforces_permissions` has now applied the block's grants and revocations. Copy them to the organisers' flags.
         update_organisers(self.permission_rules, result.included, state, state)
         return result
 
@@ -323,6 +330,7 @@ class Poll(Accounts):
         super().reward(context, state)
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
+        """Return the sum of all balances, skipping elections and tallies whose keys are as long as an address."""
         return super().supply(entry for entry in entries if not is_of_election(*entry))
 
     def awaits_block(self, state: StateReader) -> bool:
@@ -332,6 +340,8 @@ class Poll(Accounts):
         """
         next_height = read_height(state) + 1
         if has_newer_rules(state):
+            # From `rules` 2, the state holds the last time and the last height at which any phase changes
+            # (`read_until`).
             awaits_time = not self._has_deadlines and read_time(state) < read_until(state, is_timed=True)
             return awaits_time or next_height < read_until(state, is_timed=False)
         return any(

@@ -3,6 +3,9 @@
 Each takes the client's arguments and the state, and returns JSON data. `asked_name` and `asked_address` parse an
 argument. A *sealed* election uses commit and reveal; its JSON calls that "secret". A *timed* election ends its phases
 at times instead of block heights. A ballot's *standing* is its status, and `held` its choice's index or commitment.
+
+The *chain's time* is the greatest block timestamp so far, in seconds since 1970. Voting lasts from an election's
+`opens` to its `closes`, and revealing until `reveals`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -31,6 +34,7 @@ from raclette.primitives.keys import checksum_address
 
 # The handler of a query; unrelated to an election's question.
 Question = Callable[[Sequence[Any], StateReader], Any]
+# The voter has not voted yet, has voted publicly, has sent a commitment, or has revealed its committed choice.
 _STANDINGS = {ENROLLED: "enrolled", CAST: "cast", COMMITTED: "committed", REVEALED: "revealed"}
 
 
@@ -56,7 +60,8 @@ def _summary(election: Election, state: StateReader) -> dict[str, Any]:
         "choices": [choice.decode() for choice in election.choices],
         "secret": election.is_sealed,
         "height": height,
-        # Phase of the next block, which a ballot sent now would enter. If timed: as of the chain's time so far.
+        # The phase that a ballot sent now would meet. `read_position` gives the next block's height or, for a timed
+        # election, the chain's time, since the next block's timestamp is not known yet.
         "phase": election.phase(read_position(height + 1, state, is_timed=election.is_timed)),
     }
 
@@ -69,15 +74,16 @@ def _election(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | 
         **_summary(election, state),
         "opens": election.opens,
         "closes": None if election.closes == NEVER else election.closes,
-        "reveals": election.reveals or None,
+        "reveals": election.reveals or None,  # 0 means that the election is not sealed
         "organiser": checksum_address(election.organiser) if election.organiser else None,
     }
     if election.is_timed:
+        # So far "closes" and "reveals" hold times, but clients that know no timed elections read them as heights.
+        # Report the times as "closes_at" and "reveals_at", and put estimated heights into the original fields.
         time = result["time"] = read_time(state)
         for field in ("closes", "reveals"):
             end = result[f"{field}_at"] = result[field]
-            # The time has moved to "closes_at" or "reveals_at". For clients that know only heights, the original field
-            # gets an estimate at one block a second. None stays None.
+            # The estimate is the next height plus one block for each remaining second. An absent end stays None.
             result[field] = end and result["height"] + 1 + max(0, end - time)
     return result
 
@@ -88,13 +94,13 @@ def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | Non
     if election is None or tally is None:
         return None
     summary = _summary(election, state)
-    is_final = summary["phase"] == CLOSED
+    is_final = summary["phase"] == CLOSED  # no later block can add votes; this is not the finality of consensus
     return {
         **summary,
         "counts": {choice.decode(): count for choice, count in zip(election.choices, tally.counts, strict=True)},
         "enrolled": tally.enrolled,
         "cast": tally.cast,
-        # Commitments without a reveal; they are not counted.
+        # `cast` includes commitments, but `counts` includes a committed vote only once it is revealed.
         "unrevealed": tally.cast - sum(tally.counts),
         "final": is_final,
         "winners": winners(election.choices, tally.counts) if is_final else [],

@@ -4,7 +4,7 @@ An election's phases end at block heights or, if it is *timed*, at times. Its *e
 or the revealing of committed votes. "`rules` n" means that the genesis parameter `rules`, the version of the ledger's
 rules, is at least n. The tables map keys to values; `|` concatenates, and (n) is a size in bytes.
 
-    address (20)                       -> the account: Ethereum's record with nonce and balance, as the bank's
+    address (20)                       -> the account: Ethereum's record with nonce and balance, as in `bank`
     0x08 | name                        -> RLP [question, [choice, ...], opens, closes, reveals, organiser]
     0x09 | name                        -> RLP [enrolled, ballots cast, [votes of each choice]]
     0x0a | keccak256(name) | address   -> RLP [status, choice or commitment]: a voter's `Ballot`
@@ -73,7 +73,10 @@ class Tally(NamedTuple):
 
 
 def is_of_election(key: bytes, record: bytes) -> bool:
-    """Return whether a record is an election or tally. An account's record ends with a code hash."""
+    """Return whether a state entry is an election or tally, not an account. Only the key's first byte matters.
+
+    An account's record always ends with the hash of empty code, since this ledger has no contracts.
+    """
     return key[:1] in (_ELECTION, _TALLY) and not record.endswith(EMPTY_CODE_HASH)
 
 
@@ -127,11 +130,11 @@ def read_position(height: int, state: StateReader, *, is_timed: bool) -> int:
 
 
 def has_newer_rules(state: StateReader) -> bool:
-    """Return whether genesis has `rules` 2 or later."""
+    """Return whether the chain has `rules` 2 or later. Only then does genesis create the record "count"."""
     return state.get(COUNT_KEY) is not None
 
 
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def read_names(state: StateReader) -> list[bytes]:
     """Return the names of all elections, oldest first."""
     if (count := state.get(COUNT_KEY)) is not None:
@@ -167,6 +170,7 @@ def write_name(election: Election, height: int, state: StateWriter) -> None:
     is_timed = election.is_timed
     ends = sorted([*_read_ends(election.organiser, height, state, is_timed), max(election.closes, election.reveals)])
     state.set(_ENDS_OF[is_timed] + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
+    # `NEVER` is the end of an election that stays open. It must not keep an idle chain making blocks for ever.
     times = (time for time in (election.opens, election.closes, election.reveals) if time < NEVER)
     wait_until(max(times), state, is_timed=is_timed)
 

@@ -140,6 +140,7 @@ def format_share(count: int, total: int) -> str:
     for decimals in count_from(1):
         scale = 10**decimals
         rounded = (200 * scale * count + total) // (2 * total)  # percent times `scale`, rounded half up
+        # Stop unless the rounded value is a multiple of 50 % that the exact value is not.
         if rounded % (50 * scale) or rounded * total == 100 * scale * count:
             break
     return f"{rounded // scale}.{rounded % scale:0{decimals}} %"
@@ -161,6 +162,7 @@ def result_of(
     `ballots` their number if voters have weights.
     """
     answers, places, abstentions = question["answers"], question["max"], abstentions_of(question)
+    # (answer, votes) for each answer, skipping the leading count of blank votes.
     pairs = list(zip(answers, counts[bool(question.get("blank")) :], strict=True))
     ranked = sorted((pair for pair in pairs if pair[0] not in abstentions), key=lambda pair: -pair[1])
     undecided = [pair for pair in pairs if pair[0] in abstentions]
@@ -173,8 +175,9 @@ def result_of(
         decided = counted - abstaining - empty
         undecided += [("(blank)", empty)] * _allows_empty(question)
     lines = [Line(*pair, format_share(pair[1], counted), format_share(pair[1], decided or 0)) for pair in ranked]
-    lines += [Line(*pair, format_share(pair[1], counted), "") for pair in undecided]
+    lines += [Line(*pair, format_share(pair[1], counted), decided_share="") for pair in undecided]
 
+    # Nobody wins or ties before the result is final, or if no answer has a vote.
     competing = ranked if final and any(votes for _, votes in ranked) else []
     # The runner-up is the best answer beyond the places. A winner needs more votes than it, and at least one.
     runner_up_votes = competing[places][1] if len(competing) > places else None
@@ -188,6 +191,7 @@ def result_of(
         final=final,
         winners=winners,
         tied=tied,
+        # Answers without votes can be reported only if they tie for the last place.
         ties=list(_ties([(answer, votes) for answer, votes in competing if votes or is_tied], places)),
         unit="heads" if ballots is None else "weights",
         ballots=counted if ballots is None else ballots,
@@ -217,7 +221,9 @@ def results_of(found: Mapping[str, Any]) -> list[Result]:
         question = {"question": found["question"], "answers": found["choices"], "max": 1}
         counts = [found["counts"][choice] for choice in found["choices"]]
         return [result_of(question, counts, sum(counts), unrevealed=found["unrevealed"], final=found["final"])]
-    # Weights are at least 1, so equal totals mean that the election has no weights.
+    # "voters" and "weight" are the number and total weight of the enrolled voters. Weights are at least 1, so equal
+    # totals mean that the election has no weights. "voted" and "voted_weight" cover those who have voted, and "ballots"
+    # also counts the ballots that they have replaced.
     ballots = None if found["weight"] == found["voters"] else found["voted"]
     return [
         result_of(question, counts, found["voted_weight"], ballots=ballots, replaced=found["ballots"] - found["voted"])

@@ -20,7 +20,7 @@ CHOICES = ("raclette", "fondue", "neither")
 QUESTION = "What is for dinner?"
 # Voters that an organiser enrols, including itself, if there are that many accounts.
 REGISTERED = 5
-# Additional transactions of a round: the enrolment and the organiser's vote.
+# A round has one vote of each account, and these two further transactions: the enrolment and the vote in "club-N".
 _EXTRA = 2
 
 
@@ -70,6 +70,7 @@ def _action(position: int, signer: int, sender: bytes, accounts: int, random: Ra
     round_number, offset = divmod(position, accounts + _EXTRA)
     club = f"club-{round_number}".encode()
     # Step 0 is the vote in "sample-N". Only the organiser has step 1, the enrolment, and step 2, its vote in "club-N".
+    # Each account before it sends once, so its steps begin at the offset that equals its index.
     step = offset - signer if signer == _organiser(round_number, accounts) else 0
     if step == 1:
         others = [sample_key((signer + shift) % accounts).address for shift in range(1, min(REGISTERED, accounts))]

@@ -20,20 +20,21 @@ class Archive:
         self._file, self._timestamp = file, timestamp
         self._height = 0  # events written so far
         self._parent: dict[str, str] = {}  # the next event's field "parent"; the first event has none
+        # The first member identifies the format. `compact` gives JSON without spaces.
         self._write("BELENIOS", compact({"version": 1, "timestamp": str(timestamp)}).encode())
 
     def _write(self, name: str, content: bytes) -> None:
         """Append a tar member: its header, then its content, each padded to whole blocks."""
         # Mode, user id, group id, size and modification time: each in octal, and ended by NUL.
         numbers = b"0000644\x000000000\x000000000\x00%011o\x00%011o\x00" % (len(content), self._timestamp)
-        header = name.encode().ljust(100, b"\x00") + numbers
+        header = name.encode().ljust(100, b"\x00") + numbers  # tar's name field has 100 bytes
         # The checksum counts its own field as eight spaces. The "0" after it is the type of a regular file.
         checksum = sum(header + b" " * 8 + b"0")
         self._file.write((header + b"%06o\x00 0" % checksum).ljust(_TAR_BLOCK_BYTES, b"\x00"))
         self._file.write(content + bytes(-len(content) % _TAR_BLOCK_BYTES))
 
     def data(self, value: Any, kind: str = "data") -> str:
-        """Append a JSON text, or JSON data, and return its hash."""
+        """Append `value` as the file HASH.KIND.json, and return the hash. A str is taken as serialised JSON already."""
         content = (value if isinstance(value, str) else compact(value)).encode()
         name = sha256(content).hexdigest()
         self._write(f"{name}.{kind}.json", content)

@@ -7,6 +7,10 @@ plaintexts form a valid vote.
 A *secret credential* is a voter's random text. It gives the *exponent* (`secret`) that signs the ballot, and the
 ballot's `credential` is the matching public key. `election`, `ballot` and `question_h` are JSON structures of the
 Belenios specification; see also spec/belenios.md.
+
+From `group`: `base_times(x)` and the cached `small_multiple(x)` are x * G, `times(x, P)` is x * P, and `total` adds
+points. `text_of` and `point_of` convert a point to and from hex, `cut` splits bytes into equal pieces, `compact`
+serialises JSON, and `fingerprint` hashes a text.
 """
 
 import json
@@ -103,11 +107,11 @@ def parameters_of(text: str) -> Parameters:
 
 def new_credential(entropy: Entropy) -> str:
     """Draw a secret credential."""
-    return grouped(base58(entropy(32)))
+    return grouped(base58(entropy(32)))  # `base58` keeps 22 digits of the 32 random bytes
 
 
 def grouped(letters: str) -> str:
-    """Format 22 characters as a credential; its hyphens are hashed too."""
+    """Format 22 characters as a credential. The hyphens belong to it: `credential_secret` hashes them too."""
     return "-".join((letters[:5], letters[5:11], letters[11:16], letters[16:]))
 
 
@@ -146,6 +150,7 @@ def ciphertexts_json(ciphertexts: bytes) -> list[dict[str, str]]:
 
 
 def _unsigned(election: Parameters, ballot: Ballot) -> dict[str, Any]:
+    """Return the JSON data of a `ballot` without its signature, which is what the signature covers."""
     answers = [
         {
             "choices": ciphertexts_json(answer.choices),
@@ -201,6 +206,8 @@ def _statements(start: str, question: Question, choices: bytes) -> Iterator[tupl
     alpha, beta = total(answer_points[::2]), total(answer_points[1::2])
     allowed = cases_for(alpha, beta, range(question.least, question.most + 1))
     if question.blank:
+        # The first two points are the flag's ciphertext. "bproof1" is `Answer.overall`, and "bproof0" is
+        # `Answer.blank`.
         yield f"bproof1|{context}|", [*cases_for(points[0], points[1], range(1, 2)), *allowed]
         yield f"bproof0|{context}|", [(points[0], points[1]), (alpha, beta)]
     else:
@@ -208,7 +215,7 @@ def _statements(start: str, question: Question, choices: bytes) -> Iterator[tupl
 
 
 def _plaintexts(question: Question, selected: Collection[int]) -> list[int]:
-    """Return the plaintexts of an answer. Raises Refused."""
+    """Return the blank flag, if the question has one, then 0 or 1 for each possible answer. Raises Refused."""
     numbers = range(len(question.answers))
     if len(set(selected)) < len(selected) or not set(selected) <= set(numbers):
         accepted = f"different numbers from 0 to {numbers[-1]}"
@@ -222,6 +229,7 @@ def _plaintexts(question: Question, selected: Collection[int]) -> list[int]:
 
 
 def _encrypt_answer(key: bytes, start: str, question: Question, values: Sequence[int], entropy: Entropy) -> Answer:
+    """Encrypt the `values` from `_plaintexts` with the election's `key`, and prove each of the `_statements`."""
     nonces = [random_scalar(entropy) for _ in values]
     choices = b"".join(
         base_times(nonce) + add(times(nonce, key), small_multiple(value))
@@ -254,7 +262,7 @@ def make_ballot(election: Parameters, secret: int, selected: Sequence[Collection
         _encrypt_answer(election.key, start, question, _plaintexts(question, numbers), entropy)
         for question, numbers in zip(election.questions, selected, strict=True)
     )
-    return sign_ballot(election, Ballot(credential, answers, b""), secret, entropy)
+    return sign_ballot(election, Ballot(credential, answers, signature=b""), secret, entropy)
 
 
 def _signed_prefix(election: Parameters, ballot: Ballot) -> str:

@@ -11,6 +11,9 @@ knowledge ("pok") of its secret. Otherwise they run the "Pedersen" protocol, in 
 2. `polynomial`: each trustee, as a *dealer*, draws a secret polynomial f and encrypts the share f(j) for trustee j. It
    commits to f by publishing each coefficient times G ("coefexps").
 3. `voutput`: each trustee adds up the shares that it received, and publishes the public key of that sum.
+
+From `group`: `base_times(x)` is x * G, `times(x, P)` is x * P, and `total` adds points. `text_of` and `point_of`
+convert a point to and from hex, `compact` serialises JSON, and `invalid` builds a Refused.
 """
 
 import re
@@ -118,7 +121,7 @@ def _sign(message: str, seed: str, entropy: Entropy) -> dict[str, Any]:
 
 
 def _cipher(shared: bytes, alpha: bytes) -> tuple[AESGCM, bytes]:
-    """Return the cipher and its initialisation vector, which is the whole hash."""
+    """Derive the AES key from the secret point `shared`, and an initialisation vector of 32 bytes from `alpha`."""
     key, vector = (sha256(text.encode()).digest() for text in (f"key|{text_of(shared)}", f"iv|{text_of(alpha)}"))
     return AESGCM(key), vector
 
@@ -177,11 +180,13 @@ def _evaluate(coefficients: Sequence[bytes], trustee: int) -> bytes:
 
 
 def _key_json(key: bytes, proof: bytes, signature: bytes = b"") -> dict[str, Any]:
+    """Return a `trustee_public_key`. Only in the Pedersen protocol does it have a signature."""
     signed = {"signature": proof_json(signature)} if signature else {}
     return {"pok": proof_json(proof), "public_key": text_of(key), **signed}
 
 
 def _knowledge_prefix(key: bytes) -> str:
+    """Return the start of the text that is hashed for the challenge of a key's proof of knowledge."""
     return f"pok|{GROUP}|{text_of(key)}|"
 
 
@@ -205,7 +210,7 @@ def decryption_key(ceremony: Ceremony, trustee: int, seed: str) -> int:
     for dealer, polynomial in enumerate(ceremony.parsed(2), 1):
         sender = _certificate_keys(ceremony.messages[0][dealer - 1])[0]
         try:
-            with reading("it"):
+            with reading("it"):  # "it" is the share, in the message that is built below
                 share = int(_receive(seed, sender, polynomial["secrets"][trustee - 1])["secret"])
             if base_times(share) != _evaluate(_coefficients(polynomial), trustee):
                 raise invalid("it contradicts the published polynomial")
@@ -227,6 +232,7 @@ def make_message(ceremony: Ceremony, trustee: int, seed: str, entropy: Entropy) 
         for recipient, certificate in enumerate(ceremony.messages[0], 1):
             share = sum(coefficient * recipient**power for power, coefficient in enumerate(coefficients)) % ORDER
             shares.append(send(seed, _certificate_keys(certificate)[1], {"secret": str(share)}, entropy))
+        # The message also carries the secret polynomial, encrypted for the dealer itself.
         own_copy = send(seed, own_key, {"polynomial": [str(coefficient) for coefficient in coefficients]}, entropy)
         coefexps, certs = (
             _sign(text, seed, entropy) for text in _dealer_texts(ceremony, [*map(base_times, coefficients)])
@@ -306,7 +312,8 @@ _CHECKS: tuple[Callable[[Ceremony, int, Any], Any], ...] = (_check_certificate, 
 def check_contribution(ceremony: Ceremony, round_: int, trustee: int, text: str) -> None:
     """Verify a trustee's message against the earlier rounds. Raises Refused.
 
-    The text must equal the one that is rebuilt from its checked values, so validity does not depend on the parser.
+    The text must equal the one that is rebuilt from its checked values. So a message has one valid spelling, and nodes
+    agree on it however lenient their JSON parsers are.
     """
     check = _CHECKS[round_ - 1] if ceremony.is_shared else _check_single
     with reading(f"message {round_} of trustee {trustee}"):
@@ -321,7 +328,10 @@ def verification_keys(ceremony: Ceremony) -> list[bytes]:
 
 
 def election_key(ceremony: Ceremony) -> bytes:
-    """Return the public key that a complete ceremony has made. Raises Refused if the parts cancel each other."""
+    """Return the election's public key: the sum of the dealers' f(0) * G, or of the "Single" trustees' keys.
+
+    The ceremony must be complete. Raises Refused if that sum is the identity, which would hide no vote.
+    """
     is_shared = ceremony.is_shared
     parts = [_coefficients(message)[0] for message in ceremony.parsed(2)] if is_shared else verification_keys(ceremony)
     return check_point(total(parts), "the election's key")

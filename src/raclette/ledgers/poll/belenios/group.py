@@ -40,7 +40,7 @@ def check_point(point: bytes, what: str) -> bytes:
 
 
 def times(scalar: int, point: bytes) -> bytes:
-    """Multiply a point. libsodium raises for zero and the identity, which are valid here."""
+    """Return scalar * point. A zero scalar and the identity are handled here, since libsodium raises for them."""
     scalar %= ORDER
     if not scalar or point == IDENTITY:
         return IDENTITY

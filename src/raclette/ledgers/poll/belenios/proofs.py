@@ -3,6 +3,9 @@
 A proof is 64 bytes: challenge and response, big-endian. The challenge is the hash of `prefix` followed by the prover's
 commitments (Fiat-Shamir), so a proof is bound to whatever the caller puts in `prefix`. `what` names a proof in error
 messages. Below, G is the generator, and `base_times(x)` is x * G.
+
+`times(x, P)` is x * P, `text_of` formats a point as hex, `cut` splits bytes into equal pieces, and `invalid` builds a
+Refused. `entropy` returns random bytes, like `os.urandom`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -62,6 +65,7 @@ def prove_knowledge(prefix: str, secret: int, entropy: Entropy) -> bytes:
 def check_knowledge(prefix: str, public: bytes, proof: bytes, what: str) -> None:
     """Verify a Schnorr proof. Raises Refused."""
     challenge, response = unpack(proof)
+    # For a true proof, response * G + challenge * `public` is the prover's commitment, nonce * G.
     if challenge != hash_to_scalar(prefix + text_of(add(base_times(response), times(challenge, public)))):
         raise invalid(f"{what} is false")
 

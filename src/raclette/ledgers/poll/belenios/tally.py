@@ -6,6 +6,9 @@ over all answers of all questions.
 
 Each *trustee* holds a share of the private key, and publishes a *factor*, share * alpha, for each ciphertext of the
 sum. Enough factors together give r * K, and so m * G. SEC-n are rules of spec/belenios.md.
+
+From `group`: `base_times(x)` is x * G, `times(x, P)` is x * P, and `total` adds points. `text_of` and `point_of`
+convert a point to and from hex. `cut` splits bytes into equal pieces, so [::2] of the points are the alphas.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -36,7 +39,7 @@ Item = TypeVar("Item")
 
 
 def empty_sum(questions: Sequence[Question]) -> bytes:
-    """Return the sum of no ballots."""
+    """Return the sum of no ballots: two identity points for each of a question's `size` ciphertexts."""
     return IDENTITY * 2 * sum(question.size for question in questions)
 
 
@@ -83,6 +86,7 @@ class Decryption(NamedTuple):
 
 
 def _prefix(election: Parameters, key: bytes) -> str:
+    """Return the start of the text that is hashed for a proof's challenge. `key` is the trustee's share * G."""
     return f"decrypt|{election.fingerprint}|{text_of(key)}|"
 
 
@@ -112,12 +116,14 @@ def decrypt(election: Parameters, ciphertexts: bytes, secret: int, entropy: Entr
 
 def check_decryption(election: Parameters, ciphertexts: bytes, key: bytes, decryption: Decryption) -> None:
     """Verify a partial decryption against the trustee's verification key. Raises Refused."""
+    # `units` are the bytes per ciphertext in each of the three fields of `Decryption`.
     alphas, units = cut(ciphertexts, POINT_BYTES)[::2], (POINT_BYTES, PROOF_BYTES, PROOF_BYTES)
     sizes, expected = tuple(map(len, decryption)), tuple(unit * len(alphas) for unit in units)
     if sizes != expected:
         raise invalid(f"factors, proofs and bindings have {sizes} bytes; accepted: {expected}")
     for number, (alpha, factor, proof, binding) in enumerate(zip(alphas, *map(cut, decryption, units), strict=True), 1):
-        # Voters can make their random numbers cancel; the identity is then the true factor.
+        # `check_point` refuses the identity. But voters can choose their r so that they add up to 0, and then alpha and
+        # the true factor are the identity.
         if factor != IDENTITY:
             check_point(factor, "a decryption factor")
         check_one_of(_prefix(election, key), alpha, [(key, factor)], proof, f"the proof of decryption {number}")
@@ -144,7 +150,7 @@ def plain_points(ciphertexts: bytes, factors: Mapping[int, bytes], *, is_shared:
 def find_counts(points: Sequence[bytes], most: int) -> list[int]:
     """Recover each count from count * G, by the baby-step giant-step algorithm.
 
-    `most` is the greatest possible count. The search ends with the giant step that covers it, and then raises Refused.
+    `most` is the greatest possible count. Raises Refused if the giant steps pass it without finding a point's count.
     """
     stride = isqrt(most) + 1
     generator, giant = base_times(1), base_times(stride)

@@ -48,7 +48,7 @@ class Announce(NamedTuple):
     questions: tuple[Question, ...]
     closes: int  # the end of voting, in seconds since 1970
     minimum: int  # voters that must vote for the election to be counted
-    threshold: int
+    threshold: int  # trustees needed to decrypt
     trustees: tuple[tuple[str, bytes], ...]  # (trustee's name, link)
 
 
@@ -67,7 +67,7 @@ class Replace(NamedTuple):
 
 
 class Restart(NamedTuple):
-    """A new attempt at the ceremony."""
+    """A new attempt at an unfinished ceremony, with new values for these fields of `Announce`."""
 
     name: bytes
     threshold: int
@@ -116,7 +116,7 @@ class Decrypt(NamedTuple):
 
 
 class Publish(NamedTuple):
-    """The result: a count for each ciphertext of the sum."""
+    """The result: the decrypted number of votes for each answer or blank option, in the order of the questions."""
 
     name: bytes
     counts: tuple[int, ...]
@@ -148,7 +148,8 @@ SecretAction: TypeAlias = (
     Announce | Invite | Replace | Restart | Close | Contribute | Cast | Decrypt | Publish | Correction
 )
 KINDS: tuple[type[SecretAction], ...] = get_args(SecretAction)
-# The number of `Announce`; the others follow in the order above.
+# The number that identifies `Announce` in transaction data. The others follow in the order of `SecretAction`, so that
+# order is part of the wire format.
 FIRST_KIND = 16
 
 # Converts a decoded RLP item to a value, or raises DecodeError.
@@ -246,7 +247,7 @@ def read_secret(kind: int, items: list[Item]) -> SecretAction:
     return action
 
 
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def decode_stored(data: bytes) -> Any:
     """Decode an action from the state, which was checked when it arrived."""
     kind, *items = rlp.decode_list(data)
@@ -291,6 +292,7 @@ def _check_distinct(accounts: Sequence[bytes]) -> None:
 
 
 def _utf8(value: str) -> bytes:
+    """Encode a text. Lone surrogates pass, so that `check_text` refuses them with its own message."""
     return value.encode("utf-8", "surrogatepass")
 
 
@@ -302,8 +304,10 @@ def _check_announcement(action: Announce) -> None:
     _check_range("the number of questions", len(action.questions), 1, QUESTIONS_MAX)
     for question in action.questions:
         answers = tuple(map(_utf8, question.answers))
-        # The name, the question, its answers and the end follow the same rules as in an election with public votes.
+        # The name, the question, its answers and the end follow the same rules as in an election with public votes. So
+        # check such an election, which opens at time 0, has no reveal phase (0) and no organiser (b"").
         check_election(Election(action.name, _utf8(question.text), answers, 0, action.closes, 0, b"", is_timed=True))
+        # A voter selects `least` to `most` answers. `size` counts the answers, and the blank option if there is one.
         _check_range(f"the most answers to {question.text!r}", question.most, 1, len(answers))
         _check_range(f"the least answers to {question.text!r}", question.least, 0, question.most)
     _check_range("the number of all answers", sum(question.size for question in action.questions), 2, CIPHERTEXTS_MAX)
@@ -316,7 +320,7 @@ def _check_trustees(threshold: int, trustees: Sequence[tuple[str, bytes]]) -> No
     names = [_utf8(name) for name, _ in trustees]
     for name in names:
         check_text(name, CHOICE_BYTES_MAX, "a trustee's name")
-    check_choices(names, "trustee")
+    check_choices(names, noun="trustee")  # refuses names that are blank or look alike
     _check_distinct([link for _, link in trustees])
 
 
@@ -332,6 +336,7 @@ def secret_gas(action: SecretAction) -> int:
         case Cast():
             return GAS_PER_CIPHERTEXT * (len(action.ballot.ciphertexts) // CIPHERTEXT_BYTES)
         case Decrypt():
+            # A partial decryption has one curve point, its "factor", for each ciphertext.
             return GAS_PER_CIPHERTEXT * (len(action.decryption.factors) // POINT_BYTES)
         case Publish():
             return GAS_PER_CIPHERTEXT * len(action.counts)

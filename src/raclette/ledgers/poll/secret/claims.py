@@ -32,7 +32,7 @@ _ENTRY_BYTES = 200
 
 
 def receipt_of(election: Parameters, ballot: Ballot) -> str:
-    """Return a ballot's receipt, which Belenios calls its tracker."""
+    """Return a ballot's receipt: the hash of its JSON text, which Belenios calls its tracker."""
     return fingerprint(ballot_text(election, ballot))
 
 
@@ -43,7 +43,10 @@ def binding_text(election: Parameters, ballot: Ballot, account: bytes, nonce: in
 
 
 def ballot_holds(election: str, action: Cast, account: bytes, weight: int) -> bytes:
-    """Verify a ballot and its binding, and return its weighted ciphertexts."""
+    """Verify a ballot that `account` has sent, and return its ciphertexts multiplied by the voter's `weight`.
+
+    The action's `binding` must be the credential's signature of `binding_text`, which prevents copies and replays.
+    """
     parameters, ballot = parameters_of(election), action.ballot
     check_ballot(parameters, ballot)
     message = binding_text(parameters, ballot, account, action.nonce)
@@ -52,7 +55,7 @@ def ballot_holds(election: str, action: Cast, account: bytes, weight: int) -> by
 
 
 def contribution_holds(ceremony: Ceremony, action: Contribute) -> bytes:
-    """Verify a trustee's message. Return the election's key if it completes the ceremony."""
+    """Verify a trustee's message. Return the election's key if the message completes the ceremony, else b""."""
     check_contribution(ceremony, action.round, action.trustee, action.message)
     after = ceremony.with_message(action.round, action.trustee, action.message)
     return b"" if after.round else election_key(after)  # `round` is 0 once the ceremony is complete
@@ -69,6 +72,7 @@ def result_holds(ciphertexts: bytes, factors: tuple[tuple[int, bytes], ...], is_
 
     `factors` has pairs of a trustee's number and its factors. `is_shared` means that fewer than all trustees suffice.
     """
+    # `plain_points` decrypts each ciphertext to its count times the group's generator.
     check_counts(plain_points(ciphertexts, dict(factors), is_shared=is_shared), action.counts)
     return b""
 
@@ -129,4 +133,5 @@ class Verdicts:
         return verdict
 
 
+# The one cache of this process.
 VERDICTS = Verdicts()

@@ -52,9 +52,11 @@ def weigh(events: Events, transactions: Iterable[bytes], chain_id: int) -> dict[
 
     `events` come from `events_to_weigh`, and `transactions` are their signed transactions in the same order.
     """
+    # A removal names only links, so replay all invitations and replacements to know each link's weight.
     link_weights: dict[bytes, int] = {}
     weights = {}
     for event, raw in zip(events, transactions, strict=True):
+        # Decode the Ethereum transaction, ignoring its hash and sender. Its data is the action.
         _, _, detail = decode_authored(raw, chain_id)
         action: SecretAction = decode_stored(detail.data)
         match action:
@@ -112,7 +114,9 @@ def electorate_lines(status: Mapping[str, Any]) -> dict[str, str]:
         return {}
     parts = _LABELS if electorate["corrections"] else ["opening"]
     groups = {_LABELS[part]: electorate[part] for part in parts}
+    # The status has the current totals under the same keys, "voters" and "weight", as the other groups.
     groups["now" if status["phase"] == "voting" else "at the end"] = status
+    # If every voter has the weight 1, the weights would only repeat the numbers of voters.
     has_weights = any(group["weight"] != group["voters"] for group in groups.values())
     lines = {}
     for label, group in groups.items():

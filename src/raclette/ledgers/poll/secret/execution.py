@@ -54,16 +54,20 @@ from raclette.primitives.hashing import keccak256
 
 def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, height: int, chain_id: int) -> None:
     """Apply an action that passed `secret_obstacle` in a block at `height`, and log it (SEC-16)."""
-    # The check of the proofs, normally cached by now, also computes a ballot's weighted ciphertexts, or the election's
-    # key for the last message of the ceremony.
+    # `examine` returns the deferred verification of the action's proofs, and `VERDICTS.require` its result, which is
+    # normally cached by now. That result is a ballot's weighted ciphertexts, or the election's key for the last message
+    # of the ceremony; otherwise it is empty.
     proof_check = examine(action, sender, state)
     check_output = b"" if proof_check is None else VERDICTS.require(proof_check)
     name, data, records, link_count = action.name, encode_secret(action), Records(action.name, state), 0
+    # `progress` has the election's end time and counters. It is stored at the end, after the action has updated it.
     progress = Progress(action.closes) if isinstance(action, Announce) else records.progress()
     match action:
         case Announce():
             _announce(action, sender, data, state, chain_id)
         case Restart(_, threshold, trustees):
+            # Delete the abandoned attempt's messages. `write` stores a value under an election and a label; None
+            # deletes.
             for round_, texts in enumerate(records.ceremony().messages, 1):
                 for trustee in range(1, len(texts) + 1):
                     write(state, name, ("message", round_, trustee), None)
@@ -85,6 +89,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
                 _enrol(name, new, voter, state)
             progress = progress._replace(replaced=progress.replaced + link_count)
         case Close():
+            # Voting ends now, at the chain's time, so no block needs to be scheduled for the former end.
             change_deadlines(state, remove=progress.closes)
             progress = progress._replace(closes=read_time(state))
         case Remove(_, accounts):
@@ -111,16 +116,18 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
     # Ballots go to the log `CASTS`, and all other actions to `TRACE`. A log's name is also the field of `Progress` that
     # holds its length.
     log, kind = CASTS if isinstance(action, Cast) else TRACE, FIRST_KIND + KINDS.index(type(action))
+    # The first field is the event's sequence number across both logs; `kind` is the number of the action's type.
     event = Event(progress.casts + progress.trace, height, read_time(state), sender, keccak256(data), kind, link_count)
     write(state, name, (log, getattr(progress, log)), event)
     write(state, name, ("progress",), progress._replace(**{log: getattr(progress, log) + 1}))
 
 
 def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, chain_id: int) -> None:
+    """Create an election's records. Its "terms" never change: organiser, unique id, and the encoded action `data`."""
     uuid = base58(keccak256(rlp.encode(encodable((chain_id, sender, data)))))  # SEC-7
     write(state, action.name, ("terms",), (sender, uuid, data))
     write(state, action.name, ("sum",), empty_sum(action.questions))
-    _appoint(action.name, 1, action.threshold, action.trustees, state)
+    _appoint(action.name, attempt=1, threshold=action.threshold, trustees=action.trustees, state=state)
     # The list of all secret elections is stored under the empty name.
     count = count_elections(state)
     write(state, b"", ("name", count), action.name)
@@ -133,7 +140,7 @@ def _appoint(
     name: bytes, attempt: int, threshold: int, trustees: tuple[tuple[str, bytes], ...], state: StateWriter
 ) -> None:
     """Store the committee from (name, link) pairs. A trustee's account is its link until round 1 names another."""
-    appointed = tuple(Trustee(label, link, link) for label, link in trustees)
+    appointed = tuple(Trustee(name=label, link=link, account=link) for label, link in trustees)
     write(state, name, ("committee",), Committee(attempt, threshold, appointed))
 
 
@@ -166,6 +173,7 @@ def _contribute(action: Contribute, key: bytes, records: Records, state: StateWr
     trustees[action.trustee - 1] = trustees[action.trustee - 1]._replace(account=action.account)
     write(state, action.name, ("committee",), committee._replace(trustees=tuple(trustees)))
     if key:
+        # Storing the election's public definition, with its key, opens the voting.
         _, uuid, announced = records.terms()
         election = election_text(announced.title, announced.description, key, announced.questions, uuid)
         write(state, action.name, ("election",), election)
@@ -179,6 +187,7 @@ def _cast(action: Cast, sender: bytes, data: bytes, added: bytes, records: Recor
     name, voter, progress = action.name, _voter(sender, records), records.progress()
     ciphertexts = combine(records.get("sum"), added)
     if voter.ballots:
+        # The voter has voted before, and `last` is that encoded action. Take its ballot out of the sum.
         earlier = weighted(decode_stored(voter.last).ballot.ciphertexts, voter.weight)
         ciphertexts = combine(ciphertexts, earlier, subtract)
     else:

@@ -18,7 +18,8 @@ ActionKey = tuple[bytes, bytes]
 
 def action_key(raw: bytes, name: bytes, chain_id: int) -> ActionKey | None:
     """Return the key of the signed transaction `raw`; None if it cannot be an action of the election `name`."""
-    # A search for these bytes rules out unrelated transactions without decoding them.
+    # An action is a transaction to `POLL_ADDRESS` whose data contains the election's name. A search for both rules out
+    # unrelated transactions without decoding them and recovering their senders.
     if POLL_ADDRESS not in raw or name not in raw:
         return None
     try:

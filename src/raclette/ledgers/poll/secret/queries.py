@@ -29,16 +29,21 @@ from raclette.primitives.keys import checksum_address
 
 # Maximum entries of a page. A page of voters is instead limited by the total ciphertexts of their ballots.
 PAGE_ENTRIES, PAGE_CIPHERTEXTS = 200, 250
-# Maximum entries of a page of `secret_events`. The RPC method `page_electionTransactions` reads up to a block for each.
+# Maximum entries of a page of `secret_events`. It is small because the RPC method `page_electionTransactions` may read
+# a whole block for each entry, to find its transaction.
 PAGE_EVENTS = 50
 
 
 def trustee_fingerprint(message: str) -> str:
-    """Return the first 80 bits of the SHA-256 of a trustee's first message, which the trustee confirms aloud."""
+    """Return the first 80 bits of the SHA-256 of a trustee's first message, in groups of four hex digits.
+
+    The trustee reads it aloud, so that others can confirm that the key on the chain is the trustee's own.
+    """
     return sha256(message.encode()).digest()[:10].hex(" ", 2)
 
 
 def _page(start: Any, total: int, page_size: int, entry_at: Callable[[int], Any]) -> dict[str, Any]:
+    """Return the entries from index `start`, and as "next" the start of the next page, or None. Raises Misuse."""
     if type(start) is not int or start < 0:
         raise Misuse(f"a page starts at {start!r:.60}; accepted: a number from 0")
     end = min(total, start + page_size)
@@ -46,6 +51,8 @@ def _page(start: Any, total: int, page_size: int, entry_at: Callable[[int], Any]
 
 
 def _names(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]:
+    """Return a page of the names of all secret elections. The state lists them under the empty election name."""
+
     def name(index: int) -> str:
         return (state.get(key_of(b"", "name", index)) or b"").decode()
 
@@ -53,7 +60,9 @@ def _names(arguments: Sequence[Any], state: StateReader) -> dict[str, Any]:
 
 
 def _election(records: Records, state: StateReader) -> dict[str, Any]:
+    """Return an election's status, from its fixed `terms`, its counters (`progress`) and its trustees (`committee`)."""
     (organiser, uuid, announced), progress, committee = records.terms(), records.progress(), records.committee()
+    # "election" is the public definition with the key, as JSON text. It is empty until the ceremony is complete.
     election, counts = records.get("election").decode(), records.counts()
     rounds = rounds_of(committee.threshold, len(committee.trustees))
     trustees = [
@@ -61,6 +70,7 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
             "name": trustee.name,
             "link": checksum_address(trustee.link),
             "account": checksum_address(trustee.account),
+            # The ceremony's messages are stored by round and trustee, both from 1.
             "fingerprint": trustee_fingerprint(first.decode()) if (first := records.get("message", 1, index)) else None,
             "rounds": sum(bool(records.get("message", round_, index)) for round_ in range(1, rounds + 1)),
             "decrypted": bool(records.get("decryption", index)),
@@ -79,6 +89,7 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
         "height": read_height(state),
         "time": read_time(state),
         "closes_at": progress.closes,
+        # `extended_to` is 0 unless the organiser has postponed the announced end.
         "closed_early": progress.closes < (progress.extended_to or announced.closes),
         "minimum": announced.minimum,
         "attempt": committee.attempt,
@@ -89,6 +100,7 @@ def _election(records: Records, state: StateReader) -> dict[str, Any]:
         "fingerprint": fingerprint(election) if election else None,
         **{
             field: getattr(progress, field)
+            # "late" counts the links enrolled after the first ballot, and "replaced" those exchanged for new ones.
             for field in ("voters", "weight", "voted", "voted_weight", "late", "replaced")
         },
         "ballots": progress.casts,
@@ -118,6 +130,8 @@ def _voter_json(records: Records, account: bytes, *, with_ballot: bool) -> dict[
     }
     if not voter.ballots:
         return result
+    # The voter's last `Cast` action. Its credential is the ballot's public signing key, and its binding a signature
+    # that ties the ballot to the transaction's sender and nonce.
     cast = decode_stored(voter.last)
     text = ballot_text(parameters_of(records.get("election").decode()), cast.ballot)
     details = {"ballot": text, "nonce": cast.nonce, "binding": proof_json(cast.binding)} if with_ballot else {}
@@ -133,6 +147,7 @@ def _roll_handler(*, with_ballot: bool) -> Callable[..., dict[str, Any]]:
         def entry(number: int) -> Any:
             return _voter_json(records, records.get("roll", number), with_ballot=with_ballot)
 
+        # A question's `size` is its number of ciphertexts in each ballot.
         page_size = PAGE_CIPHERTEXTS // sum(question.size for question in records.terms().announced.questions)
         return _page(start, records.progress().voters, page_size, entry)
 
@@ -147,6 +162,7 @@ def _receipt(records: Records, state: StateReader, receipt: Any) -> dict[str, An
 
 
 def _tally(records: Records, state: StateReader) -> dict[str, Any]:
+    """Return the encrypted sum, and the trustees' partial decryptions with their additional proofs ("bindings")."""
     questions = records.terms().announced.questions
     decryptions = [
         {"trustee": number, **part.as_json(questions), "bindings": by_question(questions, proofs_json(part.bindings))}
@@ -162,7 +178,7 @@ def _event_json(event: Event) -> dict[str, Any]:
 
 def _log_handler(log: str) -> Callable[..., dict[str, Any]]:
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
-        count = getattr(records.progress(), log)
+        count = getattr(records.progress(), log)  # a log's name is also the field that holds its length
         return _page(start, count, PAGE_ENTRIES, lambda index: _event_json(records.event(log, index)))
 
     return page

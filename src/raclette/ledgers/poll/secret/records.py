@@ -80,7 +80,7 @@ class Progress(NamedTuple):
     casts: int = 0  # length of the log `CASTS`
     trace: int = 0  # length of the log `TRACE`
     removed: int = 0  # links removed; the fields for corrections begin here
-    extended_to: int = 0  # the end that the last extension has set
+    extended_to: int = 0  # the end that the last extension has set; 0 without one
     cancelled: int = 0  # 0 or 1
 
 
@@ -133,7 +133,8 @@ def _correctable(kind: type[Progress | Voter], *readers: Reader) -> Reader:
     return lambda item: (short if len(as_list(item)) == size else whole)(item)
 
 
-# Decoders of RLP items: `fields` takes a class and one reader for each of its fields.
+# A `Reader` decodes one RLP item, as `number`, `text` and `as_bytes` do. `fields` builds the reader of a class from one
+# reader for each field, and `many` that of a list with a maximum length.
 _PROGRESS = _correctable(Progress, *[number] * len(Progress._fields))
 _COMMITTEE = fields(
     Committee, number, number, many(fields(Trustee, text, as_bytes, as_bytes), TRUSTEES_MAX, "trustees")
@@ -167,7 +168,7 @@ def exists(name: bytes, state: StateReader) -> bool:
 
 
 @lru_cache(maxsize=64)
-@decodes_record
+@decodes_record  # reports a malformed record as StoreDamaged
 def _terms(record: bytes) -> ElectionSetup:
     organiser, uuid, data = rlp.decode_list(record, 3)
     return ElectionSetup(as_bytes(organiser), text(uuid), decode_stored(as_bytes(data)))
@@ -185,6 +186,7 @@ class Records:
 
     @decodes_record
     def _read(self, read: Callable[[Item], Any], *label: bytes | str | int) -> Any:
+        """Decode the record with this label by `read`; return None if there is none."""
         return read(rlp.decode(record)) if (record := self.get(*label)) else None
 
     def terms(self) -> ElectionSetup:
@@ -234,6 +236,7 @@ class Records:
         if progress.cancelled:
             return CANCELLED
         if read_time(self._state) < progress.closes:
+            # Voting opens as soon as the ceremony has produced the key, and with it the record "election".
             return VOTING if self.get("election") else CEREMONY
         if progress.voted < self.terms().announced.minimum:
             return VOID

@@ -7,6 +7,9 @@ call, a *claim*. `VERDICTS` runs claims and caches their results, so a node can 
 complete. After voting, they send *factors*, their partial decryptions of the ballots' sum. A *link* is the account that
 the organiser gives a voter or trustee. A *credential* is the key that signs a voter's ballots, and a *receipt* is a
 ballot's hash.
+
+`Records` reads one election's state: its fixed `terms`, its end time and counters (`progress`), and its trustees
+(`committee`).
 """
 
 from collections.abc import Callable
@@ -84,12 +87,16 @@ def pending_check(action: SecretAction, sender: bytes, state: StateReader) -> Ca
 
 
 def is_invited(action: SecretAction, sender: bytes, state: StateReader) -> bool:
-    """Return whether the sender is a voter or trustee of the election, and the action is one of that role (SEC-20)."""
+    """Return whether the sender is a voter or trustee of the election, and the action is one of that role (SEC-20).
+
+    Such an action is allowed even on a chain where its sender lacks the permission to send transactions.
+    """
     if not exists(action.name, state):
         return False
     records = Records(action.name, state)
     if isinstance(action, Cast):
         return records.voter(sender) is not None
+    # A trustee sends round 1 from its link, and names there the `account` that sends its later actions.
     accounts = (account for trustee in records.committee().trustees for account in (trustee.link, trustee.account))
     return isinstance(action, (Contribute, Decrypt, Publish)) and sender in accounts
 
@@ -161,6 +168,7 @@ def _require_unused(account: bytes, records: Records) -> None:
 
 
 def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend, records: Records) -> None:
+    """Check an organiser's change of the voters, the trustees or the end. All are possible only until voting ends."""
     _require_phase(records, CEREMONY, VOTING)
     name, progress = action.name.decode(), records.progress()
     new_links: list[bytes] = []
@@ -240,12 +248,15 @@ def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck
     _require_phase(records, VOTING)
     voter, election = records.voter(sender), records.get("election").decode()
     assert voter is not None
+    # `voter.last` is the link's previous action. Whoever else has the link lacks its credential, and so cannot
+    # overwrite the vote.
     if ballots and decode_stored(voter.last).ballot.credential != ballot.credential:
         raise Refused("link-used", "this link is already used; voting again needs the credential from its receipt")
     if not ballots and records.get("credential", ballot.credential):
         raise Refused("duplicate-credential", "this credential belongs to another link")
     if ballots >= BALLOTS_MAX:
         raise Refused("too-many-ballots", f"this link has cast {ballots} ballots, which is the limit; the last counts")
+    # This checks only the numbers of ciphertexts and proofs. The returned claim verifies the proofs themselves.
     check_shape(parameters_of(election), ballot)
     if records.get("receipt", receipt_of(parameters_of(election), ballot)):
         raise Refused("duplicate-ballot", "this ballot was cast before")
@@ -271,8 +282,10 @@ def _examine_result(action: Publish, sender: bytes, records: Records) -> ProofCh
     factors = tuple((trustee, decryption.factors) for trustee, decryption in records.decryptions().items())[:threshold]
     if len(factors) < threshold:
         raise Refused("too-few-trustees", f"{len(factors)} trustees have decrypted; the result needs {threshold}")
-    # Gas is charged per count, but verification works per ciphertext, so compare their numbers before verifying.
+    # Gas is charged per submitted count, but verification works on every ciphertext of the sum. Compare their numbers
+    # first, so that a short list cannot cause work for which it has not paid.
     size, weight = len(records.get("sum")) // CIPHERTEXT_BYTES, records.progress().voted_weight
     if len(action.counts) != size or max(action.counts) > weight:
         raise invalid(f"the counts are {list(action.counts)!s:.200}; accepted: {size} numbers from 0 to {weight}")
+    # The Boolean is `is_shared`: fewer than all trustees suffice, so their factors are combined by interpolation.
     return ProofCheck(claims.result_holds, (records.get("sum"), factors, threshold < len(trustees), action))

@@ -18,6 +18,8 @@ class Standings(NamedTuple):
 
 def standings_of(status: Mapping[str, Any]) -> Iterator[Standings]:
     """Yield each question's standings from a response to the query `secret_election`; none before it has a result."""
+    # "result" has the counts of each question, or is None. "voted_weight", the weight of all counted ballots, is the
+    # base of the percentages.
     for question, counts in zip(status["questions"], status["result"] or (), strict=False):
         result = result_of(question, counts, status["voted_weight"])
         yield Standings(result.question, result.lines, result.ties)
