@@ -21,7 +21,7 @@ from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import quoted
 
-# Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
+# Maximum total of genesis balances. Even after 2**64 blocks with a reward of 2**128 each, a balance fits 256 bits.
 SUPPLY_MAX = 2**192
 ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
 
@@ -45,6 +45,7 @@ class Accounts(ABC):
     """Base of a fee-free account ledger. Subclasses parse and execute the actions."""
 
     name: str
+    # Which accounts may do what. A subclass sets this if genesis restricts them.
     permission_rules: Permissions | None = None
 
     def __init__(self, chain_id: int, base_fee: int, gas_limit: int) -> None:
@@ -69,7 +70,8 @@ class Accounts(ABC):
                 raise ConfigError(f"{path}: duplicate address in alloc")
             balances[owner] = _read_balance(entry, path)
             if balances[owner]:
-                state.set(owner, encode_account(0, balances[owner]))
+                state.set(owner, encode_account(nonce=0, balance=balances[owner]))
+            # Record the entry's name and public key, if it has them, in the on-chain directory of names.
             directory.publish_genesis(owner, entry, path, state.entries)
         if sum(balances.values()) > SUPPLY_MAX:
             raise ConfigError(f"alloc holds more than {SUPPLY_MAX} together")
@@ -80,12 +82,14 @@ class Accounts(ABC):
     def decode(self, raw: bytes) -> Transaction:
         """Decode, recover the sender and run the stateless checks. `fee` is 0. Raises only Refused."""
         try:
+            # `detail`, here and in `Transaction`, holds the fields of the Ethereum transaction.
             hash_, sender, detail = decode_authored(raw, self.chain_id)
         except DecodeError as error:
             raise Refused(error.reason, str(error)) from None
         if detail.value:
             message = f"the {self.name} ledger moves no money, and this transaction holds {detail.value} wei"
             raise Refused("no-money", message)
+        # Parse the data only to refuse it if it is malformed. A transaction to `ROLL_ADDRESS` changes the registry.
         if detail.to == ROLL_ADDRESS:
             parse_entry(detail.data, self.chain_id, sender)
         elif not self.changes_permissions(detail):
@@ -95,7 +99,7 @@ class Accounts(ABC):
             raise Refused("intrinsic-gas", f"intrinsic gas too low: gas {detail.gas}, minimum needed {gas}")
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
-        return Transaction(raw, hash_, sender, detail.nonce, 0, gas, (), detail)
+        return Transaction(raw, hash_, sender, detail.nonce, fee=0, gas=gas, conflicts=(), detail=detail)
 
     def changes_permissions(self, detail: EthereumTransaction) -> bool:
         """Return whether the transaction is for `permission_rules`, which validate and apply it, and has no action."""
@@ -119,7 +123,7 @@ class Accounts(ABC):
 
     def enter(self, transaction: Transaction, state: StateWriter) -> bool:
         """Add the sender's node to the validator registry, or remove it. Return False if that is impossible."""
-        node_id = parse_entry(transaction.detail.data, self.chain_id, transaction.sender)
+        node_id = parse_entry(transaction.detail.data, self.chain_id, transaction.sender)  # None asks for removal
         roll = ValidatorRegistry(read_roll(state))
         is_changed = roll.change(transaction.sender, node_id)
         roll.write(state)

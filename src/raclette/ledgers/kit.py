@@ -110,8 +110,8 @@ class OpenBook(Book):
         self._writer = state
 
     def __setitem__(self, key: str, value: Any) -> None:
-        charge_size(value)
-        check_plain(value, key)
+        charge_size(value)  # spends steps in proportion to the value's size
+        check_plain(value, key)  # raises for floats and for types that JSON lacks
         if largest_integer(value) >= _WRITTEN_INTEGER_BOUND:
             raise ValueError(f"an integer in {key!r} has more than {WRITTEN_DIGITS_MAX} digits")
         self._writer.set(_state_key(key), json.dumps(value, sort_keys=True, separators=(",", ":")).encode())
@@ -125,10 +125,13 @@ class OpenBook(Book):
         Without one it raises, and the action fails, once an account's address starts with the record prefix. Blocks of
         older nodes record that failure, so replicas must keep it.
         """
+        # Unlike `Book.keys`, this does not skip accounts whose addresses begin like a record's state key. Decoding such
+        # an address as text is what raises.
         return _book_keys(self._state.keys(_RECORD_PREFIX + prefix.encode()))
 
 
 def _decode(record: bytes) -> Any:
+    """Parse a stored value, and charge the running method steps for its length."""
     spend(len(record) // ITEMS_OF_STEP)
     return json.loads(record)
 
@@ -155,7 +158,7 @@ class OwnLedger(Accounts):
     parameters: Sequence[str] = ()
     # Largest absolute value of an integer in an action. A consensus rule, like the methods.
     integer_max: int = 10**DIGITS_MAX
-    # Most steps of an action or query (`steps`); also a consensus rule.
+    # Maximum *steps*, that is, executed lines (`ledgers.steps`), of an action or query; also a consensus rule.
     steps_max: int = STEPS_MAX
 
     def __init__(
@@ -169,7 +172,9 @@ class OwnLedger(Accounts):
         """Store the parameters. Raises ConfigError for unknown ones or a non-zero base fee."""
         self.chosen = dict(parameters or {})
         check_keys(self.chosen, (*self.parameters, STEP_LIMIT, PERMISSIONS), "config.ledger")
+        # With `stepLimit`, steps are limited in the validation of blocks too, not only in admission and proposals.
         self._validates_steps = read_flag(self.chosen, STEP_LIMIT)
+        # Bounds the steps that this node spends on all admissions and proposals in a *turn*: one event or submission.
         self._step_budget = StepBudget()
         self.chosen.pop(STEP_LIMIT, None)
         if PERMISSIONS not in self.parameters:  # else the class has its own parameter of this name
@@ -183,6 +188,7 @@ class OwnLedger(Accounts):
         state = DictState({})
         self.open_accounts(alloc, state)
         self.begin(OpenBook(state))
+        # Add the initial validator registry and the initial holders of permissions.
         return state.entries | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
 
     def begin(self, book: OpenBook) -> None:
@@ -232,17 +238,19 @@ class OwnLedger(Accounts):
             self.permission_rules.check(transaction, state)
         if transaction.nonce != nonce:
             # Funds and cost are 0, since this ledger has no fees.
-            return Standing(nonce, 0, 0)
+            return Standing(nonce, funds=0, cost=0)
         steps = Steps(self.steps_max, is_local=True)
         try:
             with self._step_budget.run(transaction.hash, steps):
+                # The journal takes the trial's writes, and is then dropped.
                 rejection = self._attempt(transaction, StateJournal(state), steps)
         except Undecided:
             # The node has no step budget left for a full trial, so it admits the action without a verdict.
             rejection = None
         except TooLarge as excess:
             raise Refused(RAISED, f"the action needs {excess}") from None
-        return Standing(nonce, 0, 0, rejection)
+        # `futile` tells the mempool that a block could include the action, but that it would fail.
+        return Standing(nonce, funds=0, cost=0, futile=rejection)
 
     @enforces_permissions
     def execute(
@@ -253,7 +261,8 @@ class OwnLedger(Accounts):
         A proposer adds no further action once the included ones have used `steps_max` together. Those that it leaves
         out do not count: they stay in the mempool for a while, and would close every block.
         """
-        # `strict` means validating a block. `is_local` means that this node proposes it and may leave actions out.
+        # `strict` means validating a block, and `is_ordered` that all replicas build it from the same ordered actions.
+        # Otherwise (`is_local`) this node proposes the block and may leave actions out.
         used, is_local = 0, not strict and not context.is_ordered
 
         def run(transaction: Transaction) -> bool | str:
@@ -281,6 +290,7 @@ class OwnLedger(Accounts):
             return rejection is None
 
         if is_local:
+            # `used` omits actions that were left out, or one of them could use up the steps of every proposal.
             transactions = takewhile(lambda _: used < self.steps_max, transactions)
         result = run_in_order(context, transactions, run, strict=strict)
         self.reward(context, state)
@@ -292,16 +302,20 @@ class OwnLedger(Accounts):
             return self.permission_rules.query(arguments, state)
         if path in _STANDARD_QUERIES and len(arguments) == 1:
             return _STANDARD_QUERIES[path](arguments, state)
-        method = self._method(_ASK, path, (None, *arguments))
+        method = self._method(_ASK, path, (None, *arguments))  # None stands for `book`
+        # `GuardedState` charges steps for each access to the state.
         book = Book(GuardedState(state))
 
         def ask() -> Any:
+            # If an argument is a large integer, first try the method with instrumented (`watched`) integers, which stop
+            # it before it computes a huge value.
             probe_sizes(getattr(self, _ASK + path), list(arguments), lambda watched: (book, *watched))
             answer = method(self, book, *arguments)
             charge_size(answer)
             return answer
 
         try:
+            # A query may nest as many calls as an action in a block that is being validated (`CALLS_CHECKED`).
             return call_user_code(ask, steps=Steps(self.steps_max, CALLS_CHECKED, is_local=True))
         except TooLarge as wrong:
             raise Misuse(f"query {path!r} needs {wrong}") from None
@@ -348,7 +362,7 @@ class OwnLedger(Accounts):
             raise  # a local failure must not decide the outcome
         except Exception as error:
             rejection = RAISED, f"{action}: {describe_error(error)}"
-        guarded.check()
+        guarded.check()  # raises a failure of the store even if the method has caught it
         return rejection
 
     def _method(self, prefix: str, name: str, arguments: Sequence[Any]) -> Callable[..., Any]:

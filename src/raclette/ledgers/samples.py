@@ -66,9 +66,11 @@ def _declared_kit(ledger: str) -> SampleKit:
     """Build the workload from the functions that the ledger's module defines."""
     module: Any = module_of(ledger)
     parameters, turns = getattr(module, "sample_parameters", _no_parameters), getattr(module, "sample_turns", _in_turn)
-    return SampleKit(module.sample_transactions, parameters, turns, traits_of(ledger).model == "outputs")
+    # Only a UTXO ledger, whose model is "outputs", can pay several receivers in one transaction.
+    return SampleKit(module.sample_transactions, parameters, turns, splits=traits_of(ledger).model == "outputs")
 
 
+# Workloads by ledger name. It starts with the built-in ledgers, and imports each on first access.
 SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_declared_kit)
 
 

@@ -9,9 +9,10 @@ The trial does not see an integer that an earlier transaction stored, or sizes p
 (`math.factorial(n)`). It replaces `range`, `int` and `type` only in functions of the called one's module that are
 reached by their name or through `self`.
 
-Arithmetic on watched integers is slow. So where nodes need not agree on the result (`Steps.is_local`), a trial with
-much arithmetic is aborted for a run with plain integers, in which an endless loop reaches the step limit sooner. That
-run sees only the sizes of `range`, so the watched trial is then repeated in full.
+Arithmetic on watched integers is slow, so an endless loop takes long to reach the step limit. Where nodes need not
+agree on the result (`Steps.is_local`), the trial is therefore aborted after `OPERATIONS_MAX` operations. A second run
+with plain integers then exposes such a loop quickly. It checks only the sizes of `range`, so if it stays within the
+limit, a third run repeats the watched trial in full.
 """
 
 import builtins
@@ -43,20 +44,23 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
     Raises OutOfSteps if the trial exceeds the limit; otherwise it uses up no steps. `arguments` is called before each
     run with a copy of `value`. It returns the function's arguments, including a state whose changes are discarded.
     """
-    steps = limited_steps()
+    steps = limited_steps()  # the step counter of the running call; None if it has no limit
     if steps is None or largest_integer(value) <= SMALL_MAX:
         return
     used_before = steps.used
     watched_builtins = {"range": _Range, "int": _Watched, "type": _type}
     # The runs still to do, as (replaced builtins, copy of `value`).
     trials = [(watched_builtins, _watched(value))]
-    steps.operations_left = OPERATIONS_MAX if steps.is_local else 0
+    steps.operations_left = OPERATIONS_MAX if steps.is_local else 0  # 0 means that the trial is never aborted
     while trials:
         replaced, trial_value = trials.pop(0)
         try:
+            # The function's own errors are left to the real run. Neither `OutOfSteps` nor `_CutShort` is an
+            # `Exception`.
             with suppress(Exception):
                 _with_builtins(function, replaced)(*arguments(trial_value))
         except _CutShort:
+            # Queue the second and third run. `uncounted` makes the copy without charging steps.
             trials = [({"range": _Range}, steps.uncounted(deepcopy, value)), (watched_builtins, _watched(value))]
         # The function may have caught an interruption: restore tracing, and raise if it has exceeded the limit.
         steps.resume()
@@ -65,7 +69,11 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
 
 
 def charge_size(value: Any) -> None:
-    """Spend steps for encoding a JSON value, whose parts may repeat as in `[[0] * n] * n`. Raises OutOfSteps."""
+    """Spend the steps for encoding a JSON value, before it is encoded. Raises OutOfSteps.
+
+    A value such as `[[0] * n] * n` is cheap to build but large as text, so a shared part is charged at each occurrence.
+    A string costs one step per `ITEMS_OF_STEP` characters.
+    """
     parts = [value] if limited_steps() else []
     while parts:
         part = parts.pop()
@@ -111,7 +119,11 @@ def _watched(value: Any) -> Any:
 
 
 def _cost(operation: str, left: Any, right: Any) -> int:
-    """Return the steps of an operation whose result can be much larger than its operands."""
+    """Return the steps of an operation whose result can be much larger than its operands.
+
+    A power costs about a step per bit of its result, unless its base is 0, 1 or -1. A left shift costs a step per
+    `ITEMS_OF_STEP` added bits, and a repeated sequence one per that many items. Everything else costs 0.
+    """
     if isinstance(left, int) and isinstance(right, int):
         if operation == "pow" and left.bit_length() > 1:
             return left.bit_length() * int(right)
@@ -132,7 +144,7 @@ def _install_operator(operation: str, *, is_reflected: bool) -> None:
             steps.operations_left -= 1
             if not steps.operations_left:
                 raise _CutShort
-        if len(others) == 1:  # `pow` with a modulus is cheap
+        if len(others) == 1:  # otherwise it is a unary operation or `pow` with a modulus, and both are cheap
             other = others[0]
             if operation in ("pow", "lshift") or not isinstance(other, int):
                 spend(_cost(operation, other, self) if is_reflected else _cost(operation, self, other))

@@ -50,7 +50,11 @@ class StepBudget:
 
     @contextmanager
     def run(self, transaction_hash: bytes, steps: Steps) -> Iterator[None]:
-        """Apply both rules to the run in the `with` block if `steps.is_local`. Raises TooLarge, Undecided."""
+        """Apply both rules to the run in the `with` block. Raises Undecided, or TooLarge if the run exceeds a limit.
+
+        `steps` is the run's counter, whose `limit` this may lower. The rules apply only if `steps.is_local`, which
+        marks an admission or this node's own proposal.
+        """
         if not (steps.is_local and self._forget_at):
             yield
             return

@@ -24,13 +24,13 @@ from raclette.primitives.errors import ConfigError
 
 # Default of `steps_max`, the step limit that user code declares: a few tenths of a second.
 STEPS_MAX = 1_000_000
-# Nested calls in admission and proposals, in validation, and in validation without `stepLimit`. Validation allows more,
-# so that an honest proposal is valid although libraries nest differently under another Python. Stored blocks depend on
-# the exact values.
+# Maximum depth of calls: in admission and proposals, in validation, and in validation on a chain without `STEP_LIMIT`.
+# Validation allows more, so that an honest proposal stays valid where another version of Python nests library calls
+# more deeply. Never change the values: they decide whether transactions in existing blocks have failed.
 CALLS_PROPOSED = 798
 CALLS_CHECKED = 1_998
 CALLS_WITHOUT_STEP_LIMIT = 2_002
-# Code that nests no deeper fits into Python's default recursion limit, which then stays as it is.
+# Up to this depth, user code fits into Python's default recursion limit, so that limit need not be raised.
 CALLS_SHALLOW = 200
 # How much of Python's recursion limit must be free when user code starts, and once it nests beyond `CALLS_SHALLOW`.
 # Python 3.11 also counts comprehensions and compiled functions against that limit, so `_ROOM_DEEP` allows about two
@@ -49,7 +49,7 @@ ITEMS_OF_STEP = 16
 # Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python:
 # 3.14 counts a generator inside `any` twice as high as 3.11.
 CHECKED_FACTOR = 4
-# Parameter of `config.ledger`: the limit also applies to the blocks of other nodes.
+# Name of the genesis parameter that makes the step limit apply to the validation of blocks too.
 STEP_LIMIT = "stepLimit"
 # Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.
 _UNCOUNTED = frozenset(
@@ -104,12 +104,13 @@ class Steps:
         self.calls = calls
         self.is_local = is_local
         self.used = 0
-        # Operations on arguments until the trial of `size_probe` is cut short; 0 for never.
+        # Used only by `size_probe`: the integer operations left until it aborts its trial run; 0 means that it never
+        # does.
         self.operations_left = 0
         # The frame of `call` while it runs; None otherwise.
         self._caller: FrameType | None = None
-        self._is_paused = False
-        self._is_collecting = False
+        self._is_paused = False  # true inside `uncounted` and `_UNCOUNTED` packages
+        self._is_collecting = False  # true while the garbage collector runs in this thread
         # The depth of each frame by its id. A frame that reuses an id overwrites the entry.
         self._depths: dict[int, int] = {}
         # The depth for which Python's recursion limit is known to suffice.
@@ -158,7 +159,7 @@ class Steps:
 
     @staticmethod
     def _on_collection(phase: str, _: object) -> None:
-        """Omit the finalisers that the cycle collector runs in a counted thread. Each running call registers this."""
+        """Pause counting during a garbage collection, whose timing and finalisers differ between nodes."""
         if (steps := RUNNING.get()) is not None:
             steps._is_collecting = phase == "start"
 
@@ -169,6 +170,7 @@ class Steps:
         code = frame.f_code
         depth = self._depths.get(id(frame.f_back), 0) + (code.co_name not in _COMPREHENSIONS)
         self._depths[id(frame)] = depth
+        # The collector's callback can start at any depth, before it has set `_is_collecting`, so it is exempt.
         if depth > self._safe_depth and code is not Steps._on_collection.__code__:
             if depth > self.calls:
                 raise _too_deep(self)
@@ -182,6 +184,7 @@ class Steps:
         if not self.has_limit:
             return None
         if _SELF_JUMP and _SELF_JUMP in code.co_code:
+            # Such a loop gives no line events, so ask for an event at each instruction, and count the jumps.
             frame.f_trace_opcodes = True
         return self._on_line
 

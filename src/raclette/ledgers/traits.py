@@ -43,9 +43,11 @@ class Traits:
     # Accounts without stake may enter the validator registry. The ledger then has the parameter `rollByStake`, with
     # which a higher stake displaces the lowest one from a full registry.
     open_registry: bool = False
-    # Parameters that a new genesis states, because an absent parameter selects the rule of older chains.
+    # Parameters that are written into each new genesis. They cannot be defaults, since an absent parameter must keep
+    # the rule that existing chains follow.
     recommended: Mapping[str, Any] = field(default_factory=dict)
-    # Keys of `recommended` that simulations omit: no workload needs them, and the results of a seed depend on genesis.
+    # Keys of `recommended` that simulations omit. No workload needs them, and adding them to the simulated genesis
+    # would change the run that each seed gives.
     unsimulated: tuple[str, ...] = ()
     # Return one line per risk of the given parameters: what can happen, and which value is safe.
     cautions: Callable[[Mapping[str, Any]], Iterable[str]] = lambda parameters: ()
@@ -81,7 +83,7 @@ class Traits:
 
     @property
     def has_pages(self) -> bool:
-        """Whether the wallet page's port serves anything: the wallet, or the pages of secret elections."""
+        """Whether a node's web app has anything to serve: the wallet page, or the pages of secret elections."""
         return self.has_wallet_page or ELECTIONS in self.capabilities
 
     @property

@@ -53,16 +53,17 @@ class GuardedState:
     def keys(self, prefix: bytes) -> list[bytes]:
         """Return the keys with this prefix."""
         keys = self._access(self._state.keys, prefix)
-        spend(len(keys))
+        spend(len(keys))  # one more step for each key
         return keys
 
     def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
         """Return `reader(state, *arguments)`, charged as one state access however much the reader does."""
         try:
-            steps = RUNNING.get()
+            steps = RUNNING.get()  # the step counter of the running user code; None outside it
             if steps is None:
                 return reader(self._state, *arguments)
             steps.spend(STEPS_OF_ACCESS)
+            # `untraced` switches Python's tracing off, so the reader is neither counted nor slowed down.
             return steps.untraced(reader, self._state, *arguments)
         except (StoreDamaged, StoreRefused, MemoryError) as failure:
             self._failure = failure
@@ -96,6 +97,7 @@ class GuardedState:
             if steps is None:
                 return method(*arguments)
             steps.spend(STEPS_OF_ACCESS)
+            # The store's own work is not counted, since it depends on this node's caches.
             return steps.uncounted(method, *arguments)
         except (StoreDamaged, StoreRefused) as failure:
             self._failure = failure
@@ -108,12 +110,12 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     Raises TooLarge if it exceeds those or the memory, and EndsProgram if it exits. Raises MemoryError or RecursionError
     if the process itself is out of memory or stack, and MachineRefuses if it is out of file descriptors.
     """
-    make_room()
+    make_room()  # raises Python's recursion limit if too little of it is left
     try:
         result = _call(function, arguments, steps)
     except Exception:
-        # Exceeding the step limit takes precedence over any exception. This includes `OutOfSteps` itself, which `_call`
-        # turns into EndsProgram.
+        # Exceeding the step limit takes precedence over any exception. The counter interrupts the code with the
+        # BaseException `OutOfSteps`, which arrives here as EndsProgram. Without a step limit, both numbers are 0.
         if steps.used <= steps.limit:
             raise
     else:
@@ -138,6 +140,7 @@ def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps:
         raise
     except BaseException as error:
         raise EndsProgram(type(error).__name__) from None
+    # Outside the handlers, the exception is released, and with it the memory that the call's frames held.
     if cause.endswith("there is"):
         # After a MemoryError, test the node's memory: this raises MemoryError again if the node itself has too little.
         bytearray(SPARE_BYTES)
