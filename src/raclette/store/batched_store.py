@@ -82,10 +82,10 @@ class UnsavedStore(BatchedStore):
 
     def __init__(self, store: Store) -> None:
         super().__init__(store)
-        self._batch = Batch()
+        self._batch = Batch()  # never committed: `as_one` takes it for the batch of an enclosing block
 
     def sync(self) -> None:
-        """Do nothing."""
+        """Do nothing, since no write reaches the underlying store."""
 
     def snapshot(self) -> Reader:
         copy = UnsavedStore(self._store)

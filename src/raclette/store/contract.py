@@ -23,9 +23,13 @@ FORMAT_PRUNED = 4
 
 
 class Table(StrEnum):
-    """One per kind of record; RocksDB gives each its own column family and options."""
+    """The tables, one per kind of record. RocksDB gives each its own column family and options.
 
-    META = "meta"  # format version, chain id, genesis hash, head, finalised, base of the flat state
+    The *flat state* is the ledger's state as plain keys and values; the *trie* is the Merkle tree over it. A
+    *certificate* is the engine's proof that a block is final.
+    """
+
+    META = "meta"  # format version, chain id, genesis hash, head, last finalised block, block of the flat state
     HEADERS = "headers"  # block hash -> header RLP
     BODIES = "bodies"  # block hash -> RLP list of raw transactions
     RECEIPTS = "receipts"  # block hash -> RLP list of receipts
@@ -33,10 +37,10 @@ class Table(StrEnum):
     CERTIFICATES = "certificates"  # block hash -> certificate bytes
     STATE = "state"  # flat finalised state: ledger key -> value
     TRIE = "trie"  # nodes of the finalised state trie
-    UNDO = "undo"  # block hash -> what reverting it needs; and the history by key (`chain.history`)
-    INDEX = "index"  # transaction hash -> block hash + position (4 bytes); and `chain.address_index`
+    UNDO = "undo"  # block hash -> data to revert the block; also each state key's old values (`chain.history`)
+    INDEX = "index"  # transaction hash -> block hash + position (4 bytes); also transactions by address
     CONSENSUS = "consensus"  # the engine's own records (votes, view, prepared certificates) and its archive
-    OUTBOX = "outbox"  # outgoing items, until acknowledged or expired
+    OUTBOX = "outbox"  # transactions and announcements to send again, and lists of those lost or reverted
     PEERS = "peers"  # known peers: signed records, scores, bans
     EVIDENCE = "evidence"  # proofs of misbehaviour
 

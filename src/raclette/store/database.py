@@ -20,7 +20,7 @@ GENESIS_KEY = b"store/genesis"
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """`format` of the records, `chain_id` and hash of the genesis block (32 bytes)."""
+    """What a database holds: its format version, and the id and genesis block hash (32 bytes) of its chain."""
 
     format: int
     chain_id: int
@@ -32,7 +32,7 @@ def open_store(path: str | Path, chain_id: int, genesis_hash: bytes, options: St
 
     Raises StoreRefused (another chain, newer format, locked, not ours), StoreDamaged.
     """
-    store = RocksStore(path, options=options)
+    store = RocksStore(path, options=options)  # `options` set compression and cache sizes
     try:
         claim_store(store, path, chain_id, genesis_hash)
     except BaseException:
@@ -45,6 +45,8 @@ def claim_store(store: Store, path: str | Path, chain_id: int, genesis_hash: byt
     """Mark an empty store as this chain's. Raises StoreRefused if it is another one's, StoreDamaged."""
     stored = read_identity(store, path)
     if stored is None:
+        # Begin with the oldest format, so that older versions can read the database. The node raises the number when it
+        # first writes something that they would misread, such as the pruning of old blocks (FORMAT_PRUNED).
         _write_identity(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
     elif stored.chain_id != chain_id:
         raise StoreRefused(f"{path}: holds chain {stored.chain_id}, not chain {chain_id}")

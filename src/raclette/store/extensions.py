@@ -75,6 +75,7 @@ def find(kind: Kind, name: str) -> ModuleType | None:
         if entry.name == name:
             return _load_entry_point(entry, kind)
     for file in map(Path.resolve, _files(name)):
+        # Prefer the program's own copy of the module, so that the file does not run twice.
         if module := _imported_by_program(kind, file, name):
             return module
         if module := _read(kind, file, name):
@@ -112,6 +113,7 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
         fixed = re.sub(r"\W", "_", stem, flags=re.ASCII)
         can_rename = re.fullmatch(r"[\w-]{1,64}", name) and _is_valid_name(fixed) and Path(f"{name}.py").is_file()
         hint = f"{name}.py needs a name that Python can import, such as {fixed}.py; " if can_rename else ""
+        # `accepted_are` suggests the closest known name, and lists them all.
         return f"{name!r} is unknown; {hint}{accepted_are(stem, known)}"
     file = next(_files(name), None)
     if file is not None:
@@ -148,13 +150,16 @@ def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
     """Raise ConfigError if the extension at `place` uses a helper module from the folder of an earlier extension.
 
     `sources` are the extension's files and those that it imports. Such an import works only because the earlier load
-    changed `sys.path` or `sys.modules`, so a new process would not run the same code.
+    changed `sys.path` or `sys.modules`, so a new process would not run the same code. The simulator calls this
+    before it *measures* (runs) an extension, since it may spread the runs over new processes.
     """
     searched = {place.parent.resolve(), place.resolve().parent, *map(Path.resolve, _folders())}
     for source in sources:
         folder = source.place.parent.resolve()
         if folder in searched:
             continue
+        # The helper is borrowed if its folder is on `sys.path` only because `_run` appended it for another extension,
+        # or if a namesake of this extension was loaded from that folder.
         is_only_appended = folder in _appended and sum(Path(entry).resolve() == folder for entry in sys.path) <= 1
         has_namesake = any((other.parent, other.stem) == (folder, place.stem) for other in _places.values())
         if is_only_appended or has_namesake:
@@ -177,8 +182,10 @@ def _installed(kind: Kind) -> tuple["EntryPoint", ...]:
 
 
 def _load_entry_point(entry: "EntryPoint", kind: Kind) -> ModuleType:
+    """Import an installed extension. Raises ConfigError."""
     before = set(sys.modules)
     try:
+        # Within `loading()`, the user's modules are imported from source, never from possibly stale bytecode.
         with user_imports.loading():
             module: ModuleType = entry.load()
     except Exception as error:
@@ -189,6 +196,7 @@ def _load_entry_point(entry: "EntryPoint", kind: Kind) -> ModuleType:
 
 
 def _folders() -> Iterator[Path]:
+    """Yield the folders to search, in order: the current one, then those of $RACLETTE_PATH."""
     yield Path()
     yield from (parse_path(text) for text in os.environ.get(PATH_VARIABLE, "").split(os.pathsep) if text)
 
@@ -258,8 +266,8 @@ def _imported_by_program(kind: Kind, file: Path, name: str) -> ModuleType | None
     module = sys.modules.get(name)
     if module is None or not hasattr(module, kind.maker):
         return None
-    # `FromSource` marks an import by Raclette. A module that the program imported also gets this loader if it is
-    # reloaded later, but is then in `_places` already.
+    # The loader `FromSource` normally shows that Raclette imported the module, not the program. The exception is a
+    # module that the program imported and later reloaded; an earlier call has put that one into `_places`.
     if isinstance(module.__loader__, FromSource) and module not in _places:
         return None
     if Path(getattr(module, "__file__", None) or "").resolve() != file:
@@ -295,6 +303,7 @@ def _run(file: Path, name: str) -> ModuleType:
     except (Exception, SystemExit) as error:
         del sys.modules[module_name]
         if isinstance(error, ImportError | AttributeError):
+            # If an import found another module than the sibling of that name, raise an error that says so instead.
             refuse_shadowed(place, imported_by(file))
         raise ConfigError(_describe_error(file, error)) from error
     _places[module] = place
@@ -306,6 +315,7 @@ def _make_current(module: ModuleType) -> None:
     name = module.__name__
     if sys.modules.get(name) is module:
         return
+    # Set the namesake and its submodules aside. Restore this module's own entries if it was displaced earlier.
     removed = {key: sys.modules.pop(key) for key in list(sys.modules) if key.partition(".")[0] == name}
     if name in removed:
         _displaced[removed[name]] = removed
@@ -317,15 +327,18 @@ def _note_sources(module: ModuleType) -> ModuleType:
     """Hash the module's files now, before an edit, and have their later imports loaded from source."""
     from raclette.store.sources import sources_of  # not needed by a validator without extensions
 
+    # `sources_of` hashes the files of the module and of its helpers, and caches the result. `reached` holds the
+    # top-level names that Raclette's import hook loads from source even outside `loading()`.
     user_imports.reached.update(source.module.partition(".")[0] for source in sources_of(module))
     return module
 
 
 def _note_loaded(module: ModuleType, before: Container[str]) -> ModuleType:
-    """Record the state of the modules that an extension's load has added, to detect later changes; return `module`.
+    """Take a baseline of each module that loading the extension `module` has imported; return `module`.
 
-    `before` has the names in `sys.modules` before the load. Each module was recorded at its own import, but a later
-    import of the same load may have changed it.
+    `note_imported` remembers a module's objects, so that the simulator can detect the program's later changes to them.
+    It has already run after each module's own import. It runs again here because one module may have changed another
+    during the load, which is not the program's doing. `before` has the names in `sys.modules` before the load.
     """
     from raclette.store.module_objects import note_imported
     from raclette.store.sources import sources_of
@@ -359,7 +372,7 @@ def packages_beside(file: str, first: Sequence[str]) -> list[str]:
 
 
 def lab_module(home: ModuleType, part: str) -> ModuleType | None:
-    """Import `lab.PART` below the package of a protocol or ledger; return None if there is no such module.
+    """Import `lab.PART` below `home`, the package of a protocol or ledger; return None if there is no such module.
 
     A `lab` subpackage holds the code for simulations, such as attacks and planted bugs.
     """
@@ -367,6 +380,7 @@ def lab_module(home: ModuleType, part: str) -> ModuleType | None:
     try:
         return import_module(name) if hasattr(home, "__path__") else None
     except ModuleNotFoundError as error:
+        # If another module is missing, the lab module exists and one of its own imports has failed.
         if error.name not in (name, f"{home.__name__}.lab"):
             raise
         return None

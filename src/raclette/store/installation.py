@@ -24,11 +24,13 @@ def install_command(extra: str) -> str:
     for marker, command in _TOOLS.items():
         if Path(sys.prefix, marker).exists():
             # These tools rebuild the environment, and would drop an extra that is not named.
+            # An extra is installed if `_origins` finds any copy of its package.
             extras = ",".join(name for name, package in _EXTRAS.items() if name == extra or _origins(package))
             if re.search(r"\[[^\]]*\blocked\b", Path(sys.prefix, marker).read_text("utf-8")):
                 extras += ",locked"  # this extra only pins versions, so only the marker file reveals it
             return f"{command} " + quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
     python = python_program()
+    # `program` quotes a path for use as a shell command's first word.
     command = f"{program(python)} -m pip install" if _origins("pip") else f"uv pip install --python {quote(python)}"
     # pip and uv pip resolve the bare name to the installed Raclette. They need a URL only if it is not installed.
     return f"{command} 'raclette[{extra}]{' @ SOURCE' if source is None else ''}'"

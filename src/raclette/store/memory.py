@@ -29,8 +29,9 @@ class MemoryStore:
         self._order: dict[Table, list[bytes]] = {}
         self._added: dict[Table, list[bytes]] = {}
         self._lock = Lock()  # snapshots are read in other threads
-        # Not a WeakSet: asking one for its members costs more than a small write.
+        # Weak references to the live snapshots. Iterating over a WeakSet would take longer than a small write.
         self._snapshots: set[ref[_Snapshot]] = set()
+        # The undo data of each batch since the last `sync`, oldest first.
         self._unsynced: list[_Undo] = []
         self._crash_model = crash_model
         self._closed = False
@@ -55,7 +56,7 @@ class MemoryStore:
         if self.full:
             raise StoreRefused("the store in memory: the disk is full")
         tables, order, operations = self._rows, self._order, batch.operations
-        # What the batch overwrites, for a crash and for snapshots. An unknown table fails here, before any change.
+        # Save the old values, which `crash` and snapshots need. An unknown table raises here, before any change.
         undo: _Undo = [(table, key, tables[table].get(key)) for table, key, _ in operations]
         if self._snapshots:
             self._keep_for_snapshots(undo)

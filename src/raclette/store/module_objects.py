@@ -34,6 +34,7 @@ def has_changed(module: ModuleType) -> bool:
 
 def is_used_by_program(module: ModuleType) -> bool:
     """Return whether the program has imported the module first, has changed it, or holds one of its objects."""
+    # A module that the program imported first was never noted, and so counts as changed.
     if has_changed(module):
         return True
     mutable_ids = {id(value) for value in _objects(module) if _can_change(value, module)}
@@ -77,7 +78,8 @@ def _children(value: Any) -> list[object]:
         attributes = list(object.__getattribute__(value, "__dict__").items())
     except AttributeError:
         return []
-    # Python and libraries fill special names on first use, and a package gains each submodule that is imported.
+    # Skip attributes that change without the program's doing: Python and libraries set dunder names on first use, and a
+    # package gains an attribute for each submodule that is imported.
     return [part for name, part in attributes if not (str(name).startswith("__") or issubclass(type(part), ModuleType))]
 
 

@@ -17,10 +17,11 @@ from raclette.primitives.spelling import bare
 from raclette.system import IS_WINDOWS
 
 _HERE = Path()
-# Linux's limit.
+# The longest accepted path, in characters; the number is Linux's limit.
 PATH_MAX = 4_096
 # Characters of an overlong path that its error shows.
 SHOWN_MAX = 40
+# Pairs of opening and closing quotes that are removed from around a path.
 _QUOTES = ('""', "''", "“”", "„“", "‘’", "``")
 # $NAME, ${NAME} or %NAME%. A shell's $(command) matches too, and is rejected as an unknown variable.
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{([^}]*)\}|(\([^)]*\)))|%([A-Za-z_]\w*)%")
@@ -78,6 +79,7 @@ def _without_scheme(text: str) -> str:
     if not rest.startswith("//"):
         return rest
     host, slash, path = rest[2:].partition("/")
+    # In file://~/data, file://$HOME/data and file://./data, the apparent host is the start of the path.
     if host.startswith(("~", "$")) or host == ".":
         return host + slash + path
     if host not in ("", "localhost"):

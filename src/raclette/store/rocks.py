@@ -39,9 +39,10 @@ class RocksStore:
     """One database directory. Used from one thread, but `sync` may run in another.
 
     `read_only` needs only read permission and works beside a writer, seeing its earlier writes. `options` apply to new
-    files. `dropped_bytes` is the unusable log tail dropped after a power loss. `counts` cover this opening.
+    files. `dropped_bytes` is the unusable log tail dropped after a power loss. `counts` has each table's reads and
+    writes since this opening. The method `wrong` converts rocksdict's exceptions into Raclette's.
 
-    Raises StoreRefused (locked, newer, missing, or a system error), StoreDamaged.
+    Raises StoreRefused (locked, written by a newer version, missing, or a system error), StoreDamaged.
     """
 
     def __init__(self, path: str | Path, *, read_only: bool = False, options: StoreOptions = BUILT_IN) -> None:
@@ -50,12 +51,14 @@ class RocksStore:
         self.is_read_only = read_only
         self.counts = {table: TableCounts() for table in Table}
         self.dropped_bytes = 0
-        # An owner that syncs for every vote turns this off, and calls `save_counts` itself.
+        # Whether each `sync` also writes `counts` to their file. A running node syncs for every vote, so it turns this
+        # off to save time, and calls `save_counts` itself.
         self.sync_saves_counts = True
         self._view: View | None = None
         self._note: SyncedNote | None = None
         self._counts_file: CountsFile | None = None
         self._db = self._open_to_read() if read_only else self._open_to_write()
+        # rocksdict has two objects per column family: one for reading, and a handle that names it in a write batch.
         self._tables = {table: self._db.get_column_family(table.value) for table in Table}
         self._handles = {table: self._db.get_column_family_handle(table.value) for table in Table}
         # The cursors and snapshots that `close` must release.
@@ -65,7 +68,7 @@ class RocksStore:
         self._failed = False
 
     def _open_to_read(self) -> Rdict:
-        if not (self.path / "CURRENT").exists():
+        if not (self.path / "CURRENT").exists():  # every RocksDB database has this file
             raise StoreRefused(f"{self.path}: no database here")
         native, self._view = open_to_read(self.path)
         return native
@@ -148,8 +151,9 @@ class RocksStore:
 
     def sync(self) -> None:
         try:
+            # Read the number before syncing, so that the note never covers a concurrent write that the sync missed.
             last = self._db.latest_sequence_number()
-            self._db.flush_wal(True)
+            self._db.flush_wal(sync=True)
             if self._note is not None:
                 self._note.advance(last)
         except Exception as error:
@@ -196,7 +200,7 @@ class RocksStore:
         return snapshot
 
     def close(self) -> None:
-        """Flush and release everything. Raises the first StoreRefused or StoreDamaged, unless one came earlier."""
+        """Flush and release everything. Raises StoreRefused or StoreDamaged, unless an earlier call has raised one."""
         if self._closed:
             return
         for reader in list(self._readers):
@@ -215,6 +219,7 @@ class RocksStore:
         if self._counts_file is not None:
             self._counts_file.save()
             self._counts_file.close()
+        # Convert the error before setting `_closed`, after which `wrong` reports only that the store is closed.
         first_error = self.wrong(errors[0]) if errors else None
         self._closed = True
         if first_error is not None and not failed_earlier:
@@ -293,7 +298,7 @@ class _Scan:
             self._stop = key
             native.prev()
         else:
-            self._start = key + b"\0"
+            self._start = key + b"\0"  # the smallest key after this one
             native.next()
         return key, value
 

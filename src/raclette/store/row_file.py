@@ -21,7 +21,7 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 from raclette.store.contract import Table
 
 MAGIC, FORMAT = b"raclette-rows\r\n\0", 1
-# A frame ends with the row that reaches FRAME_BYTES. The limits bound a reader's memory.
+# The writer starts a new frame once the current one has FRAME_BYTES. The two maximums bound a reader's memory.
 FRAME_BYTES, FRAME_BYTES_MAX, MANIFEST_BYTES_MAX = MEBIBYTE, 128 * MEBIBYTE, KIBIBYTE
 # A frame unpacks to at most so many times its size, so that a small file cannot fill the disk or the memory.
 RATIO_MAX = 32
@@ -40,7 +40,7 @@ def write_rows(file: BinaryIO, manifest: Mapping[str, Any], rows: Iterable[Row])
 
     put(MAGIC + FORMAT.to_bytes(4))
     for frame in _frames(manifest, rows):
-        packed = zlib.compress(frame, 1)
+        packed = zlib.compress(frame, level=1)
         if len(frame) > RATIO_MAX * len(packed):
             # Readers would reject this ratio, so compress less well.
             packer = zlib.compressobj(strategy=zlib.Z_HUFFMAN_ONLY)  # at least one bit per byte
@@ -72,7 +72,7 @@ def manifest_of(file: BinaryIO, name: str) -> dict[str, Any] | None:
     is_later = int.from_bytes(file.read(4)) > FORMAT
     file.seek(0)
     try:
-        return RowReader(file, name, "").manifest
+        return RowReader(file, name, kind="").manifest
     except StoreRefused:
         if is_later:
             raise
@@ -118,7 +118,7 @@ class RowReader:
             raise self._damaged("data follows its end")
 
     def _frame(self, size_max: int) -> bytes:
-        """Read, verify and decompress the next frame, which may have `size_max` bytes before and after that."""
+        """Read, verify and decompress the next frame, of at most `size_max` bytes both packed and unpacked."""
         if (size := int.from_bytes(self._read(4))) > size_max:
             raise self._damaged(f"a frame has {size:,} bytes, at most {size_max:,} are accepted")
         packed, expected = self._read(size), self._digest.digest()

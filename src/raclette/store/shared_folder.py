@@ -36,7 +36,7 @@ class SharedFolder:
         temporary = temporary_in(self.path)
         digest, size = sha256(), 0
         try:
-            with open(temporary, "xb", opener=private) as file:
+            with open(temporary, "xb", opener=private) as file:  # readable only by its owner
                 for piece in pieces:
                     digest.update(piece)
                     size += file.write(piece)

@@ -42,6 +42,7 @@ class Source(NamedTuple):
     @property
     def place(self) -> Path:
         """The file or folder of its top-level module."""
+        # Go up one folder for each slash in `name`: "agora/votes.py" gives the folder "agora".
         return (self.path, *self.path.parents)[self.name.count("/")]
 
     def is_edited(self) -> bool:
@@ -59,6 +60,7 @@ def sources_of(module: ModuleType) -> tuple[Source, ...]:
     while pending:
         top_name = pending.pop()
         for place in () if user_imports.is_given(top_name) else _places(top_name):
+            # The extension itself counts even if it is an installed package.
             if top_name == root or not user_imports.is_library(place):
                 sources = [_source(top_name, place, file) for file in _files_at(place)]
                 imported = {name for source in sources for name in source.imports}
@@ -131,6 +133,7 @@ def _source(top: str, place: Path, file: Path) -> Source:
     module = ".".join((top, *name.with_suffix("").parts[1:])).removesuffix(".__init__")
     digest, loaded = digest_of(file), sys.modules.get(module)
     if loaded is not None:
+        # Prefer the hash from the time of the import, since the file may have been edited after it.
         digest = user_imports.digests.setdefault((module, getattr(loaded, "__file__", "")), digest)
     imports = tuple(sorted(set(imported_by(file))))
     return Source(name.as_posix(), file, digest, module, imports, _is_miscompiled(loaded))
@@ -143,7 +146,7 @@ def _is_miscompiled(module: ModuleType | None) -> bool:
         return False
     try:
         return loader.get_code(loader.name) != loader.source_to_code(loader.get_data(loader.path), loader.path)
-    except (OSError, SyntaxError, ValueError):  # an edit, which the hash shows
+    except (OSError, SyntaxError, ValueError):  # the file was changed or deleted, which `is_edited` reports
         return False
 
 
@@ -164,6 +167,7 @@ def _places_of(spec: ModuleSpec | None) -> list[Path]:
 
 
 def _files_at(place: Path) -> list[Path]:
+    """Return a module's one file, or all Python files of a package except hidden ones and tests."""
     if not place.is_dir():
         return [place]
     return [

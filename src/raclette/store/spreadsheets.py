@@ -34,7 +34,8 @@ _NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
 _VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 # The label of the blank votes among a question's answers.
 BLANK = "(blank)"
-# The fields of a question's result that are repeated in each of its rows.
+# The fields of a question's result that are repeated in each of its rows. `unit` is "heads" or "weights". In that unit,
+# `counted` = `decided` + `abstaining` + `empty`. `replaced` counts ballots whose voters voted again.
 _TOTALS = ("unit", "ballots", "counted", "decided", "abstaining", "empty", "replaced")
 # The fields of a history entry that are exported unchanged.
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
@@ -52,6 +53,7 @@ def as_cell(value: object) -> str:
     """Return a value as text that no spreadsheet evaluates: a formula gets an apostrophe, controls become U+FFFD."""
     if isinstance(value, bool):
         return "yes" if value else "no"
+    # `STEERING` matches control characters and those that change the direction of text.
     return "" if value is None else _FORMULA.sub(r"\1'", STEERING.sub("\ufffd", str(value)))
 
 
@@ -83,10 +85,12 @@ def _with_notes(rows: Iterable[Sequence[object]], notes: Sequence[str]) -> Itera
 
 
 def _field(value: object, separator: str) -> str:
+    """Return a value as one CSV field, in quotes if necessary."""
     text = as_cell(value)
     if separator == ";":
+        # A spreadsheet may split this file at commas instead, so a formula after a comma gets an apostrophe too.
         text = text.replace(".", ",") if isinstance(value, Amount) else re.sub(f",{_BEFORE_SIGN}", ",'", text)
-    # By default, LibreOffice splits at both separators.
+    # Quote a text with either separator, since LibreOffice by default splits at both commas and semicolons.
     return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
@@ -107,17 +111,20 @@ def _result_cells(query: Mapping[str, Any], index: int, answer: str, *, is_blank
 
 
 def _table_of(rows: Sequence[Mapping[str, object]], notes: Sequence[str]) -> bytes:
+    """Encode rows as CSV, with the keys of the first row as the header."""
     return to_csv([list(rows[0]), *(list(row.values()) for row in rows)], notes=notes)
 
 
 def tally_csv(tally: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
     """Encode the answer to the query `tally` with its `results`, one row per choice."""
+    # `enrolled` counts the voters, `cast` their ballots, and `unrevealed` the ballots that were committed to but not
+    # revealed.
     poll_cells = {name: tally.get(name) for name in ("phase", "final", "height", "enrolled", "cast", "unrevealed")}
     titles = {"election": as_text(tally["id"]), "question": as_text(tally["question"])}
     rows = []
     for choice in tally["choices"]:
-        cells = _result_cells(tally, 0, choice)
-        del cells["winner"]
+        cells = _result_cells(tally, 0, choice)  # an ordinary poll has only one question
+        del cells["winner"]  # taken from the tally instead, which names its winners even without `results`
         winner = choice in tally["winners"] and ("tie" if len(tally["winners"]) > 1 else True)
         choice_cells = {"choice": as_text(choice), "votes": tally["counts"][choice], "winner": winner}
         rows.append({**titles, **choice_cells, **poll_cells, **cells})
@@ -129,6 +136,7 @@ def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[s
     for index, question in enumerate(status["questions"]):
         has_blank = question.get("blank", False)
         answers = [BLANK] * has_blank + question["answers"]
+        # `result` has the decrypted counts of each question; `results` has the winners and shares derived from them.
         counts = status["result"][index] if status["result"] else [None] * len(answers)
         rows = list(zip(answers, counts, strict=True))
         # The node counts blank votes first; move them to the end.
@@ -146,6 +154,7 @@ def secret_tally_csv(status: Mapping[str, Any], notes: Sequence[str] = ()) -> by
     for index, (question, counts) in enumerate(secret_counts(status)):
         for number, (answer, votes) in enumerate(counts):
             texts = {"election": as_text(status["id"]), "question": as_text(question), "choice": as_text(answer)}
+            # The blank votes, if allowed, follow the last real answer.
             is_blank = number == len(status["questions"][index]["answers"])
             rows.append({**texts, "votes": votes, **shared, **_result_cells(status, index, answer, is_blank=is_blank)})
     return _table_of(rows, notes)
@@ -177,7 +186,8 @@ def _history_cells(entry: Mapping[str, Any], currency: Currency | None, zone: tz
     amount, token = int(entry["amount"]), entry["token"]
     yield format_time(entry["time"], WITHOUT_ZONE, UTC)
     yield from (entry[name] for name in _PLAIN)
-    # A spreadsheet rounds a number to 15 digits; with a unit or a prefix it stays text.
+    # The columns `coins` and `exact`. A spreadsheet rounds a number to 15 digits, so the exact amount gets a unit, and
+    # the token id a "#", which keep them text.
     yield from (None, f"{amount} units") if token else (Amount(format_amount(amount)), f"{amount} wei")
     yield from (token, entry["tokenId"] and f"#{entry['tokenId']}", entry.get("note"))
     if currency:

@@ -20,7 +20,7 @@ from raclette.store.tables import Compression, compression_in
 KEYS_COUNTED_MAX = 1_000
 # The most that `live_share` reads of a table.
 SAMPLE_ROWS, SAMPLE_BYTES = 50_000, 64 * MEBIBYTE
-# RocksDB's sizes count a sequence number with each key.
+# RocksDB appends a sequence number of this size to each key, and includes it in the sizes that it reports.
 _KEY_SUFFIX_BYTES = 8
 
 
@@ -30,8 +30,8 @@ class TableStats:
 
     `keys` is RocksDB's estimate, `disk_bytes` the size of its files, `raw_bytes` their uncompressed size,
     `memory_bytes` its write buffers (None if read-only with nothing buffered). `compression` applies to new files.
-    `counts` come from the current or last writer. `stalls` counts RocksDB's write delays and stops since opening (None
-    if read-only).
+    `counts` are the reads and writes of the process that has, or last had, the database open for writing. `stalls`
+    counts RocksDB's write delays and stops since opening (None if read-only).
     """
 
     table: str
@@ -68,6 +68,7 @@ class TableCheck:
 def table_stats(store: RocksStore, *, quick: bool = False) -> list[TableStats]:
     """Return the statistics of every table. `quick` omits `raw_bytes`, for which RocksDB opens every file."""
     counted = store.counted()
+    # A read-only store was not given the writer's options, so it reads them from RocksDB's options file.
     compression = compression_in(store.path) if store.is_read_only else store.options.compression
     return [
         _stats_of(store, table, compression.get(table), None if counted is None else counted.tables.get(table), quick)
@@ -93,7 +94,8 @@ def live_share(store: RocksStore, table: Table, *, has_hashed_keys: bool = True)
         rows, size = rows + 1, size + len(key) + _KEY_SUFFIX_BYTES + len(value)
         if rows >= SAMPLE_ROWS or size >= SAMPLE_BYTES:
             entries = _field(properties, r"# entries=(\d+)")
-            # A deletion in a file is an entry itself, and hides another.
+            # Each deletion in a file accounts for two dead entries: its tombstone, and the row that it hides. One that
+            # is still in the write buffer accounts only for the row.
             live_rows = entries - 2 * _field(properties, r"# deletions=(\d+)")
             live_rows -= _number(store.property(table, "rocksdb.num-deletes-active-mem-table"))
             live_rows = max(live_rows, rows)

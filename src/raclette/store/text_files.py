@@ -7,7 +7,7 @@ from raclette.primitives.text import TextError, decode, parse_json, parse_toml
 
 # Bounds the memory used if a device or database is named by mistake.
 TEXT_BYTES_MAX = 1 << 28
-# TOML is written by hand, and takes a second for every few megabytes.
+# TOML has a lower limit: such files are written by hand, and parsing takes a second for every few megabytes.
 TOML_BYTES_MAX = 1 << 24
 
 

@@ -59,18 +59,18 @@ def follow(logs: Sequence[Path], before: int | None = None, until: int | None = 
     `before` is the sequence number that precedes the first record, if known. Reading also stops at a record that begins
     after the sequence number `until`.
     """
-    last, ending = before, LogEnd(before, logs[0], 0, True)
+    last, ending = before, LogEnd(before, logs[0], offset=0, whole=True)
     for log in logs:
         data = log.read_bytes()
         offset = 0
         for end, first, count in _records(data):
             if (last is not None and first != last + 1) or (until is not None and first > until):
-                return LogEnd(last, ending.log, ending.offset, False)
+                return LogEnd(last, ending.log, ending.offset, whole=False)
             last, offset = first + count - 1, end
-            ending = LogEnd(last, log, end, True)
+            ending = LogEnd(last, log, end, whole=True)
         # Only a few bytes of zero padding may follow a file's last complete record.
         if len(data) - offset >= PIECE.size or any(data[offset:]):
-            return LogEnd(last, ending.log, ending.offset, False)
+            return LogEnd(last, ending.log, ending.offset, whole=False)
     return ending
 
 
@@ -111,6 +111,7 @@ def kept_parts(logs: Sequence[Path], ending: LogEnd) -> Mapping[Path, int | None
 def torn(data: bytes) -> bytes:
     """Append an unfinished record to log data, so that RocksDB sees a truncation and checks its tables against it."""
     left = BLOCK_BYTES - len(data) % BLOCK_BYTES
+    # Pad the block if no header fits, then add a header that announces 0xFFFF bytes, of which none follow.
     return data + bytes(left if left < PIECE.size else 0) + PIECE.pack(0, 0xFFFF, _FULL)
 
 

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from raclette.primitives.text import TextError
 
-# Bounds on the time and memory that a small archive can demand. Empty cells before a row's last one count.
+# Limits on the time and memory that a small archive can demand. CELLS_MAX includes the empty cells within a row.
 UNPACKED_BYTES_MAX = 1 << 25
 CELLS_MAX = 2_000_000
 # The text of a formula without a stored result, in the style of a spreadsheet's errors.
@@ -27,6 +27,7 @@ _ZIP_MAGIC, _OLD_OFFICE_MAGIC = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 _EXACT_END = 10**15
 # A row that is lower than this many points is illegible, and counts as hidden.
 _HEIGHT_MIN = 3
+# The spellings of a true attribute in XML.
 _TRUE = ("1", "true")
 _STRICT = re.compile(rb"purl\.oclc\.org/ooxml/(spreadsheetml|officeDocument)")
 _ADVICE = "save it as CSV"
@@ -94,6 +95,7 @@ def _looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
 
     openpyxl's read-only mode, which bounds its memory, omits hidden rows' flags and the formats of inline strings.
     """
+    # Relationship id -> the path of a file in the archive. Each sheet names its XML file by such an id.
     targets = {
         attrs["Id"]: attrs["Target"] for _, attrs in _tags(archive, "xl/_rels/workbook.xml.rels", "Relationship")
     }
@@ -103,6 +105,7 @@ def _looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
         for tag, attrs in _tags(archive, posixpath.join("/xl", targets.pop(sheet["id"]))[1:], "row", "strike"):
             # Elements arrive at their end tags, so a `strike` comes before the `row` that contains it.
             if tag == "row":
+                # `r` is the row's number, which may be omitted, and `ht` its height in points.
                 line = int(attrs.get("r", line + 1))
                 is_hidden = attrs.get("hidden") in _TRUE or float(attrs.get("ht", _HEIGHT_MIN)) < _HEIGHT_MIN
                 looks[sheet["name"]][line], look = HIDDEN if is_hidden else look, ""
@@ -167,6 +170,7 @@ def _text_of(cell: Any, formula_cell: Any) -> str:
 
     value = cell.value
     if value is None:
+        # Type "f" is a formula. Without a result the cell has the default type "n", unlike with an empty text.
         return NO_RESULT if formula_cell.data_type == "f" and cell.data_type == "n" else ""
     if isinstance(value, datetime):
         return value.isoformat(" ", "seconds").removesuffix(" 00:00:00")
