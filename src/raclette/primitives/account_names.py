@@ -15,7 +15,7 @@ from raclette.primitives.spelling import NAME_ID_DIGITS, name_key, parse_hex
 
 
 class Source(StrEnum):
-    """Where a name is defined, in order of precedence. The explorer has its operator's names instead of a wallet."""
+    """Where a name is defined, in order of precedence. OPERATOR: by whoever runs the block explorer."""
 
     WALLET = "wallet"
     OPERATOR = "operator"
@@ -61,6 +61,7 @@ class PeerNames:
         return self._by_address.get(address, ())
 
     def _add(self, record: Mapping[str, Any], *aliases: str | None) -> None:
+        """Index the account of a peer's record, if it has one, under its listed name and the `aliases`."""
         for meaning in meanings_in(record):
             self._by_address.setdefault(meaning.address, []).append(meaning)
             for name in filter(None, (meaning.name, *aliases)):

@@ -1,4 +1,7 @@
-"""Parsing and formatting of amounts of money: a decimal number with an optional unit."""
+"""Parsing and formatting of amounts of money: a decimal number with an optional unit.
+
+Amounts are integers in *wei*, the smallest unit. A *coin* is 10**18 wei, and a gwei 10**9.
+"""
 
 import re
 
@@ -30,7 +33,7 @@ _HINTS = (
 
 def parse_amount(text: str, *, unit: str = "coin") -> int:
     """Parse "2.5", ".5 ETH", "3 gwei" or "100wei" into wei; `unit` is the default. Raises ConfigError."""
-    stripped = bare(text)
+    stripped = bare(text)  # without surrounding white space and invisible characters
     match = _AMOUNT.fullmatch(stripped)
     if match is None or not (match["whole"] or match["part"]):
         hint = next((f"; {advice}" for pattern, advice in _HINTS if re.match(pattern, stripped)), "")

@@ -126,7 +126,11 @@ class InvariantBroken(RacletteError):
 
 
 class SelfCheckFailed(InvariantBroken):
-    """An effect of the node's own engine that fails a self-check. The node must not sign again."""
+    """An effect of the node's own engine that fails a self-check. The node must not sign again.
+
+    The *engine* is the consensus protocol's state machine, and its *effects* are the writes and messages that it
+    requests. The node checks them first, so that a bug cannot make it contradict its earlier votes.
+    """
 
 
 class CodeUnavailable(RacletteError):

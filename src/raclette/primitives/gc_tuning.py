@@ -14,7 +14,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-# Objects made before Python looks for cycles among the young ones.
+# Net allocations of objects after which Python collects its youngest generation.
 YOUNG_OBJECTS_MAX = 50_000
 
 
@@ -27,6 +27,7 @@ def collect_seldom() -> None:
 def collect_only_new() -> None:
     """Freeze and raise the threshold without collecting, so that a forked process touches few pages."""
     gc.freeze()
+    # Each of the two older generations is due after 20 collections of the next younger one.
     gc.set_threshold(YOUNG_OBJECTS_MAX, 20, 20)
 
 

@@ -69,7 +69,7 @@ def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
 
     `passphrase` is called only if needed. Raises WrongPassphrase or Misuse, which never quote secrets.
     """
-    text = same_text(text)
+    text = same_text(text)  # stripped, and in Unicode's normal form NFC
     if not text:
         raise Misuse("the file is empty")
     if _JSON.match(text):
@@ -100,6 +100,7 @@ def _from_text(text: str) -> AccountKey:
     try:
         phrases = phrases_in(text)
     except Misuse:
+        # Words that form no valid phrase are an error only if the text has no hexadecimal key either.
         if not candidates:
             raise
     candidates += map(_from_phrase, phrases)
@@ -113,6 +114,7 @@ def _from_text(text: str) -> AccountKey:
     if stated_addresses and key.address.hex() not in stated_addresses:
         raise Misuse(f"has the key of 0x{key.address.hex()}, not of the address in it: import that one's private key")
     if phrases and not stated_addresses:
+        # No address confirms the key, so reject a text whose path, index or passphrase selects another account.
         check_first_account(text)
     return key
 
@@ -142,7 +144,7 @@ def _is_secret(digits: str) -> bool:
 
 def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
     """Read a keystore or presale wallet, or else search the JSON's values for an unencrypted key or phrase."""
-    if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):  # web3.js encrypts whole wallets
+    if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):  # web3.js: a list of keystores
         if len(wallet) != 1:
             raise Misuse(f"a list of {len(wallet)}; accepted: one keystore per file")
         wallet = wallet[0]
@@ -163,6 +165,7 @@ def _lines_of(value: Any, name: str = "") -> Iterator[str]:
     """Flatten JSON into "name: value" lines for `_from_text`."""
     if isinstance(value, dict):
         for key, part in value.items():
+            # A numeric key stands alone, since it may be the position of a word in a phrase: "1: legal".
             yield from _lines_of(part, f"{key}" if key.isdecimal() else f"{name} {key}")
     elif isinstance(value, list) and any(isinstance(part, (dict, list)) for part in value):
         for part in value:
@@ -211,12 +214,14 @@ def _from_phrase(phrase: str) -> AccountKey:
 
 
 def _from_presale(wallet: Mapping[str, Any], passphrase: str) -> AccountKey:
+    """Decrypt a presale wallet. `encseed` is an AES-CBC initialisation vector and a seed, whose hash is the key."""
     try:
         encrypted = bytes.fromhex(wallet["encseed"])
         owner = str(wallet["ethaddr"]).lower().removeprefix("0x")
     except (KeyError, TypeError, ValueError):
         raise Misuse("not a usable presale wallet: expected the fields encseed and ethaddr") from None
-    for variant in spellings(passphrase):
+    for variant in spellings(passphrase):  # as typed, in each Unicode normal form, and stripped
+        # This format uses the passphrase as its own salt.
         derived = pbkdf2_hmac("sha256", variant, variant, _PRESALE_ROUNDS, AES_BYTES)
         try:
             key = AccountKey(keccak256(decrypt_blocks(derived, encrypted[:AES_BYTES], encrypted[AES_BYTES:])))

@@ -2,7 +2,7 @@
 
 An account is a 32-byte secret. Its address is the last 20 bytes of keccak256 of the public point, which can be
 recovered from a signature with its `y_parity` bit. Nonces follow RFC 6979, so signing needs no randomness; `s` is in
-the lower half (EIP-2), so a signature has one valid form. The host supplies the entropy for new keys.
+the lower half (EIP-2), so a signature has one valid form. The caller supplies the entropy for new keys.
 
 Source: SEC 1 v2.0, section 4.1; Ethereum Yellow Paper, appendix F; EIP-2; EIP-55. libsecp256k1 does the arithmetic and
 releases the GIL.
@@ -39,7 +39,8 @@ _SIGNATURE = ffi.typeof("secp256k1_ecdsa_recoverable_signature *")
 _PUBLIC_KEY = ffi.typeof("secp256k1_pubkey *")
 _POINT = ffi.typeof(f"unsigned char[{UNCOMPRESSED_KEY_BYTES}]")
 _SIZE = ffi.typeof("size_t *")
-# Unused sets of buffers for `_signer`, at most one per thread: allocating a set costs a twentieth of a recovery.
+# A pool of C buffers that `_signer` reuses, since allocating them would add 5 % to each recovery. It grows to at most
+# one set per thread.
 _spare_buffers: list[tuple[Any, ...]] = []
 
 
@@ -64,9 +65,10 @@ class AccountKey:
             point = points.pubkey_from_prvkey(secret, compressed=False)
         except ValueError:
             raise Misuse("an account secret must be at least 1 and below the curve's order") from None
-        # The 32 bytes. For keystores only; never log or send them.
+        # The private key. Never log it or send it.
         self.secret = bytes(secret)
         self.public_key = _compressed(point)
+        # Hash x and y without the prefix 0x04, and keep the last 20 bytes.
         self.address = keccak256(point[1:])[12:]
 
     @classmethod
@@ -149,7 +151,7 @@ def _signer(digest: bytes, signature: bytes) -> bytes:
         raise DecodeError("bad-signature", "r or s is not below the curve's order")
     if not lib.secp256k1_ecdsa_recover(ctx, key, parsed, bytes(digest)):
         raise DecodeError("bad-signature", "public key recovery failed")
-    lib.secp256k1_ec_pubkey_serialize(ctx, point, size, key, _UNCOMPRESSED)  # `size` keeps its value
+    lib.secp256k1_ec_pubkey_serialize(ctx, point, size, key, _UNCOMPRESSED)  # sets `size` to 65 again
     signer: bytes = point_bytes[:]
     _spare_buffers.append(buffers)
     return signer
@@ -179,6 +181,7 @@ def key_and_address(public_key: bytes) -> tuple[bytes, bytes]:
 
 def _compressed(point: bytes) -> bytes:
     """Shorten a 65-byte public key to 33 bytes."""
+    # The prefix is 2 for an even y and 3 for an odd one; x follows.
     return bytes((2 | point[-1] & 1,)) + point[1:COMPRESSED_KEY_BYTES]
 
 
@@ -245,7 +248,7 @@ def parse_address(text: str) -> bytes:
 
     Raises DecodeError, also if mixed case fails the EIP-55 checksum.
     """
-    typed = bare(text)
+    typed = bare(text)  # without surrounding white space and invisible characters
     link = _PAYMENT_LINK.fullmatch(typed)
     digits = link[1] if link else typed
     if _ICAP.fullmatch(digits):
@@ -267,6 +270,7 @@ def is_like_address(text: str) -> bool:
     """Return whether the text looks like an address, possibly mistyped, rather than a name."""
     typed = bare(text)
     non_hex_count = sum(character not in hexdigits for character in typed)
+    # Without a prefix, allow for up to four of the 40 digits to be missing, and for two mistyped characters.
     return typed[:2] in ("0x", "0X") or typed.startswith("ethereum:") or (len(typed) >= 36 and non_hex_count <= 2)
 
 

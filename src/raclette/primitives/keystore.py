@@ -2,8 +2,8 @@
 
 Source: Web3 Secret Storage Definition, version 3: scrypt or PBKDF2 derives a key from the passphrase, which decrypts
 (AES-128) and authenticates (keccak256) the secret. Version 1, of 2015, differs in cipher mode and key. The caller draws
-the randomness (`wallet.folder.new_keystore`). Both directions avoid eth-account, which takes most of a second to
-import.
+the randomness (`wallet.folder.new_keystore`). Neither encryption nor decryption uses the library eth-account, which
+takes most of a second to import.
 """
 
 import sys
@@ -25,7 +25,7 @@ from raclette.primitives.spelling import bare, parse_hex, parse_number, quoted
 
 # scrypt's N with r=8, p=1: 256 MiB and about a second, the standard of geth and eth-account.
 SCRYPT_WORK = 1 << 18
-# For tests and demos on throw-away keys: microseconds, and no protection.
+# The N for throw-away keys in tests and demos. It takes microseconds, and does not protect against guessing.
 SCRYPT_WORK_FAST = 1 << 4
 # Most memory (128 * N * r bytes) that an untrusted file may demand: four times the standard's.
 SCRYPT_BYTES_MAX = 1 << 30
@@ -84,6 +84,7 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     parsed = _parse_keystore(keystore)
     for variant in spellings(passphrase):
         derived = parsed.derive(variant)
+        # The first 16 derived bytes are for the cipher, and the next 16 for the MAC.
         if keccak256(derived[16:32] + parsed.ciphertext) == parsed.mac:
             break
     else:
@@ -181,10 +182,11 @@ def _derivation(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], b
         raise Misuse("crypto.kdfparams ask for more memory or time than any wallet uses")
     if n < 2 or n & (n - 1):
         raise Misuse(f"crypto.kdfparams.n is {n}; accepted: powers of two")
-    if n.bit_length() > 16 * r:  # OpenSSL requires n < 2^(16 r); the format's own test vector has n = 2^18, r = 1
+    if n.bit_length() > 16 * r:
+        # OpenSSL requires n < 2^(16 r), but the format's own test vector has n = 2^18 and r = 1. Use pycryptodome.
         from Crypto.Protocol.KDF import scrypt
 
-        derive: Any = scrypt  # its stubs allow text only
+        derive: Any = scrypt  # its type stubs allow only str, although it accepts bytes
         return lambda passphrase: bytes(derive(passphrase, salt, length, N=n, r=r, p=p))
     return lambda passphrase: Scrypt(salt=salt, length=length, n=n, r=r, p=p).derive(passphrase)
 

@@ -33,7 +33,7 @@ def parse_quickly(text: str, depth_max: int) -> Any:
 def count_texts(value: Any, depth_max: int) -> int | None:
     """Count the keys and strings in `value`; None for a float, a non-JSON type or more than `depth_max` levels.
 
-    Scalars count as one level.
+    Scalars count as one level. Floats are declined because orjson also returns one for an integer beyond 64 bits.
     """
     string_count, level = 0, [value]
     for _ in range(depth_max):

@@ -35,6 +35,7 @@ _SPREADSHEET_INTEGER = re.compile(r"(?<![\w.])(\d+)(?:\.0+|,0+(?=[;\t])|e\+00)(?
 _COLUMNS = re.compile(r"\s*[\t;,|]\s*|\s{2,}")
 # Settings that select another account of the same phrase: a path, an account number, an extra word.
 _PATH = re.compile(r"(?<!\w)m((?:/\d+['’′h]?)+)", re.IGNORECASE)
+# The BIP-44 derivation path of the first Ethereum account, without and with the final address index.
 _FIRST_PATHS = ("/44'/60'/0'/0", "/44'/60'/0'/0/0")
 _INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)
 _PASSPHRASE = re.compile(
@@ -124,10 +125,12 @@ def _phrase_of(lines: list[str]) -> str:
 
 def _without_heading(lines: list[str]) -> list[str]:
     """Drop leading lines that have mostly unknown words, or that are the only unnumbered ones."""
+    # Skip to the first numbered line, provided that all later lines are numbered and hold enough words.
     numbered = [any(token.isdecimal() for token in _tokens([line])) for line in lines]
     start = numbered.index(True) if any(numbered) else 0
     if not all(numbered[start:]) or len(_words(_tokens(lines[start:]))) < WORDS_MIN:
         start = 0
+    # Then skip each line of which over half the words are not in BIP-39, as long as a whole phrase can remain.
     while start < len(lines) - 1:
         words = _words(_tokens([lines[start]]))
         if 2 * len(_unknown(words)) <= len(words) or len(_words(_tokens(lines[start + 1 :]))) < WORD_COUNTS[0]:
@@ -143,6 +146,7 @@ def _by_number(tokens: Sequence[str]) -> list[str]:
     number_runs, word_runs = (runs[::2], runs[1::2]) if tokens[0].isdecimal() else (runs[1::2], runs[::2])
     positions = [int(number) for run in number_runs for number in run]
     first = min(positions)
+    # Each word needs exactly one number, and the numbers must be consecutive. They may begin with 0 or 1.
     if [len(run) for run in number_runs] != [len(run) for run in word_runs] or sorted(positions) != list(
         range(first, first + len(positions))
     ):
@@ -153,7 +157,7 @@ def _by_number(tokens: Sequence[str]) -> list[str]:
 
 
 def _down_columns(lines: Sequence[str]) -> list[list[str]]:
-    """Return the column-wise reading, if the words are in columns."""
+    """Return a list with one reading, the words column by column; an empty list if they form no full grid."""
     rows = [_words(_tokens([line])) for line in lines]
     are_columns = all(len([cell for cell in _COLUMNS.split(line) if _TOKEN.search(cell)]) > 1 for line in lines)
     if len(rows) < 2 or not are_columns or len({len(row) for row in rows}) > 1:

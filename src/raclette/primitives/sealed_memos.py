@@ -4,7 +4,7 @@ ECIES (SEC 1 v2.0, section 5.1, with modern primitives): Diffie-Hellman between 
 account key masks a content key, with which ChaCha20-Poly1305 (RFC 8439) encrypts the text. The associated data binds
 the memo to chain, sender, receiver and nonce, so a copy in another transaction does not decrypt.
 
-No randomness is used: e is a pseudorandom function of the sender's secret, the envelope and the text. Different memos
+No randomness is used: e is a pseudorandom function of the sender's secret, that data and the text. Different memos
 therefore never share a key, even at the same nonce, and the same memo always gives the same bytes. The content key is
 derived from the sender's secret and the public e·G, so senders can decrypt without storing anything.
 
@@ -66,6 +66,7 @@ def seal(text: bytes, *, key: AccountKey, receiver_key: bytes, chain_id: int, no
     receiver_key = compress_public_key(receiver_key)
     envelope = Envelope(chain_id, key.address, address_of(receiver_key), nonce).encoded()
     seed = hmac_digest(key.secret, b"raclette memo ephemeral" + envelope + text, "sha256")
+    # The key e: the seed, mapped into the range of valid secrets.
     one_time = AccountKey((int.from_bytes(seed) % (CURVE_ORDER - 1) + 1).to_bytes(32))
     content_key = _content_key(key, one_time.public_key, envelope)
     mask = _mask(one_time.shared_secret(receiver_key), one_time.public_key, envelope)
@@ -82,6 +83,7 @@ def open_sealed(data: bytes, *, key: AccountKey, chain_id: int, sender: bytes, r
         raise DecodeError("memo-form", "not a sealed memo of a known version")
     envelope = Envelope(chain_id, sender, receiver, nonce).encoded()
     point = data[len(_PREFIX) : _POINT_END]
+    # The content keys to try. The receiver unmasks the key, and the sender derives it again; `key` may be both.
     candidates: list[bytes] = []
     if key.address == receiver:
         mask = _mask(key.shared_secret(point), point, envelope)

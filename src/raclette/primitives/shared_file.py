@@ -9,9 +9,10 @@ The record is JSON, so that every node, explorer and program treats it as ordina
     "keys": [0x-text, ...], "keyHash": 64 hex digits                only of encrypted files
 
 An encrypted file has its own 32-byte key. For each reader and the author, the key is sealed as a memo (`sealed_memos`)
-under a nonce that no transaction can have, so the two cannot be confused. The record does not name the readers: each
-tries every sealed key. `keyHash`, the key's SHA-256, ensures that all readers see the same content, which
-ChaCha20-Poly1305 alone does not.
+under a nonce that no transaction can have, so it cannot be confused with a payment's memo. To *seal* is to encrypt for
+one account's public key. The record does not name the readers: each tries every sealed key. `keyHash`, the key's
+SHA-256, ensures that all readers get the same key. Without it, an author could show them different contents, since a
+ciphertext of ChaCha20-Poly1305 can be crafted to be valid under several keys.
 
 The plaintext is the file's name (one length byte, then UTF-8) and its content. Each piece of 64 KiB is encrypted with
 ChaCha20-Poly1305 under the nonce: piece number (11 bytes), 1 for the last piece or else 0 (1 byte). This is the STREAM
@@ -43,7 +44,7 @@ NAME_BYTES_MAX = 255
 KEYS_MAX = 50
 # Longer data is not parsed: neither a record within the above limits nor an entry of that ledger exceeds this.
 RECORD_BYTES_MAX = 16 * KIBIBYTE
-# 2**53 - 1: exact in every JSON parser.
+# The largest file size in a record. JSON parsers that use doubles still read it exactly.
 SIZE_MAX = 2**53 - 1
 # The transaction nonce under which file keys are sealed. Real transactions have lower nonces (EIP-2681).
 _NONCE = 2**64 - 1
@@ -162,7 +163,7 @@ class PieceCipher:
         nonce = self._piece_number.to_bytes(11) + bytes((is_last,))
         self._piece_number += 1
         try:
-            return self._apply(nonce, data, None)
+            return self._apply(nonce, data, None)  # no associated data
         except InvalidTag:
             raise DecodeError("wrong-key", "the file does not decrypt with the key that its record has") from None
 

@@ -46,7 +46,7 @@ class Claim(NamedTuple):
 class Lot(Claim):
     """A VRF claim: `signature` (144 bytes) is `author`'s proof and unique output for the input `digest`.
 
-    Verifiers choose the check by the signature's length, so the class cannot affect validity.
+    Verifiers recognise a lot by the signature's length, so a plain `Claim` with the same fields is checked alike.
     """
 
     __slots__ = ()
@@ -118,6 +118,7 @@ class Ed25519Signer:
 
     def draw(self, alpha: bytes) -> bytes:
         proof = vrf.prove(self._vrf_key, alpha)
+        # `proof_to_hash` gives the output. It returns None only for a malformed proof, which this one is not.
         return proof + (vrf.proof_to_hash(proof) or b"")
 
 
@@ -150,7 +151,7 @@ class IdealSignatures:
     __slots__ = ("_secret",)
 
     def __init__(self, world_secret: bytes) -> None:
-        self._secret = world_secret[:64]
+        self._secret = world_secret[:64]  # one secret per simulation; BLAKE2b's key has at most 64 bytes
 
     def signer(self, public_key: bytes) -> "IdealSigner":
         """Return the signer of one node."""

@@ -83,7 +83,7 @@ def accepted_are(word: str, known: Iterable[str]) -> str:
 
 
 def text_in(data: bytes) -> str:
-    """Return the bytes as text if they are readable, else an empty string."""
+    """Return the bytes as text if they are at least four printable characters with a letter, else an empty string."""
     try:
         text = data.decode()
     except UnicodeDecodeError:

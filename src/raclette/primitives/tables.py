@@ -24,7 +24,7 @@ from raclette.primitives.text import TextError
 
 T = TypeVar("T")
 
-# Items, columns or line numbers that a summary lists.
+# The number of example items, ambiguous columns or repeated lines that a message shows.
 _SHOWN_MAX = 3
 # A number with a point or comma and an optional unit. The group `part` has the digits after the mark.
 _WITH_MARK = re.compile(r"\+?\d*(?P<mark>[.,])(?P<part>\d+)[^\d.,]*")
@@ -35,9 +35,11 @@ _GROUPED = re.compile(
     r"\+?(?P<whole>[1-9]\d{0,2}(?P<gap>['’ \u00a0\u2009\u202f])\d{3}(?:(?P=gap)\d{3})*)(?P<rest>(?:[.,]\d+)?[^\d.,]*)"
 )
 _WITH_EXPONENT = re.compile(r"\+?[\d.,]+[eE][+-]?\d+\b")
+# The default number of entries that `listing` shows.
 _NAMES_SHOWN_MAX = 12
 # Rows among which the header is searched.
 _HEAD_ROWS = 12
+# A cell in double quotes, within which a quote is doubled.
 _QUOTED = r'(?<![^,;\s])"(?:[^"]++|"")*+"'
 # A comment begins with # at the start of a line or after a space. Exceptions are Excel's errors (#REF!), a column named
 # #, and a number inside a cell (Room #3).
@@ -102,7 +104,7 @@ class Table:
         return max([len(self.names), *(len(row.cells) for row in self.rows)])
 
     def error(self, said: str) -> TextError:
-        """Return an error about the header, or about the first row if there is none."""
+        """Return an error with the message `said`, at the header's line or else at that of the first row."""
         return TextError(said, next((row.line for row in (self.header, *self.rows[:1]) if row), 0))
 
     def title(self, column: int) -> str:
@@ -146,7 +148,7 @@ class Table:
         comma may be a decimal separator.
         """
         if self.delimiter == ";":
-            self._require_unambiguous(row, column, ())
+            self._require_unambiguous(row, column, decimal_marks=())
         return self._with_unit(self.cell(row, column), row, column, unit)
 
     def amount(self, row: Row, column: int, unit: str, decimals: int | None = None) -> str:
@@ -183,7 +185,8 @@ class Table:
             raise TextError(f"{message}; accepted: {as_decimal} or {whole}{part}, whichever is meant", row.line)
 
     def _with_unit(self, text: str, row: Row, column: int, unit: str) -> str:
-        if self.delimiter == ";":  # as spreadsheets write it where decimals follow a comma
+        """Return the number `text` with `unit` appended, unless it ends in a unit of its own. Raises TextError."""
+        if self.delimiter == ";":  # spreadsheets use semicolons in locales with a decimal comma: 1,5 is 1.5
             text = re.sub(r"^(\d+),(\d+[^\d.,]*)$", r"\1.\2", text)
         if text[-1].isalpha():
             return text
@@ -221,7 +224,7 @@ def listing(words: Iterable[object], most: int = _NAMES_SHOWN_MAX) -> str:
 
 @contextmanager
 def at_line(line: int) -> Iterator[None]:
-    """Give the error of a value's parser the line of that value."""
+    """Convert a parsing error within the block into a TextError at `line`, unless it names a line already."""
     try:
         yield
     except TextError as error:
@@ -270,7 +273,8 @@ def parse_table(
     """Split text into header and rows. Raises TextError for unbalanced quotes.
 
     `is_header` recognises a header by its column names. A row with a cell for which `is_item` holds is data, and so
-    are all rows below it. With `needs_label`, any other header must have a usual column name.
+    are all rows below it. A header that `is_header` does not know is guessed from its position and form. With
+    `needs_label`, that guess also requires a usual column name, such as "address" or "name" (`_LABEL`).
     """
     table = _with_header(*_split(text), is_header, is_item, needs_label)
     if table.header and len(table.header.cells) > 1 and table.delimiter != " " and "#" in text:
@@ -293,6 +297,8 @@ def _with_header(
     known_headers = [row for row in top_rows if is_header([column_name(cell) for cell in row.cells])]
     header = next((row for row in known_headers if len(row.cells) > 1), None)
     if header is None and data_start < len(rows):  # a header with unknown names, such as in another language
+        # Take the first row that has a possible column name above each item of the first data row, and is at least as
+        # wide as that row. A table of one column gets no such header.
         columns = [column for column, cell in enumerate(rows[data_start].cells) if is_item(cell)]
         headings = (row for row in top_rows if all(_HEADING.fullmatch(row.at(column)) for column in columns))
         labelled = (row for row in headings if not needs_label or any(map(_is_label, row.cells)))
@@ -347,15 +353,17 @@ def _without_comments(text: str, first_pass: Table | None) -> str:
         len("\n".join(text.split("\n")[: first_pass.header.line])) if first_pass and first_pass.header else len(text)
     )
 
-    # No cell continues behind its closing quote.
+    # Offsets just after quoted cells. A # there always begins a comment, since the cell has ended.
     quote_ends = {match.end() for match in _QUOTED_OR_COMMENT.finditer(text) if match[1]} if first_pass else set()
 
     def replacement(match: re.Match[str]) -> str:
+        """Return the text to keep of a match: a quoted cell, a # that is data, or nothing of a comment."""
         if match[1] or first_pass is None or match.start() < body_start or match.start() in quote_ends:
             return match[1] or ""
         # A # in the middle of a line, or before a digit as in "#1", belongs to a cell.
         if text[text.rfind("\n", 0, match.start()) : match.start()].strip(" \n") or match[0][1:2].isdigit():
             return match[0]
+        # The line begins with #. If it has several cells, it could also be a row whose first cell begins so.
         if first_pass.delimiter in match[0].rstrip(first_pass.delimiter):
             message = f"{quoted(match[0])} may be a row or a comment; delete the line or its #, or quote the cell"
             raise TextError(message, text.count("\n", 0, match.start()) + 1)
@@ -411,7 +419,7 @@ def _plain(cell: str) -> str:
 
 def _delimiter_of(text: str) -> str:
     """Return the delimiter that most lines have outside quotes, or else a space. A comma loses every tie."""
-    lines = re.sub(_QUOTED, "q", text).split("\n")
+    lines = re.sub(_QUOTED, "q", text).split("\n")  # any letter serves as the placeholder of a quoted cell
     candidates = [candidate for candidate in ";\t," if any(candidate in line.rstrip(" \t,;") for line in lines)]
     return max(candidates, key=lambda candidate: sum(candidate in line for line in lines), default=" ")
 
@@ -456,6 +464,7 @@ class ItemColumn:
             are_names = self.names_in_a_row and count == 0 and table.delimiter != " "
             if len(rows) == 1 and (count == len(cells) or are_names):
                 return [(rows[0], cell) for cell in cells]
+            # No column can be identified, so look for each row's address among all of its words.
             if table.delimiter == " " or not any(self.is_item(cell) for row in rows for cell in row.cells):
                 table.notes.append("words beside the addresses are not read")
                 # Rows of several words go first, so that an error names one of them: a single word may be a valid name.
@@ -487,6 +496,7 @@ class ItemColumn:
         with_spaces = {index for row in table.rows for index, cell in enumerate(row.cells) if " " in cell}
         named_unspaced = [index for index in named if index not in with_spaces]
         vague = [index for index, name in enumerate(names) if name in self.vague_names]
+        # `self.names` is in order of preference; find the earliest that the header uses.
         best_rank = min((self.names.index(names[index]) for index in named_unspaced), default=0)
         # Groups of candidates, from the strongest evidence to the weakest. The first group that is not empty decides.
         for columns in (

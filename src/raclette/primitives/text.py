@@ -51,6 +51,7 @@ _TYPOGRAPHY = (
     r"""|(?<!\S)['‘’‚‛](?P<single>.*?)['’‘‛](?!\S)"""
     r"""|(?<!\S)(?P<dash>[‐‑‒–—―−])(?=(?P<option>[A-Za-z][\w-]*|\d))"""
 )
+# The position that `tomllib` appends to an error message.
 _POSITION = re.compile(r"\s*\(at (?:line (\d+), column (\d+)|end of document)\)")
 # Characters at which the JSON parser stops, and the likely cause.
 _JSON_CAUSES = {
@@ -69,8 +70,9 @@ _TOML_CAUSES = (
     ("Invalid value", r"[A-Za-z_~/$@*]", 'strings need quotes, as "text"'),
     ("Expected newline", r"[.:/@-]", 'strings need quotes, as "text"'),
 )
-# Terminal control and bidirectional override characters. All others count as text, even if unknown to this Python. This
-# is a consensus rule (`ledgers/poll`): never change it.
+# Characters that steer the display of text: controls, line separators and bidirectional overrides; also surrogates. The
+# ranges are explicit, so they do not depend on this Python's Unicode version. Never change them: `ledgers/poll` rejects
+# transactions by this pattern, and nodes with different patterns would disagree.
 STEERING = re.compile("[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 # JSON that people write has a handful of levels. The parser recurses in C, and where a library has raised the recursion
 # limit (py_ecc does), deep nesting overflows the stack and kills the process instead of raising.
@@ -110,9 +112,9 @@ def decode(data: bytes) -> str:
 
 
 def _not_utf8(data: bytes, position: int) -> TextError:
-    if data.startswith(b"PK\x03\x04"):
+    if data.startswith(b"PK\x03\x04"):  # a ZIP archive, such as .xlsx
         return TextError("is a workbook or another archive; accepted: a text file")
-    line = len((data[:position] + b".").splitlines())
+    line = len((data[:position] + b".").splitlines())  # the dot stands for the bad byte, which may begin a line
     return TextError(f"not UTF-8 (line {line}): save it as UTF-8")
 
 
@@ -124,7 +126,8 @@ def sendable(text: str) -> str:
 def check_typed(text: str) -> None:
     """Raise TextError, without quoting the text, if an argument or variable was not valid UTF-8.
 
-    Guessing its characters could pay, publish or encrypt something unintended.
+    Python represents invalid bytes there as lone surrogates, which `encode` rejects.
+    Guessing the intended characters could pay, publish or encrypt something unintended.
     """
     try:
         text.encode()

@@ -32,7 +32,7 @@ SEED_BYTES = 32
 POINT_BYTES = 32
 CHALLENGE_BYTES = 16
 SCALAR_BYTES = 32
-# gamma, challenge, response.
+# A proof consists of gamma, the challenge (the RFC's c) and the response (the RFC's s).
 PROOF_BYTES = POINT_BYTES + CHALLENGE_BYTES + SCALAR_BYTES
 OUTPUT_BYTES = 64
 
@@ -44,7 +44,7 @@ _DOMAIN_BACK = b"\x00"
 _PRIME = 2**255 - 19
 _ORDER = 2**252 + 27742317777372353535851937790883648493
 _Y_MASK = 2**255 - 1
-# y of the two points that have x = 0: their negatives would be a second way to write them.
+# The y of the two points with x = 0. Since -0 = 0, setting their sign bit would give a second encoding of each.
 _X_IS_ZERO = (1, _PRIME - 1)
 _TRIES_MAX = 256
 
@@ -95,6 +95,8 @@ def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
         return None
     gamma, challenge, response = parts
     point = _encode_to_curve(public_key, alpha)
+    # Pad the challenge to a little-endian scalar, and recompute the prover's commitments: u = s·B - c·public_key, where
+    # B is the base point, and v = s·point - c·gamma.
     c = challenge + bytes(SCALAR_BYTES - CHALLENGE_BYTES)
     try:
         u = crypto_core_ed25519_sub(
@@ -104,7 +106,7 @@ def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
             crypto_scalarmult_ed25519_noclamp(response, point), crypto_scalarmult_ed25519_noclamp(c, gamma)
         )
     except SodiumRefused:
-        # A zero scalar, which an honest proof never has.
+        # libsodium refuses to multiply by zero. An honest proof has a zero scalar only with negligible probability.
         return None
     if _challenge(public_key, point, gamma, u, v) != challenge:
         return None

@@ -43,7 +43,7 @@ class Field(NamedTuple):
 
 
 class Record:
-    """A struct at an address, as in `Frame(address).gas`. Fields are consecutive multiples of 8 bytes.
+    """A struct at an address, as in `Frame(address).gas`. Fields lie in order, and each takes at least 8 bytes.
 
     A field whose type is another record is a pointer. `size` is in bytes.
     """

@@ -32,6 +32,7 @@ def _round_constants() -> tuple[int, ...]:
         constant = 0
         for bit in range(7):
             constant |= (register & 1) << ((1 << bit) - 1)
+            # 0x171 is the register's feedback polynomial, x^8 + x^6 + x^5 + x^4 + 1.
             register = (register << 1) ^ ((register >> 7) * 0x171)
         constants.append(constant)
     return tuple(constants)
