@@ -120,7 +120,7 @@ def sync_file(fd: int) -> None:
         return
     if needs_full_sync():
         try:
-            fcntl.fcntl(fd, vars(fcntl)["F_FULLFSYNC"])
+            fcntl.fcntl(fd, vars(fcntl)["F_FULLFSYNC"])  # mypy knows this attribute only on macOS
         except OSError as error:
             if error.errno not in _UNSUPPORTED:
                 raise
@@ -133,6 +133,7 @@ def sync_folder(folder: Path) -> None:
     """Sync a folder's entries to disk. Raises OSError."""
     if sys.platform == "win32":
         try:
+            # Windows flushes only a handle with write access, and opens a folder only with the backup flag.
             access = windows.GENERIC_WRITE, windows.SHARE_ALL, windows.OPEN_EXISTING
             fd = windows.create_file(folder, *access, windows.FILE_FLAG_BACKUP_SEMANTICS)
         except PermissionError:  # a user may create folders in C:\, but not sync it
@@ -183,6 +184,7 @@ def exposure(path: Path, found: os.stat_result) -> str:
     if sys.platform == "win32":
         return ""
     mode = stat.S_IMODE(found.st_mode)
+    # The forbidden bits are all those of group and others (0o077), or all but the group's read bit (0o037).
     if not mode & (0o037 if found.st_uid == 0 else 0o077):
         return ""
     is_own = found.st_uid == os.geteuid()

@@ -64,15 +64,16 @@ def lock_file(path: Path) -> Iterator[None]:
     Raises BlockingIOError if the file is already locked, and OSError for other failures.
     """
     with ExitStack() as cleanup:
-        if sys.platform == "win32":  # Windows cannot delete an open file; the first callback runs after the closing
+        if sys.platform == "win32":  # Windows cannot delete an open file; registered first, this runs after the close
             cleanup.callback(_delete_lock, path)
         while True:
-            # Windows refuses to open it while its last holder is deleting it.
+            # Windows refuses to open the file while its last holder is deleting it; `when_free` retries meanwhile.
             fd = when_free(lambda: open_descriptor(path, os.O_WRONLY | os.O_CREAT, 0o600))
             cleanup.callback(os.close, fd)
             lock(fd)
             if os.fstat(fd).st_nlink:  # 0 means that the previous holder deleted the file after we opened it
                 break
+        # Elsewhere, delete the file while it is still locked, so that the next holder's check above notices that.
         if sys.platform != "win32":
             cleanup.callback(_delete_lock, path)
         yield
@@ -134,6 +135,7 @@ def lock_holder(database: Path) -> int | None:
         except OSError as error:
             return UNKNOWN_PROCESS if isinstance(error, BlockingIOError) else None
         return None
+    # Ask which lock would block a write lock on the whole file (start and length 0). This takes no lock.
     query: list[int] = [0] * 5
     query[_TYPE] = fcntl.F_WRLCK
     try:

@@ -49,6 +49,7 @@ def interface_addresses() -> Iterator[str]:
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
             with suppress(OSError):
+                # The request is a `struct ifreq` of 40 bytes. It fails for an interface without an IPv4 address.
                 yield socket.inet_ntoa(fcntl.ioctl(probe, _GET_ADDRESS, struct.pack("40s", name.encode()))[_ADDRESS])
 
 
@@ -58,6 +59,7 @@ def open_tun(name: str) -> int:
         raise OSError("Windows has no TUN devices")
     descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
+        # A `struct ifreq`: the name (16 bytes), the flags (2), and padding.
         fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
     except OSError:
         os.close(descriptor)

@@ -19,7 +19,7 @@ if sys.platform == "win32":
 else:
     # The requests to end besides Ctrl-C: that of `kill` or a service manager, and that of a closed terminal.
     END_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
-    # What shuts a node or tracker down cleanly. SIGHUP is left alone, for `nohup`.
+    # The signals on which a server shuts down cleanly. SIGHUP gets no handler, so that `nohup` can have it ignored.
     SHUTDOWN_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 

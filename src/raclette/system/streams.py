@@ -51,7 +51,7 @@ def reserved_output() -> Iterator[TextIO]:
         _point_output_at(reserved.fileno())
         # Redirect again at exit. This runs before all exit handlers that were registered earlier.
         atexit.register(_point_output_at, 2)
-        with suppress(OSError):  # the caller's flush has raised this error
+        with suppress(OSError):  # a write error here has already been raised by the caller's flush
             reserved.close()
 
 

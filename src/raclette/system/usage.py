@@ -24,6 +24,7 @@ def _quotas() -> Iterator[int]:
     """Yield the CPU quotas of this process's control group (version 2) and its ancestors, rounded up to cores."""
     own_group = Path()
     with suppress(OSError, IndexError):
+        # The line "0::/PATH" names the process's group of version 2.
         own_group = Path(re.findall("^0::/(.*)", _OWN_GROUP.read_text("utf-8", "replace"), re.MULTILINE)[0])
     for group in (own_group, *own_group.parents):
         with suppress(OSError, ValueError):  # a group without a quota has "max" instead of a number

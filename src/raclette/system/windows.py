@@ -48,13 +48,14 @@ _get_console_mode = _function("GetConsoleMode", BOOL, HANDLE, LPDWORD)
 
 def _last_error(path: Path | None = None) -> OSError:
     code = ctypes.get_last_error()
+    # Python ignores the errno 0, and derives the real one from the fourth argument, the Windows error code.
     return OSError(0, ctypes.FormatError(code), path and str(path), code)
 
 
 def create_file(path: Path, access: int, sharing: int, disposition: int, flags: int = 0) -> int:
     """Open a file or folder with CreateFile, and return a binary descriptor. Raises OSError."""
     handle = _create_file(str(path), access, sharing, None, disposition, flags, None)
-    if handle == HANDLE(-1).value:
+    if handle == HANDLE(-1).value:  # INVALID_HANDLE_VALUE
         raise _last_error(path)
     return msvcrt.open_osfhandle(handle, os.O_NOINHERIT)
 
@@ -68,6 +69,7 @@ def flush(fd: int) -> None:
 def lock(fd: int, *, waits: bool, is_shared: bool) -> None:
     """Lock a file. Raises BlockingIOError if it is locked, unless `waits`; OSError."""
     flags = (0 if is_shared else _LOCKFILE_EXCLUSIVE_LOCK) | (0 if waits else _LOCKFILE_FAIL_IMMEDIATELY)
+    # Here and in `unlock`, 0, 1, 0 are a reserved argument, and the low and high halves of the range's length.
     if not _lock_file(msvcrt.get_osfhandle(fd), flags, 0, 1, 0, _Overlapped(offset=_LOCKED_BYTE)):
         error = _last_error()
         raise BlockingIOError(errno.EAGAIN, error.strerror) if error.winerror == ERROR_LOCK_VIOLATION else error
