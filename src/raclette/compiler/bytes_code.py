@@ -46,8 +46,10 @@ def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[W
     for function, signature in _DECLARED.items():
         result, _, parameters = signature.partition(" ")
         declarations.append(f"declare {result} @{function}{parameters}")
+        # Give LLVM the function's address in this interpreter, to link the wrappers against.
         llvm.add_symbol(function, ctypes.cast(getattr(ctypes.pythonapi, function), ctypes.c_void_p).value)
     wrappers = "\n".join([*declarations, *map(_wrapper_ir, wanted)])
+    # `identity` is all text that the kernels' IR depends on. `translate` writes that IR, only on a cache miss.
     cache_key = "\n".join([wrappers, identity(kernels)])
     code = MachineCode(name, cache_key, lambda: translate(kernels) + wrappers)
     return [code.builtin(f"enter.{export.name}") for export in wanted]

@@ -75,10 +75,11 @@ def _convert_integers(value: Any) -> Any:
 
 def kind_of(value: Any) -> Kind:
     """Return the compiled type of an argument. Raises Misuse."""
+    # numpy's codes "i", "u" and "b" are signed integers, unsigned integers and Booleans.
     is_supported = isinstance(value, np.ndarray) and (value.dtype.kind in "iub" or value.dtype == np.float64)
     if is_supported and value.dtype.isnative and _has_contiguous_rows(value):
         item = "double" if value.dtype.kind == "f" else f"i{8 * value.itemsize}"
-        return Array(item, value.dtype.kind == "i", value.data.format, value.ndim)
+        return Array(item, is_signed=value.dtype.kind == "i", format=value.data.format, dimensions=value.ndim)
     if isinstance(value, tuple) and hasattr(value, "_fields"):
         return Record(tuple(zip(value._fields, map(kind_of, value), strict=True)))
     if isinstance(value, (int, np.integer)):
@@ -99,15 +100,18 @@ def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[An
 
     def write_ir() -> str:
         program = Program()
+        # `add` translates the function and its callees; `whole_program` adds the wrapper that Python calls.
         return entry.whole_program(program, program.add(function, kinds, is_inner=False), kinds)
 
     llvm = load_llvm()
+    # Give LLVM the addresses of the C API functions that the wrapper calls, and of the integer types that it checks
+    # for. In CPython, `id` is an object's address.
     for name in entry.DECLARED:
         llvm.add_symbol(name, ctypes.cast(getattr(ctypes.pythonapi, name), ctypes.c_void_p).value)
     for name, type_ in entry.TYPES.items():
         llvm.add_symbol(name, id(type_))
     code = MachineCode(f"sim-{function.__name__}", _cache_key(function, kinds), write_ir)
-    return code.builtin(entry.ENTRY)
+    return code.builtin(entry.ENTRY)  # the wrapper, as a Python built-in function
 
 
 def _constants(namespace: Mapping[str, Any], names: Sequence[str], depth: int = 0) -> Iterator[tuple[str, str]]:
@@ -132,6 +136,7 @@ def _cache_key(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> str:
         used_globals = {name: current.__globals__.get(name) for name in code.co_names}
         numbers = dict(_constants(used_globals, code.co_names))
         keys[current] = repr((code.co_code, code.co_consts, code.co_names, code.co_varnames, numbers))
+        # `__wrapped__` is the original function of a callee that has the decorator too.
         functions = (getattr(value, "__wrapped__", value) for value in used_globals.values())
         pending += [value for value in functions if inspect.isfunction(value)]
     return "\n".join([sys.version, repr(kinds), *keys.values(), *map(source_of, (flow, expressions, translate, entry))])

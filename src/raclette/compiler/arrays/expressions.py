@@ -105,7 +105,8 @@ class Expressions(Flow[Value]):
     """The expression translator. Each `_get_…` handles one kind of AST node.
 
     From the base classes: `_do` emits an instruction, `_named` also returns its result's name, and `_get` dispatches on
-    the node's type. Part `i` of a variable `x` is in the stack slot `%x.at<i>`.
+    the node's type. Part `i` of a variable `x` is in the stack slot `%x.at<i>`. `_short_circuit` joins conditions as
+    `or` does (`stop_at=True`) or as `and` does, and `_all_of` joins those of a chained comparison.
     """
 
     def __init__(self, program: Functions, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> None:
@@ -117,7 +118,7 @@ class Expressions(Flow[Value]):
         self._function = function
         self._body = node.body
         self._parameters = [argument.arg for argument in node.args.args]
-        self._kinds = kinds
+        self._kinds = kinds  # the type of each parameter
         self._variables: dict[str, Kind] = {}
         # The result types, fixed by the first `return`; None until then.
         self.results: tuple[Scalar, ...] | None = None
@@ -141,6 +142,7 @@ class Expressions(Flow[Value]):
             return text
         if kind is Scalar.TRUTH:
             return self._is_true(value)
+        # A value without parts stands for the target type. This rejects a float as an integer, and mixed signedness.
         if self._common_type(value, Value(kind, ())) is not kind:
             self._fail("a float where an integer belongs")
         if value.kind is Scalar.TRUTH:
@@ -168,6 +170,7 @@ class Expressions(Flow[Value]):
         if isinstance(constant, (int, np.integer)):
             if not -(1 << 63) <= constant < 1 << 64:
                 self._fail(f"{constant} has more than 64 bits")
+            # Write the constant as the signed number with the same 64 bits.
             as_signed = (int(constant) + (1 << 63)) % (1 << 64) - (1 << 63)
             is_unsigned = isinstance(constant, np.unsignedinteger) or constant >= 1 << 63
             kind = Scalar.UNSIGNED if is_unsigned else Scalar.NUMBER
@@ -210,6 +213,7 @@ class Expressions(Flow[Value]):
 
     def _get_subscript(self, node: ast.Subscript) -> Value:
         if isinstance(node.value, ast.Attribute) and node.value.attr == "shape":
+            # `array.shape[i]`: the lengths follow the address among the array's parts.
             index = self._static(node.slice)
             return Value(Scalar.SIGNED, (self._value(node.value.value).parts[1 + index],))
         return self._load(self._item(node))
@@ -239,10 +243,12 @@ class Expressions(Flow[Value]):
             return Value(Scalar.FLOAT, (loaded,))
         if kind.item != "i64":
             loaded = self._named(f"{'sext' if kind.is_signed else 'zext'} {kind.item} {loaded} to i64")
+        # Narrower unsigned elements fit into a signed 64-bit integer, and become one.
         is_unsigned = kind.item == "i64" and not kind.is_signed
         return Value(Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED, (loaded,))
 
     def _store(self, item: Value, value: Value) -> None:
+        """Store a scalar in the element that `_item` has addressed, narrowed to the element's type."""
         if not isinstance(item.kind, Array) or item.kind.dimensions:
             self._fail("a single item can be assigned to, not a row")
         item_type = item.kind.item
@@ -280,7 +286,8 @@ class Expressions(Flow[Value]):
         if kind is Scalar.UNSIGNED:
             return self._named(f"{'urem' if is_modulo else 'udiv'} i64 {a}, {b}")
         if b.startswith("%"):
-            # The minimum divided by -1 overflows, which traps on some processors.
+            # The divisor is known only at run time. Dividing -2**63 by -1 overflows, which traps on some processors, so
+            # compute a // -1 as -a // 1, and a % -1 as a % 1.
             is_minus_one = self._named(f"icmp eq i64 {b}, -1")
             b = self._named(f"select i1 {is_minus_one}, i64 1, i64 {b}")
             if not is_modulo:
@@ -344,6 +351,7 @@ class Expressions(Flow[Value]):
     def _compare(self, predicate: str, left: Value, right: Value) -> str:
         kind = self._common_type(left, right)
         if kind is Scalar.FLOAT:
+            # As in Python, a NaN makes `!=` true (LLVM's "unordered") and every other comparison false ("ordered").
             instruction = f"fcmp {'une' if predicate == 'ne' else 'o' + predicate} double"
         elif predicate in ("eq", "ne"):
             instruction = f"icmp {predicate} i64"
@@ -377,13 +385,14 @@ class Expressions(Flow[Value]):
         arguments = [self._value(argument) for argument in node.args]
         if target in (np.uint64, np.int64, int):
             kind = Scalar.UNSIGNED if target is np.uint64 else Scalar.SIGNED
+            # A cast keeps the 64 bits and changes only the type. `_as` widens a Boolean and rejects a float.
             is_unsigned = arguments[0].kind is Scalar.UNSIGNED
             return [Value(kind, (self._as(arguments[0], Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED),))]
         if target is len:
             return [Value(Scalar.SIGNED, (arguments[0].parts[1],))]
         if target in (min, max):
             return [self._min_or_max("lt" if target is min else "gt", arguments)]
-        function = getattr(target, "__wrapped__", target)
+        function = getattr(target, "__wrapped__", target)  # the original of a `@compiled` function
         if not inspect.isfunction(function) or node.keywords:
             self._fail(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
         return self._call_function(function, arguments)

@@ -59,7 +59,8 @@ class _Function(Expressions):
 
     From the base classes: `_do` emits an instruction, and `_named` also returns its result's name; `_value` translates
     an expression; `_as` converts a scalar; `_item` addresses an array's element; `_static` resolves a name at compile
-    time. Part `i` of a variable `x` is in the stack slot `%x.at<i>`.
+    time. Part `i` of a variable `x` is in the stack slot `%x.at<i>`. `_allocas` and `_lines` collect the function's
+    stack allocations and body, and `_terminated` says that the current basic block has ended with a branch or return.
     """
 
     def text(self, name: str, linkage: str) -> str:
@@ -90,7 +91,7 @@ class _Function(Expressions):
         operands = [self._as(value, kind) for value, kind in zip(values, self.results, strict=True)]
         return_type = result_type(self.results)
         if len(operands) > 1:
-            struct = "poison"
+            struct = "poison"  # LLVM's placeholder value; the loop fills in each field
             for index, (operand, kind) in enumerate(zip(operands, self.results, strict=True)):
                 struct = self._named(f"insertvalue {return_type} {struct}, {types_of(kind)[0]} {operand}, {index}")
             operands = [struct]
@@ -125,6 +126,7 @@ class _Function(Expressions):
     def _assign_name(self, name: str, value: Value) -> None:
         """Assign to a variable; its first value fixes its type."""
         if name not in self._variables:
+            # NUMBER is an integer constant without a type yet; its variable becomes SIGNED. TRUTH is a Boolean.
             kind = self._variable_type(value) if value.kind in (Scalar.NUMBER, Scalar.SIGNED) else value.kind
             self._variables[name] = kind
             self._allocas += [f"  %{name}.at{index} = alloca {type_}" for index, type_ in enumerate(types_of(kind))]
@@ -157,5 +159,6 @@ class _Function(Expressions):
         self._branch_if(in_range, body, after)
         self._begin_block(body)
         self._assign_name(node.target.id, Value(Scalar.SIGNED, (counter,)))
+        # Advance the counter before the body, so that `continue` can jump straight to the test.
         self._do(f"store i64 {self._named(f'add nsw i64 {counter}, {step}')}, ptr {slot}")
-        self._loop(node.body, self._new_name("body"), test, after)
+        self._loop(node.body, self._new_name("body"), continue_label=test, break_label=after)

@@ -8,7 +8,10 @@ marks an untyped constant, which is folded here or takes the other operand's wid
 `%x.at`.
 
 From the base classes: `_do` emits an instruction, and `_emit` also returns its result; `_as` requires a width, and
-`_cast` converts to one; `_static` resolves a name at compile time; `_fail` raises KernelError.
+`_cast` converts to one; `_static` resolves a name at compile time; `_fail` raises KernelError. The second argument of
+`_emit` and of `Value` is the width. `_pointer` turns an integer address into an IR pointer. `_shared` holds the tables,
+signatures and declarations of all functions, and `_lists` the length of each list `x = [0] * n`, whose elements are
+separate variables.
 """
 
 import ast
@@ -22,6 +25,7 @@ from raclette.primitives import kernel
 from raclette.primitives.kernel import WIDTHS, Record
 
 _ARITHMETIC = ARITHMETIC | {ast.RShift: "lshr", ast.FloorDiv: "udiv", ast.Mod: "urem"}
+# How to evaluate an operator at compile time, if both operands are untyped constants.
 _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {
     ast.Add: lambda a, b: a + b,
     ast.Sub: lambda a, b: a - b,
@@ -92,6 +96,7 @@ class Expressions(Writer):
         if owner.record is None or node.attr not in owner.record.fields:
             self._fail(f"{ast.unparse(node)!r} is no field of a record")
         field = owner.record.fields[node.attr]
+        # `field.target` is the name of a record class, which is looked up in the module that defines the owner.
         target = None if field.target is None else getattr(inspect.getmodule(owner.record), field.target, None)
         address = self._emit(f"add i64 {owner.text}, {field.offset}", 64)
         return self._pointer(address), field.bits, target
@@ -120,7 +125,7 @@ class Expressions(Writer):
         bits = left.bits
         if bits > _DIVIDED_BITS_MAX:
             self._fail(f"cannot divide {bits} bits; at most {_DIVIDED_BITS_MAX}")
-        if not right.text.startswith("%") and int(right.text):
+        if not right.text.startswith("%") and int(right.text):  # a constant other than zero needs no guard
             return self._emit(f"{opcode} i{bits} {left.text}, {right.text}", bits)
         is_zero = self._emit(f"icmp eq i{bits} {right.text}, 0", 1)
         divisor = self._emit(f"select i1 {is_zero.text}, i{bits} 1, i{bits} {right.text}", bits)
@@ -139,6 +144,8 @@ class Expressions(Writer):
             if count < bits:
                 return self._emit(f"{opcode} i{bits} {left.text}, {count}", bits)
             return self._emit(f"ashr i{bits} {left.text}, {bits - 1}", bits) if opcode == "ashr" else Value("0", bits)
+        # The count is known only at run time. If it is out of range, `ashr` shifts by `bits - 1`, which leaves only
+        # sign bits; the other shifts use the count 0, and their result is then replaced by 0.
         right = self._cast(right, max(right.bits, 64))
         in_range = self._emit(f"icmp ult i{right.bits} {right.text}, {bits}", 1)
         fallback = f"i{right.bits} {bits - 1 if opcode == 'ashr' else 0}"
@@ -201,6 +208,7 @@ class Expressions(Writer):
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
         conditions = (self._as(self._condition(value), 1).text for value in node.values)
+        # Evaluation stops at the first true operand of `or`, or at the first false one of `and`.
         return Value(self._short_circuit(conditions, stop_at=isinstance(node.op, ast.Or)), 1)
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
@@ -225,7 +233,7 @@ class Expressions(Writer):
         line_count = len(self._lines)
         value = self._value(node)
         del self._lines[line_count:]
-        self._terminated = False
+        self._terminated = False  # the current basic block is open for further instructions
         return Kind(value.bits, value.record)
 
     def _list_variable(self, node: ast.Subscript) -> str:
@@ -263,6 +271,7 @@ class Expressions(Writer):
             return [self._cast_call(node, function.id)]
         target = self._static(function)
         if isinstance(target, type) and issubclass(target, Record):
+            # `SomeRecord(address)` allocates nothing: it gives the address a record type.
             return [self._cast(self._value(node.args[0]), 64, target)]
         if target is kernel.address_of:
             if not isinstance(node.args[0], ast.Attribute):
@@ -325,16 +334,18 @@ class Expressions(Writer):
         return []
 
     def _swap_bytes(self, value: Value) -> list[Value]:
-        bits, name = value.bits, self._declare_intrinsic("bswap", value.bits, 1)
+        bits, name = value.bits, self._declare_intrinsic("bswap", value.bits, argument_count=1)
         return [self._emit(f"call i{bits} @{name}(i{bits} {value.text})", bits)]
 
     def _leading_zeros(self, value: Value) -> list[Value]:
-        name = self._declare_intrinsic("ctlz", value.bits, 1, ", i1")
+        name = self._declare_intrinsic("ctlz", value.bits, argument_count=1, extra_parameters=", i1")
+        # The flag `i1 0` makes the result defined for the value 0.
         return [self._emit(f"call i{value.bits} @{name}(i{value.bits} {value.text}, i1 0)", value.bits)]
 
     def _rotate_left(self, value: Value, count: Value) -> list[Value]:
         bits = value.bits
-        name, count = self._declare_intrinsic("fshl", bits, 3), self._as(count, bits)
+        name, count = self._declare_intrinsic("fshl", bits, argument_count=3), self._as(count, bits)
+        # A funnel shift (`fshl`) of a value joined with itself is a rotation.
         operands = ", ".join(f"i{bits} {part.text}" for part in (value, value, count))
         return [self._emit(f"call i{bits} @{name}({operands})", bits)]
 
@@ -347,6 +358,7 @@ class Expressions(Writer):
         return [self._shift("ashr", value, count)]
 
     def _scratch(self, count: Value) -> list[Value]:
+        """Reserve `count` bytes in the function's stack frame, and return their address."""
         name = f"%{self._new_name('scratch')}"
         self._allocas.append(f"  {name} = alloca [{self._constant_int(count)} x i8], align 32")
         return [self._emit(f"ptrtoint ptr {name} to i64", 64)]

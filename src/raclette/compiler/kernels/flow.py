@@ -156,7 +156,7 @@ class Flow(Builder, ABC, Generic[V]):
     def _do_expr(self, node: ast.Expr) -> None:
         if isinstance(node.value, ast.Call):
             self._call(node.value)
-        elif not isinstance(node.value, ast.Constant):
+        elif not isinstance(node.value, ast.Constant):  # a lone constant, such as a docstring, is ignored
             self._fail("the result of this expression is unused")
 
     def _do_if(self, node: ast.If) -> None:

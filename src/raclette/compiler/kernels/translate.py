@@ -55,6 +55,8 @@ def translate(modules: Sequence[ModuleType]) -> str:
                 sources.append((module, node))
                 shared.signatures[getattr(module, node.name)] = signature
     functions = [_Function(shared, module, node).text() for module, node in sources]
+    # `shared.tables` now has the tables that are needed at run time, which are stored as 64-bit entries. A table that
+    # is read only with constant indexes is not among them, and may hold any integers.
     if any(entry >> 64 for table in shared.tables for entry in table):
         raise KernelError("a table has an entry of more than 64 bits, or below 0, and an index that is no constant")
     tables = [
@@ -70,7 +72,9 @@ class _Function(Expressions):
     From the base classes: `_value` translates an expression into a `Value` (IR `text` and width in `bits`, which is 0
     for an untyped constant); `_as` requires a width; `_static` resolves a name at compile time. `_do` emits an
     instruction; `_named` also returns its result's name, and `_emit` its `Value`. The slot of a variable `x` is
-    `%x.at`.
+    `%x.at`. `_allocas`, `_initialisers` and `_lines` collect the stack allocations, the stores that zero them, and the
+    body. `_terminated` says that the current basic block has ended with a branch or return. A `Kind` is a type: a
+    width and, for the address of a struct, its `record` class.
     """
 
     def text(self) -> str:
@@ -107,6 +111,7 @@ class _Function(Expressions):
             parts = node.value.elts if isinstance(node.value, ast.Tuple) else []
             if len(parts) != len(results):
                 self._fail(f"{len(results)} results belong here")
+            # Return several results as a struct, filled field by field. It has no width, so `_emit` gets 0.
             struct_type, struct = result_type(self._signature), "undef"
             for index, (part, kind) in enumerate(zip(parts, results, strict=True)):
                 value = self._as(self._value(part), kind.bits)
@@ -133,7 +138,7 @@ class _Function(Expressions):
             self._lists[target.id] = self._constant_int(self._value(source.right))
             first = self._value(source.left.elts[0])
             for index in range(self._lists[target.id]):
-                self._assign_name(f"{target.id}.{index}", first, None)
+                self._assign_name(f"{target.id}.{index}", first, kind=None)
         elif isinstance(target, ast.Tuple):
             self._assign_results(target, node.value)
         else:
@@ -143,6 +148,7 @@ class _Function(Expressions):
         if not isinstance(node.target, ast.Attribute):
             self._assign(node.target, self._binary(node.op, self._value(node.target), self._value(node.value)))
             return
+        # `record.field += …`: compute the field's address only once, for both the load and the store.
         address, bits, _ = self._field(node.target)
         before = self._emit(f"load i{bits}, ptr {address}, align 8", bits)
         value = self._as(self._binary(node.op, before, self._value(node.value)), bits)
@@ -162,9 +168,9 @@ class _Function(Expressions):
 
     def _assign(self, target: ast.expr, value: Value) -> None:
         if isinstance(target, ast.Name):
-            self._assign_name(target.id, value, None)
+            self._assign_name(target.id, value, kind=None)
         elif isinstance(target, ast.Subscript):
-            self._assign_name(self._list_variable(target), value, None)
+            self._assign_name(self._list_variable(target), value, kind=None)
         elif isinstance(target, ast.Attribute):
             address, bits, _ = self._field(target)
             value = self._as(value, bits)
@@ -194,6 +200,7 @@ class _Function(Expressions):
         if self._static(call.func) is kernel.unrolled:
             self._unroll(node, name, self._constant_int(bounds[0]))
             return
+        # `_static` does not see built-ins, so it finds `range` only if the module has redefined that name.
         if self._static(call.func) is not None or not isinstance(call.func, ast.Name) or call.func.id != "range":
             self._fail("a for loop must iterate over range(…) or unrolled(…)")
         self._count_up(node, name, bounds)
@@ -208,7 +215,7 @@ class _Function(Expressions):
         for number in range(count):
             self._constants[name] = number
             step = self._new_name("step")
-            self._loops.append((step, after))
+            self._loops.append((step, after))  # the targets of `continue` and `break`
             self._translate_body(node.body)
             self._loops.pop()
             self._begin_block(step)
@@ -226,9 +233,10 @@ class _Function(Expressions):
         counter = self._emit(f"load i{bits}, ptr {slot}", bits)
         self._branch_if(self._named(f"icmp ult i{bits} {counter.text}, {stop.text}"), body, after)
         self._begin_block(body)
-        self._assign_name(name, counter, None)
+        self._assign_name(name, counter, kind=None)
+        # Advance the counter before the body, so that `continue` can jump straight to the test.
         self._do(f"store i{bits} {self._emit(f'add i{bits} {counter.text}, 1', bits).text}, ptr {slot}")
-        self._loop(node.body, self._new_name("body"), test, after)
+        self._loop(node.body, self._new_name("body"), continue_label=test, break_label=after)
 
     def _do_match(self, node: ast.Match) -> None:
         """Translate a `match` over integer constants into a `switch`."""
@@ -236,7 +244,7 @@ class _Function(Expressions):
         if not subject.bits:
             self._fail("match on a constant is not supported")
         default, after = self._new_name("default"), self._new_name("after")
-        targets: dict[int, str] = {}
+        targets: dict[int, str] = {}  # number -> the label of its case
         bodies: list[tuple[str, list[ast.stmt]]] = []
         default_body: list[ast.stmt] = []
         for case in node.cases:

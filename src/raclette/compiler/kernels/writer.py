@@ -61,7 +61,7 @@ class Shared:
 def signature_of(module: ModuleType, node: ast.FunctionDef) -> Signature | None:
     """Return the function's signature, or None if it has an unsupported type."""
     returns = node.returns
-    if isinstance(returns, ast.Subscript) and isinstance(returns.slice, ast.Tuple):
+    if isinstance(returns, ast.Subscript) and isinstance(returns.slice, ast.Tuple):  # `-> tuple[u64, u64]`
         outputs = returns.slice.elts
     else:
         outputs = [] if returns is None or (isinstance(returns, ast.Constant) and returns.value is None) else [returns]
@@ -122,6 +122,7 @@ class Writer(Flow[Value]):
         return Value(self._named(instruction), bits, record)
 
     def _declare(self, name: str, kind: Kind) -> None:
+        """Create a local variable. Its slot goes into `_allocas`, the allocations at the function's start."""
         self._variables[name] = kind
         self._allocas.append(f"  %{name}.at = alloca i{kind.bits}, align {alignment(kind.bits)}")
         # Zero-initialise, so that a variable that a branch skips is never undefined.
@@ -150,6 +151,7 @@ class Writer(Flow[Value]):
         if value.bits:
             self._fail(f"{value.bits} bits where {bits} belong: convert it with u{bits}(…)")
         number = int(value.text)
+        # A negative constant is allowed, and stands for its two's complement.
         if not -(1 << (bits - 1)) <= number < 1 << bits:
             self._fail(f"{number} does not fit {bits} bits")
         return Value(str(number) if bits > 1 else str(number & 1), bits)
