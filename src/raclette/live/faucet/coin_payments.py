@@ -27,14 +27,14 @@ class CoinPayer:
     overtaken = frozenset({"unknown-output"})
 
     def __init__(self, view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> None:
-        """Resume with the raw payments `paid` before a restart."""
+        """Pay from the account of `key`. `paid` are the encoded payments of earlier runs, perhaps still pending."""
         self._view, self._key = view, key
         # Transaction hash -> signed payment that may be pending. `_coins` drops those that are not in the mempool.
         self._waiting = {keccak256(raw): raw for raw in paid}
 
     def fee(self) -> int:
         """Return the fee of a payment from one coin, in wei."""
-        return payment_gas(1) * self._view.head.base_fee
+        return payment_gas(inputs=1) * self._view.head.base_fee
 
     def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
         """Sign a payment from coins that no pending one spends."""
@@ -43,16 +43,16 @@ class CoinPayer:
         return raw
 
     def _coins(self, state: StateReader) -> Sequence[Coin]:
-        """Return the spendable coins, confirmed ones first: a payment from them waits for nothing."""
+        """Return the spendable coins. Confirmed ones come first, since spending them depends on no pending payment."""
         self._waiting = {txid: raw for txid, raw in self._waiting.items() if self._view.pooled(txid) is not None}
         spent: set[bytes] = set()
         change: list[Coin] = []
         for txid, raw in self._waiting.items():
-            spend: Spend = self._view.ledger.decode(raw).detail
+            spend: Spend = self._view.ledger.decode(raw).detail  # its inputs (`coins`) and its `outputs`
             spent |= {coin.outpoint for coin in spend.coins}
             change += [coin for coin in coins_made(txid, spend.outputs) if self._is_ours(coin)]
         confirmed = read_largest(self._key.address, state, COINS_MAX)
         return [coin for coin in (*confirmed, *change) if coin.outpoint not in spent]
 
     def _is_ours(self, coin: Coin) -> bool:
-        return owner_of(coin.output.lock) == self._key.address
+        return owner_of(coin.output.lock) == self._key.address  # `lock` is the output's locking script

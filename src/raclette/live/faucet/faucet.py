@@ -30,7 +30,8 @@ REQUEST_LENGTH_MAX = 64
 NETWORK_LENGTH_MAX = 64
 # Default daily share of one network, as a multiple of the largest request.
 NETWORK_REQUESTS = 5
-# Refusals during shutdown, perhaps after the transaction was accepted: the grant stays and is resent on request.
+# The node refuses with these reasons while it stops, perhaps after it has accepted the transaction. So the grant is
+# kept, and a repeated request resends the same transaction.
 _UNDECIDED = frozenset({"node-failed", "node-stopping"})
 
 
@@ -70,6 +71,8 @@ class Faucet:
 
     def __init__(self, host: FaucetHost, key: AccountKey, book: GrantBook, limits: FaucetLimits | None = None) -> None:
         """Open the faucet. Raises ConfigError if the ledger has no payments."""
+        # The payer builds and signs transactions for this chain's ledger (its application). `UniqueSigner` adds fresh
+        # entropy to each signature.
         self._payer = make_payer(host.view, UniqueSigner(key), book.payments())
         self.limits = limits or FaucetLimits()
         self._host = host
@@ -130,7 +133,7 @@ class Faucet:
             return _response(await self._pay(grant_id, address, amount, network), amount, again=False)
 
     def _check_name(self, name: str, address: bytes) -> None:
-        owner = self._query("whois", name) if name else None
+        owner = self._query("whois", name) if name else None  # the account that has registered the name
         if owner is not None and owner["address"] != checksum_address(address):
             raise Refused("name-taken", f"the name {name!r} is taken")
 
@@ -161,7 +164,8 @@ class Faucet:
 
     def _can_exceed_share(self, granted: int, amount: int) -> bool:
         """Return whether a network may exceed its default share, when the day's grants total `granted` wei."""
-        # The balance may still include those grants, so they are not added back to it.
+        # That is allowed while the day's grants stay within half of `day_max` and half of the balance. The grants are
+        # not added back to the balance, since it still includes those that are pending.
         return not self.limits.network_max and 2 * (granted + amount) <= min(self.limits.day_max, self._balance())
 
     async def _pay(self, grant_id: bytes, address: bytes, amount: int, network: str) -> bytes:
@@ -186,12 +190,13 @@ class Faucet:
     async def _send_again(self, grant_id: bytes, grant: Grant) -> bytes:
         """Resend the grant's transaction unless it is included or pooled; return its hash. Raises Refused."""
         view, transaction_hash = self._host.view, keccak256(grant.raw)
+        # `locate` finds a transaction in the chain, and `pooled` in the mempool.
         if view.locate(transaction_hash) is not None or view.pooled(transaction_hash) is not None:
             return transaction_hash
         try:
             return await self._host.submit(grant.raw)
         except Refused as refusal:
-            if refusal.reason not in self._payer.overtaken:
+            if refusal.reason not in self._payer.overtaken:  # the reasons that mean a spent nonce or coin
                 raise
             if view.locate(transaction_hash) is not None:  # a block has come meanwhile, and has it
                 return transaction_hash
@@ -215,6 +220,7 @@ class Faucet:
         return state
 
     def _query(self, path: str, argument: Any) -> Any:
+        """Run one of the ledger's named read-only queries on the head's state."""
         return self._host.view.ledger.query(path, [argument], self._state())
 
 

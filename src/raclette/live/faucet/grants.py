@@ -21,7 +21,8 @@ from raclette.store.contract import Batch, Store, Table
 DAY = 24 * HOUR
 # How long a grant is remembered. After that it no longer counts towards limits, and its request can be paid again.
 REMEMBERED = 30 * DAY
-# Most grants remembered, 300 bytes each. The smallest are evicted first, so tiny ones cannot block the faucet.
+# The most grants remembered, at 300 bytes each. A full book evicts its smallest grants, so a flood of tiny ones cannot
+# block the faucet.
 GRANTS_MAX = 20_000
 # A full book evicts about 1 / LEAVING_PART of its grants at once, since finding the smallest takes milliseconds.
 LEAVING_PART = 200
@@ -46,7 +47,7 @@ class Grant:
     @classmethod
     def decode(cls, data: bytes) -> "Grant":
         """Decode a stored grant. Raises DecodeError."""
-        at, address, amount, network, raw = rlp.decode_list(data, 5)
+        at, address, amount, network, raw = rlp.decode_list(data, 5)  # a list of exactly five fields
         return cls(
             bytes_to_int(at, size_max=8),
             as_bytes(address, ADDRESS_BYTES),
@@ -71,7 +72,7 @@ class _Recent:
         self.amounts: Counter[str] = Counter()
         self.amount = 0
         for grant in grants:
-            self.count(grant, 1)
+            self.count(grant, sign=1)
 
     def count(self, grant: Grant, sign: int) -> None:
         """Add a grant, or remove it if `sign` is -1."""
@@ -99,7 +100,7 @@ class GrantBook:
         self._total_by_address: Counter[bytes] = Counter()
         for grant in self._grants.values():
             self._total_by_address[grant.address] += grant.amount
-        self._recent = _Recent(0, self._grants.values())
+        self._recent = _Recent(since=0, grants=self._grants.values())
 
     def __len__(self) -> int:
         return len(self._grants)
@@ -122,7 +123,7 @@ class GrantBook:
                 self._remove(evicted)
                 batch.delete(Table.META, GRANTS + evicted)
         self._grants[request] = grant
-        self._count(grant, 1)
+        self._count(grant, sign=1)
         batch.put(Table.META, GRANTS + request, grant.encode())
         self._store.write(batch)
 
@@ -174,7 +175,7 @@ class GrantBook:
     def _remove(self, request: bytes) -> None:
         grant = self._grants.pop(request, None)
         if grant is not None:
-            self._count(grant, -1)
+            self._count(grant, sign=-1)
 
     def _count(self, grant: Grant, sign: int) -> None:
         """Add a grant to the running totals, or subtract it if `sign` is -1."""

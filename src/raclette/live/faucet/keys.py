@@ -31,7 +31,7 @@ def load_account_key(path: Path, passphrase_file: Path | None = None) -> Account
 
     text = _read_private(path)
     try:
-        return read_key(text, passphrase)
+        return read_key(text, passphrase)  # calls `passphrase` only for a keystore
     except TextError as error:
         # Add the key file's path, unless the error already names a file, such as the passphrase file.
         raise error if error.file else error.within(str(path)) from None
@@ -39,7 +39,7 @@ def load_account_key(path: Path, passphrase_file: Path | None = None) -> Account
         raise
     except WrongPassphrase:
         raise ConfigError(f"{path}: wrong passphrase in {passphrase_file}") from None
-    except Misuse as error:
+    except Misuse as error:  # the text is no valid key or keystore
         raise ConfigError(f"{path}: {error}") from None
 
 

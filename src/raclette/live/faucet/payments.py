@@ -46,6 +46,7 @@ class AccountPayer:
     def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
         """Sign a transfer with the next nonce."""
         view, key = self._view, self._key
+        # `next_nonce` counts the account's transactions in the mempool too, so `state` is not needed.
         nonce, fee = view.next_nonce(key.address), lasting_fee(view.ledger, view.head)
         return sign_transfer(key, chain_id=view.chain_id, nonce=nonce, to=to, value=amount, fee=fee)
 
@@ -55,6 +56,7 @@ def make_payer(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
 
     `paid` are the signed transactions from before a restart, some of which may still be pending.
     """
+    # The ledger is the chain's application. Its `model` says whether it keeps money in accounts or in UTXOs.
     match traits_of(view.ledger.name).model:
         case "accounts":
             return AccountPayer(view, key)
