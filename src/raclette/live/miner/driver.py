@@ -15,7 +15,8 @@ from dataclasses import dataclass, field
 from raclette.chain.header import NONCE_BYTES, Header
 from raclette.live.miner.kernel import NONCE_SPAN, Kernel, make_kernel
 
-# Time that a thread hashes between checks for a new task: short against block propagation, long against a call.
+# The time that a thread hashes between checks for a new task. It is much shorter than a block's propagation, and much
+# longer than the overhead of calling the kernel.
 CHUNK_SECONDS = 0.004
 # Nonces in the first chunk, before the kernel's speed is known: about a millisecond of the hashlib loop.
 FIRST_CHUNK = 1 << 10
@@ -96,6 +97,7 @@ class Miner:
         return round(sum(counts) / min(max(window_s, CHUNK_SECONDS), RATE_SECONDS))
 
     def _work(self) -> None:
+        """Search chunks until the miner is closed. NONCE_SPAN is the number of possible nonces."""
         kernel = self._make_kernel()
         chunk = FIRST_CHUNK
         while (task := self._wait_for_task()) is not None:

@@ -22,7 +22,7 @@ from raclette.compiler.machine_code import MachineCode, load_llvm
 from raclette.primitives.errors import CodeUnavailable as KernelUnavailable
 
 PREHASH_BYTES = 32
-# A call of compiled code varies only the low half of the 64-bit nonce. A span is a number of possible values.
+# A call of compiled code varies only the low half of the 64-bit nonce. A *span* is a number of possible values.
 LOW_BITS = 32
 LOW_SPAN = 1 << LOW_BITS
 NONCE_SPAN = 1 << 64
@@ -68,7 +68,7 @@ class HashlibKernel:
 
 @lru_cache(maxsize=4)
 def _ir_text(build_ir: Callable[[int], object], lanes: int) -> str:
-    """Return a kernel's IR. Writing it takes much longer than loading its code, and every miner needs it."""
+    """Return a kernel's IR. It is cached, since building it takes much longer than loading the machine code."""
     return str(build_ir(lanes))
 
 
@@ -88,7 +88,9 @@ class VectorKernel:
         self.lanes = lanes
         self.name = name or f"llvm-{lanes}x32"
         source = _ir_text(write or search_module, lanes)
+        # The C arguments: the message words, the first nonce's low half, the number of groups, the target's top word.
         arguments = (ctypes.c_void_p, ctypes.c_uint32, ctypes.c_uint64, ctypes.c_uint32)
+        # `MachineCode` gets the IR twice: as the key of its cache, and as a function that it calls to compile.
         self._function = MachineCode("miner", source, lambda: source, cache).function(
             FUNCTION, ctypes.c_int64, *arguments
         )
@@ -100,7 +102,7 @@ class VectorKernel:
         target_top_word = min(target >> 224, LOW_SPAN - 1)
         while nonce < stop:
             end = min(stop, (nonce | (LOW_SPAN - 1)) + 1)  # the high half is fixed within a call
-            words = (ctypes.c_uint32 * 9)(*prehash_words, nonce >> LOW_BITS)
+            words = (ctypes.c_uint32 * 9)(*prehash_words, nonce >> LOW_BITS)  # the prehash and the nonce's high half
             groups = -(-(end - nonce) // self.lanes)
             # The compiled code compares only the top 32 bits of each hash. It returns the first group with a candidate,
             # or -1, so that group's nonces are checked in full below.
@@ -145,7 +147,7 @@ def fastest(kernels: Sequence[Kernel], clock: Callable[[], float] = time.thread_
 
     def seconds(kernel: Kernel) -> float:
         began = clock()
-        kernel.search(bytes(PREHASH_BYTES), 0, 0, TRIED)
+        kernel.search(bytes(PREHASH_BYTES), target=0, start_nonce=0, count=TRIED)  # no hash meets this target
         return clock() - began
 
     return kernels[0] if len(kernels) == 1 else min(kernels, key=lambda kernel: min(seconds(kernel) for _ in range(3)))

@@ -90,7 +90,7 @@ class Emitter:
         self._splats: dict[int, ir.Value] = {}
 
     def add(self, *terms: Value) -> Value:
-        """Emit the sum modulo 2**32, adding the earliest terms first."""
+        """Emit the sum modulo 2**32. Terms of earlier stages are added first, so that less is left for the loop."""
         total = constant(0)
         for term in sorted(terms, key=lambda value: value.stage):
             total = self._combine(total, term, lambda a, b: a + b, "add")
@@ -214,6 +214,7 @@ def search_module(lanes: int) -> ir.Module:
     first_nonces = before.add(emit.lanes(Value(Stage.SCALAR, low)), lane_offsets)
     limit = emit.lanes(Value(Stage.SCALAR, top))
 
+    # The loop's variables: the index of the group, and the low half of each lane's nonce.
     group, nonces = inside.phi(long), inside.phi(vector)
     # SHA-256's padding is a 1 bit, zeros, and the message's length in bits.
     padding = [constant(0x80000000), *[constant(0)] * 4, constant(40 * 8)]
@@ -221,7 +222,7 @@ def search_module(lanes: int) -> ir.Module:
     padding = [constant(0x80000000), *[constant(0)] * 6, constant(32 * 8)]
     digest = compress(emit, [*inner, *padding])
     hits = inside.icmp_unsigned("<=", emit.lanes(digest[0]), limit)
-    mask = inside.bitcast(hits, ir.IntType(lanes))
+    mask = inside.bitcast(hits, ir.IntType(lanes))  # one bit for each lane
     inside.cbranch(inside.icmp_unsigned("!=", mask, ir.Constant(mask.type, 0)), found, again)
 
     advance = ir.IRBuilder(again)

@@ -72,6 +72,7 @@ class _Emitter:
     def _schedule(self, words: Sequence[ir.Value]) -> ir.Value:
         """Emit the next four words of the message schedule from the previous sixteen."""
         first, second, third, last = words
+        # `msg1` and `msg2` add the two sigma terms. The `pick` supplies the words from seven positions back.
         partial = self._builder.add(self._intrinsic("msg1", first, second), self.pick(third, last, 1, 2, 3, 4))
         return self._intrinsic("msg2", partial, last)
 
@@ -101,7 +102,7 @@ def search_module(lanes: int) -> ir.Module:
     # zeros, and the message's length in bits).
     template = before.insert_element(_constant(0, 0, 0x80000000, 0), words[8], ir.Constant(_WORD, 0))
 
-    group, nonce = inside.phi(_LONG), inside.phi(_WORD)
+    group, nonce = inside.phi(_LONG), inside.phi(_WORD)  # the loop's variables; `nonce` is a low half
     emit = _Emitter(module, inside)
     messages = []
     for lane in range(lanes):
