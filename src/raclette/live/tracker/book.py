@@ -39,7 +39,7 @@ class PeerEntry:
     seen: int
     # Pings since the last contact.
     asked: int = 0
-    # Answered pings, up to `ANSWERS_MIN`. A newcomer's count starts again at 0 after a restart.
+    # Answered pings, up to `ANSWERS_MIN`. After a restart of this process, a newcomer's count is 0 again.
     answers: int = ANSWERS_MIN
     # Whether the peer was delisted for not answering; the tracker relists it once it answers again.
     silent: bool = False
@@ -73,6 +73,7 @@ class PeerBook:
         self._listed: list[bytes] = []
         # Answered pings -> the absent newcomers with that many, in order of leaving.
         self._absent: dict[int, dict[bytes, None]] = {}
+        # A node id has 32 bytes, so the upper bound of each scan lies above all keys with its prefix.
         newcomers = {
             key[len(NEWCOMER_PREFIX) :]
             for key, _ in reader.scan(Table.PEERS, NEWCOMER_PREFIX, NEWCOMER_PREFIX + b"\xff" * 33)
@@ -109,9 +110,14 @@ class PeerBook:
         return self._pages[node_id].record if node_id is not None else None
 
     def namesakes(self, name: str) -> list[PeerRecord]:
-        """Return a record for each account whose peer was renamed because this name was taken, present or away."""
+        """Return a record for each account whose peer was renamed because this name was taken, present or away.
+
+        A record's `account` receives payments to the peer's name; namesakes without one are omitted. `wanted_by` is
+        None unless a record is a namesake's, and `stem_of` shortens a name to leave room for the appended id.
+        """
         if (holder := self.by_name(name)) is not None and wanted_by(holder) is not None:
-            return []  # a name with its id means one peer, even if it is so long that its stem is shared
+            # `name` already ends with an id, so it means one peer, even if shortening it gives another name's stem.
+            return []
         records = map(self.record, sorted(self._renamed.get(name_key(stem_of(name)), ())))
         return list({record.account: record for record in records if record.account}.values())[:NAMESAKES_MAX]
 
@@ -146,7 +152,8 @@ class PeerBook:
         A record is stale if it differs from the known one without a higher sequence number. `insists` skips that check.
         """
         page = self._pages.get(record.node_id)
-        # Only the signed fields count: releases before 0.21 have stored the same record without `seen_at`.
+        # Compare digests, which cover only the signed fields. The tracker adds the unsigned field `seen_at`, which
+        # records stored by releases before 0.21 lack.
         stale = page is not None and record.sequence <= page.record.sequence and record.digest != page.record.digest
         if page is not None and stale and not insists:
             return PeerFault("stale", f"sequence {record.sequence}, known is {page.record.sequence}")
@@ -164,14 +171,14 @@ class PeerBook:
             self._unindex(older)
         elif len(self._pages) >= self._records_max and (away := self._evictable()) is not None:
             self._remove(away, batch)
-        page = PeerEntry(record, True, now, answers=0 if older is None else older.answers)
+        page = PeerEntry(record, listed=True, seen=now, answers=0 if older is None else older.answers)
         if older is None:
             batch.put(Table.PEERS, NEWCOMER_PREFIX + record.node_id, b"\x01")
         self._index(page)
         batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, page.encode())
 
     def strike(self, page: PeerEntry, batch: Batch, *, silent: bool = False) -> None:
-        """Mark a peer as away."""
+        """Mark a peer as away. `silent` means that it has stopped answering, rather than announced that it leaves."""
         self._unindex(page)
         page.listed, page.silent = False, silent
         self._index(page)
@@ -197,7 +204,7 @@ class PeerBook:
             page.seen, page.asked = now, 0
 
     def touch_all(self, now: int) -> None:
-        """Adjust contact times after a restart, so that the tracker's downtime or a clock jump counts for no peer."""
+        """Shift contact times after a restart, so that the tracker's downtime or a clock jump is no peer's absence."""
         downtime = now - max((page.seen for page in self._pages.values()), default=now)
         for page in self._pages.values():
             page.seen = now if page.listed else min(page.seen + max(0, downtime), now)

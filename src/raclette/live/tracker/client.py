@@ -55,10 +55,11 @@ REJOIN_SECONDS = 30.0
 ALONE_SECONDS = 10.0
 # Store key of the node ids of the neighbours that the tracker last assigned.
 _NEIGHBOURS_KEY = b"neighbours"
-# Store key of the peers that sent the most useful frames, and their number. They are dialled first after a restart.
+# Store key of the peers that sent the most *useful* frames, those with new blocks or transactions. Up to USEFUL_MAX are
+# stored, and they are dialled first after a restart.
 _USEFUL_KEY = b"useful"
 USEFUL_MAX = 8
-# Validators that a non-validator dials: an attacker cannot forge one.
+# The number of validators that a non-validator dials. An attacker can register many peers, but no validator.
 VALIDATORS_MIN = 4
 # How often useful peers are noted, and how often missing links are dialled and unreachable neighbours replaced.
 REVIEW_SECONDS, LOOK_SECONDS = 30.0, 1.0
@@ -72,8 +73,8 @@ _SEQUENCE_KEY = b"sequence"
 SEQUENCE_MAX = 2**64 - 1
 # How a tracker names, in the details of "stale", the number that ours must exceed.
 _KNOWN_SEQUENCE = re.compile(r"known is ([0-9]{1,20})$")
-# The list is read more slowly after so many records: trackers answer 100 requests at once and 20 a second, and earlier
-# versions of them cut the link of a peer that asks more.
+# After UNPACED_RECORDS, the list is read with a pause of PAGE_SECONDS after each page. Trackers allow a burst of 100
+# requests and then 20 a second, and their earlier versions cut the link of a peer that asks more.
 UNPACED_RECORDS, PAGE_SECONDS = 40 * PAGE_RECORDS, 0.06
 # How long a question to the tracker may take.
 ANSWER_SECONDS = 5.0
@@ -117,7 +118,8 @@ class TrackerClient:
         """
         self.membership = membership
         self.joined = False
-        # Whether the tracker said at the last join that it expects no unlisted member of an earlier run.
+        # False if, at our last join, the tracker had just started with an empty list and still awaited its former
+        # peers.
         self.is_list_complete = False
         # The reason of the last refusal. It stays "name-taken" after a join under a substitute `name`.
         self.refusal = ""
@@ -135,9 +137,9 @@ class TrackerClient:
         self._policy = _read_policy((store.get(Table.PEERS, _POLICY_KEY) or b"").decode(errors="replace"))
         # Peers that were listed here before the last join, and that the tracker has not named since.
         self._unconfirmed: set[bytes] = set()
-        self._has_whole_list = False
-        self._has_joined = False
-        self._noted_at = 0.0
+        self._has_whole_list = False  # no request of the latest `refresh` has gone unanswered
+        self._has_joined = False  # unlike `joined`, this stays set when the link is lost
+        self._noted_at = 0.0  # when `_note_useful` last ran
         self._book = PeerBook(store, membership.chain_id, DIRECTORY_MAX)
         # Requests that await the tracker's answer, by their id (the wire field `question`).
         self._questions: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
@@ -154,7 +156,7 @@ class TrackerClient:
         Call after the transport has started. Without former neighbours, or if joining takes long, any known peers are
         dialled.
         """
-        self._transport.want(self.membership.tracker)
+        self._transport.want(self.membership.tracker)  # the transport dials it, and redials after each loss
         useful, neighbours = self._stored_ids(_USEFUL_KEY), self._stored_ids(_NEIGHBOURS_KEY)
         for node_id in self._book.listed():
             if node_id in useful or self._is_needed(node_id):
@@ -202,6 +204,7 @@ class TrackerClient:
         """Return the holder of a name as JSON-able data, with the peers that were renamed from it in `namesakes`.
 
         If the name has no holder, the first namesake stands in. Return None if there is neither.
+        A peer whose name is taken joins under that name with the beginning of its id appended (`with_id`).
         """
         holder, namesakes = await self._claimants(name)
         shown = [_to_json(record) for record in (holder, *namesakes) if record is not None]
@@ -220,6 +223,8 @@ class TrackerClient:
             with suppress(PeerFault):
                 holder = PeerRecord.from_wire(reply.record, chain_id) if reply.HasField("record") else None
                 others = [PeerRecord.from_wire(other, chain_id) for other in reply.namesakes[:NAMESAKES_MAX]]
+                # Accept only records that are about this name. `name_key` normalises a name, and `wanted_by` gives the
+                # name from which a peer was renamed, shortened as by `stem_of`.
                 if holder is None or name_key(holder.name) == name_key(name):
                     return holder, [other for other in others if wanted_by(other) == name_key(stem_of(name))]
         return self._book.by_name(name), self._book.namesakes(name)
@@ -244,6 +249,7 @@ class TrackerClient:
             count += len(records)
             if count > UNPACED_RECORDS:
                 await asyncio.sleep(PAGE_SECONDS)
+            # Stop at the end of the list, or at a page that reaches beyond `last`.
             if not answer.listed.more or not records or len(records) < len(answer.listed.records):
                 break
             after = records[-1].node_id
@@ -322,7 +328,7 @@ class TrackerClient:
         self._store.write(batch)
         host, port = membership.host, membership.port
         if not host:
-            host, port = self._transport.renew_address(self.tracker_id)
+            host, port = self._transport.renew_address(self.tracker_id)  # as configured, or our end of this link
         record = PeerRecord(
             chain_id=membership.chain_id,
             node_id=self._signer.public_key,
@@ -417,7 +423,7 @@ class TrackerClient:
 
     def _locate(self, address: PeerAddress) -> tuple[PeerAddress, ...]:
         """Return all addresses of a listed peer, as they are valid from here."""
-        entry = self._book.page(address.node_id)
+        entry = self._book.page(address.node_id)  # the peer's entry in the directory
         return (entry is not None and entry.record.addresses(self.membership.tracker.host)) or (address,)
 
     def _is_beside_tracker(self, node_id: bytes) -> bool:
@@ -434,8 +440,10 @@ class TrackerClient:
         """Redial abandoned neighbours, replace unreachable ones and add missing ones, every `LOOK_SECONDS`."""
         loop, neighbours = asyncio.get_running_loop(), self._neighbours
         if self._review_timer is not None and loop.time() - self._review_timer.when() > PAUSE_SECONDS:
-            neighbours.excuse()
+            neighbours.excuse()  # restarts the neighbours' timeouts
         self._review_timer = loop.call_later(LOOK_SECONDS, self._review)
+        # A neighbour is `abandoned` if another component has told the transport to stop dialling it. `move` dials
+        # again.
         for entry in map(self._book.page, neighbours.abandoned()):
             if entry is not None and entry.record.address is not None:
                 neighbours.move(entry.record.address)
@@ -443,7 +451,7 @@ class TrackerClient:
         if self._policy is not None:
             neighbours.fill(self._addresses, self._dials_max, is_all=self._policy.kind == "all")
         elif not neighbours.linked():  # an older tracker does not name its policy
-            neighbours.fill(self._addresses, THIRD_MIN)
+            neighbours.fill(self._addresses, THIRD_MIN)  # three peers, the minimum of the policy "third"
         if loop.time() - self._noted_at >= REVIEW_SECONDS:
             self._noted_at = loop.time()
             self._note_useful()
@@ -471,6 +479,7 @@ class TrackerClient:
             self._join()
 
     def _on_announce(self, announcement: wire.Announce) -> None:
+        """Apply and acknowledge the tracker's news that a peer has joined, changed its record or left."""
         record = PeerRecord.from_wire(announcement.record, self.membership.chain_id)
         if announcement.gone:
             self._forget(record)
@@ -491,18 +500,18 @@ class TrackerClient:
         entry = self._book.page(record.node_id)
         if entry is not None and entry.listed and entry.record == record:
             return record
-        objection = self._book.objection(record)
+        objection = self._book.objection(record)  # why the directory would refuse the record, or None
         if objection is not None and objection.reason != "name-taken":
             return None
         batch = Batch()
-        # The tracker decides who holds a name. It has forgotten the former owner, as a tracker without a data folder
-        # does at each start.
+        # The tracker decides who holds a name. If we know another holder, the tracker has forgotten that peer, as one
+        # without a data folder does at each start. So remove it here too.
         if (former := self._book.release_name(record, batch)) is not None:
             self._stop_dialling(former)
         self._book.enter(record, time.time_ns(), batch)
         self._store.write(batch)
         if record.address is not None:
-            self._neighbours.move(record.address)
+            self._neighbours.move(record.address)  # updates the address if the peer is a neighbour
         return record
 
     def _forget(self, record: PeerRecord) -> None:
@@ -512,6 +521,7 @@ class TrackerClient:
             self._delist([record.node_id])
 
     def _delist(self, peers: Iterable[bytes]) -> None:
+        """Mark the peers as away (`strike`) and stop dialling them. Delete absent peers last seen over an hour ago."""
         batch = Batch()
         for entry in map(self._book.page, peers):
             if entry is not None and entry.listed:
@@ -535,6 +545,7 @@ class TrackerClient:
             self._neighbours.reserve(record.address)
 
     def _say(self, **body: object) -> None:
+        """Send the tracker a frame whose body is the one keyword argument, in the send queue of middle priority."""
         peer = self.membership.tracker.node_id
         self._transport.send((peer,), Lane.BLOCKS, encode(**body), "tracker", Service.TRACKER)
 

@@ -58,12 +58,12 @@ class TrackerLimits:
     records_max: int = 10_000
     # How long the name of a peer that is away stays taken.
     record_age_max: int = 30 * 24 * HOUR
-    # Requests (join, leave, resolve, list) one peer may make per second, and at once, beside reading the list twice.
+    # The rate and the burst of one peer's requests (join, leave, resolve, list). `_requests_burst` adds to the burst.
     requests_per_second: int = 20
     requests_burst: int = 100
     # Peers dialled at a time because announcements wait for them.
     reach_max: int = 32
-    # Undelivered announcements; a peer away for longer than this hour gets a fresh list when it joins again.
+    # Limits of undelivered announcements. They expire after an hour; a peer that returns later reads the list anew.
     outbox: OutboxLimits = field(
         default_factory=lambda: OutboxLimits(
             count_max=100_000, retry_first=2 * SECOND, retry_max=300 * SECOND, age_max=HOUR
@@ -178,11 +178,11 @@ class TrackerMachine:
         self._random = random
         self._links: dict[bytes, _Link] = {}
         self._now = 0
-        # From this time on, no member of an earlier run is expected that the book lacks.
+        # From this time on the list counts as complete: the members of an earlier run have had time to join again.
         self._complete_at = 0
         self._effects: list[TrackerEffect] = []
         self._sweeps = 0
-        # (recipient, subject) -> the announcement that waits there, by its hash in the outbox.
+        # (recipient, the peer that is announced) -> the outbox's id of the announcement that is not yet acknowledged.
         self._waiting: dict[tuple[bytes, bytes], bytes] = {}
         self._budget = PeerBudget(BUDGET, lambda: self._now / SECOND)
         # Deferred announcements: the subject's node id -> (the network to charge, its latest record).
@@ -199,12 +199,12 @@ class TrackerMachine:
         match event:
             case Started():
                 self._complete_at = event.now + (0 if len(self.book) else self.limits.rejoin_time)
-                self.book.touch_all(event.now)
+                self.book.touch_all(event.now)  # so that our downtime does not count as the peers' absence
                 self._emit(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
             case LinkUp(now, peer, network, source):
                 self._links[peer] = _Link(self._requests_burst, now, network or peer.hex(), source)
-                self._emit(self.outbox.up(now, peer))
+                self._emit(self.outbox.up(now, peer))  # sends the announcements that wait for this peer
             case LinkDown(_, peer):
                 self._links.pop(peer, None)
                 self.outbox.down(peer)
@@ -233,7 +233,7 @@ class TrackerMachine:
         link = self._links.get(peer)
         if link is None:
             return
-        self.book.touch(peer, self._now)
+        self.book.touch(peer, self._now)  # any frame resets the count of unanswered pings
         try:
             message = parse(frame)
             kind = message.WhichOneof("body")
@@ -280,10 +280,13 @@ class TrackerMachine:
         record = PeerRecord.from_wire(join.record, self.chain_id)
         if record.node_id != peer:
             raise PeerFault("wrong-key", "the record belongs to another node")
+        # With `locate`, the peer asks us to publish the host from which it has connected, beside the one that it
+        # signed.
         record = replace(record, seen_at=link.source if join.locate and record.host else "")
         entry = self.book.page(peer)
-        # A clock that was ahead would lock its node out, so "stale" names the sequence number to exceed. Older versions
-        # just send another stale record; it is accepted, since the link proves that it comes from the key's owner.
+        # A record's sequence number is a time, and must exceed the last one. A clock that was once ahead would lock its
+        # node out, so the refusal "stale" names the number to exceed. Older versions just send another stale record.
+        # `insists` accepts that one, since the link proves that it comes from the key's owner.
         refusal = self.book.objection(record, insists=link.stale)
         link.stale = refusal is not None and refusal.reason == "stale"
         if refusal is not None:
@@ -308,6 +311,7 @@ class TrackerMachine:
         self._say(peer, joined=wire.Joined(neighbours=neighbours, policy=str(self._policy), complete=is_complete))
 
     def _enter(self, record: PeerRecord, *, is_news: bool) -> None:
+        """Store the record and list its peer; with `is_news`, also log and announce it."""
         batch = Batch()
         self.book.enter(record, self._now, batch)
         self._effects.append(Write(batch))
@@ -329,6 +333,7 @@ class TrackerMachine:
     def _resolve(self, peer: bytes, request: wire.Resolve) -> None:
         record = self.book.by_name(request.name)
         holder = record.to_wire() if record is not None else None
+        # Namesakes are peers that wanted this name too, and joined with their id appended to it.
         namesakes = [namesake.to_wire() for namesake in self.book.namesakes(request.name)]
         self._say(peer, resolved=wire.Resolved(question=request.question, record=holder, namesakes=namesakes))
 
@@ -345,6 +350,7 @@ class TrackerMachine:
         self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
         self._sweeps += 1
         batch = Batch()
+        # `ask_all` counts one more ping for each member, and returns those that have left too many unanswered.
         self._delist(self.book.ask_all(self.limits.silent_pings_max, batch), "silent")
         self.book.forget_before(self._now - self.limits.record_age_max, batch)
         if len(batch):
@@ -372,7 +378,7 @@ class TrackerMachine:
             batch = Batch()
             self.book.strike(entry, batch, silent=reason == "silent")
             self._effects.append(Write(batch))
-            self._emit(self.outbox.drop(self._now, entry.record.node_id))
+            self._emit(self.outbox.drop(self._now, entry.record.node_id))  # discards the announcements addressed to it
         for entry in entries:
             self._log_change(reason, entry.record)
             self._announce_or_defer(entry.record)
@@ -392,6 +398,7 @@ class TrackerMachine:
             # The backlog is full: drop the oldest announcement of the same network, or else the oldest of all.
             oldest = next(iter(self._untold))
             del self._untold[next((peer for peer, (other, _) in self._untold.items() if other == network), oldest)]
+        # A newer record replaces a deferred one, but the network that was noted first is still the one to charge.
         self._untold[record.node_id] = self._untold.get(record.node_id, (network,))[0], record
 
     def _announce_deferred(self) -> None:
@@ -422,7 +429,7 @@ class TrackerMachine:
                 continue
             older = self._waiting.pop((peer, record.node_id), None)
             if older is not None:
-                self._emit(self.outbox.acknowledged(self._now, [older]))
+                self._emit(self.outbox.acknowledged(self._now, [older]))  # without a peer, this withdraws the entry
             announcement_id, is_linked = sha256(peer + stamp + payload), peer in self._links
             if not is_linked and len(self.outbox) > self.limits.outbox.count_max // 2:
                 lost += 1

@@ -10,7 +10,7 @@ from raclette.live import wire_pb2 as wire
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.units import KIBIBYTE
 
-# A page of 64 records of at most 500 bytes, or 256 neighbours; nothing here is larger.
+# The largest frames have a page of 64 records or 256 neighbours' records, of at most 500 bytes each.
 TRACKER_FRAME_BYTES_MAX = 256 * KIBIBYTE
 # Records in one answer to List.
 PAGE_RECORDS = 64

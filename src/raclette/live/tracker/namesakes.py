@@ -20,6 +20,7 @@ def with_id(name: str, node_id: bytes) -> str:
 
 def stem_of(name: str) -> str:
     """Return the name, truncated so that the suffix of `with_id` fits within `NAME_BYTES_MAX`."""
+    # The suffix has NAME_ID_DIGITS digits and a hyphen. Decoding drops a character that the cut has split.
     return name.encode()[: NAME_BYTES_MAX - NAME_ID_DIGITS - 1].decode(errors="ignore").rstrip()
 
 

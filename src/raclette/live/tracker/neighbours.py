@@ -33,6 +33,7 @@ def in_random_order(addresses: Collection[PeerAddress], random: Random) -> Itera
     for address in shuffled:
         groups.setdefault(_network(address.host), []).append(address)
     seen: set[PeerAddress] = set()
+    # Alternate between two orders of the same addresses: a uniform one, and a round-robin over the networks.
     for pair in zip(shuffled, _in_turn(random.sample(list(groups.values()), len(groups))), strict=True):
         for address in pair:
             if address not in seen:
@@ -51,6 +52,7 @@ def _in_turn(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
 def _network(host: str) -> str:
     """Return an IP address's network, or a host name's domain, within which further names cost nothing."""
     network = network_of(host)
+    # `network_of` returns a host name unchanged. Its last two labels then serve as the domain.
     return network if network != host or ":" in host else ".".join(host.lower().rsplit(".", 2)[-2:])
 
 
@@ -120,13 +122,13 @@ class Neighbours:
         """
         linked, count = self.linked(), self.places_max
         if not is_all:
-            count = min(count, links - len(linked - self._chosen.keys()))
+            count = min(count, links - len(linked - self._chosen.keys()))  # links with unchosen peers count too
         unlinked = [peer for peer in known() if peer.node_id not in linked] if len(self._chosen) < count else []
         self.choose([peer for peer in unlinked if peer.node_id in self._awaited], count=count)
         self._awaited = {peer.node_id for peer in unlinked}
 
     def abandoned(self) -> set[bytes]:
-        """Return the neighbours that the transport does not dial, because another component has given them up."""
+        """Return the neighbours that the transport no longer dials, since another of its users has called `unwant`."""
         return (self._reserved | self._chosen.keys()) - {address.node_id for address in self._transport.wanted}
 
     def move(self, address: PeerAddress) -> None:
@@ -174,4 +176,5 @@ class Neighbours:
         return {link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE}
 
     def _dial(self, address: PeerAddress) -> None:
+        """Make the transport dial the peer's addresses, and redial after each loss, until `unwant`."""
         self._transport.want(*self._locate(address))

@@ -22,8 +22,8 @@ from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 from raclette.primitives.units import HOUR, MEBIBYTE, MILLISECOND, MINUTE, SECOND
 from raclette.store.contract import Batch, Reader, Table
 
-ENTRY_PREFIX = b"out/"
-RETRY = "retry"
+ENTRY_PREFIX = b"out/"  # of an entry's key in the store; the content hash follows
+RETRY = "retry"  # the name of the outbox's only timer
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,12 +47,12 @@ class OutboxLimits:
 
 
 class AnyPeers(NamedTuple):
-    """Destination: any `peers` distinct peers."""
+    """A destination that is reached once this number of distinct peers, whichever they are, have acknowledged."""
 
     peers: int
 
 
-Destination: TypeAlias = bytes | AnyPeers
+Destination: TypeAlias = bytes | AnyPeers  # bytes: the node id of one particular peer
 
 
 class Write(NamedTuple):
@@ -70,7 +70,7 @@ class Dispatch(NamedTuple):
 
 
 class Dropped(NamedTuple):
-    """Given up, undelivered: `reason` is "too-old"."""
+    """A report that an entry was given up undelivered. The only `reason` is "too-old"."""
 
     content_hash: bytes
     reason: str
@@ -138,8 +138,8 @@ class Outbox:
         # another due time.
         self._due: list[tuple[int, int, bytes]] = []
         self._bytes = 0
-        self._sequence = 0
-        self._linked: dict[bytes, None] = {}
+        self._sequence = 0  # the last tie-breaker in `_due`
+        self._linked: dict[bytes, None] = {}  # the connected peers
         # When the retry timer fires; None if none is set.
         self._timer_at: int | None = None
         for key, value in reader.scan(Table.OUTBOX, ENTRY_PREFIX, ENTRY_PREFIX + b"\xff" * (HASH_BYTES + 1)):
@@ -175,7 +175,7 @@ class Outbox:
         """Start sending stored entries. Creation times in the future are reset to `now`."""
         for entry in self._entries.values():
             entry.created = min(entry.created, now)
-        return self._send_due(now, Batch(), [])
+        return self._send_due(now, Batch(), effects=[])
 
     def up(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
         """Add a link: entries that this peer can acknowledge are due at once, and their back-off resets."""
@@ -185,7 +185,7 @@ class Outbox:
             if peer not in entry.acknowledged:
                 entry.attempts = 0
                 self._schedule(entry, now)
-        return self._send_due(now, Batch(), [])
+        return self._send_due(now, Batch(), effects=[])
 
     def down(self, peer: bytes) -> None:
         """Remove a link."""
@@ -196,7 +196,7 @@ class Outbox:
         batch = Batch()
         for content_hash in tuple(self._waiting.get(peer, ())):
             self._remove(self._entries[content_hash], batch)
-        return self._send_due(now, batch, [])
+        return self._send_due(now, batch, effects=[])
 
     def put(
         self, now: int, payloads: Sequence[bytes], destination: Destination, *, hashes: Sequence[bytes] = ()
@@ -219,7 +219,7 @@ class Outbox:
             entry = Entry(destination, key, payload, now, due=now)
             batch.put(Table.OUTBOX, ENTRY_PREFIX + key, entry.encode())
             self._add(entry)
-        return self._send_due(now, batch, [])
+        return self._send_due(now, batch, effects=[])
 
     def acknowledged(self, now: int, hashes: Sequence[bytes], peer: bytes | None = None) -> tuple[OutboxEffect, ...]:
         """Record acknowledgements by `peer`; without a peer, treat the entries as delivered.
@@ -240,17 +240,17 @@ class Outbox:
                     batch.put(Table.OUTBOX, ENTRY_PREFIX + content_hash, entry.encode())
                     continue
             self._remove(entry, batch)
-        return self._send_due(now, batch, [])
+        return self._send_due(now, batch, effects=[])
 
     def fired(self, now: int, name: str) -> tuple[OutboxEffect, ...]:
         """Handle the retry timer."""
         if name != RETRY:
             return ()
         self._timer_at = None
-        return self._send_due(now, Batch(), [])
+        return self._send_due(now, Batch(), effects=[])
 
     def _send_due(self, now: int, batch: Batch, effects: list[OutboxEffect]) -> tuple[OutboxEffect, ...]:
-        """Send or expire the due entries. Return the write of `batch`, then those effects, then the next timer."""
+        """Send or expire the due entries. Return `effects`, the write of `batch`, the sends, and the next timer."""
         sends: list[OutboxEffect] = []
         while self._due and self._due[0][0] <= now and len(sends) < self.limits.burst_max:
             due, _, content_hash = heappop(self._due)
@@ -273,6 +273,7 @@ class Outbox:
         return tuple(effects + sends + self._arm_timer(now))
 
     def _targets(self, entry: Entry) -> tuple[bytes, ...]:
+        """Return the connected peers to send the entry to now; there may be fewer than it needs, or none."""
         if isinstance(entry.destination, bytes):
             return (entry.destination,) if entry.destination in self._linked else ()
         others = [peer for peer in self._linked if peer not in entry.acknowledged]

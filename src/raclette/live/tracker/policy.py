@@ -43,7 +43,10 @@ class NeighbourPolicy(NamedTuple):
         return min(wanted, others)
 
     def choose(self, others: Sequence[bytes], random: Random) -> list[bytes]:
-        """Return a random selection of `others` (given in a defined order), at most NEIGHBOURS_MAX."""
+        """Return `count` random node ids of `others`, but at most NEIGHBOURS_MAX, the limit of one answer.
+
+        For a reproducible result from a seeded `random`, the caller must pass `others` in a fixed order.
+        """
         pool, count = list(others), min(self.count(len(others)), NEIGHBOURS_MAX)
         for index in range(count):  # a partial Fisher-Yates shuffle, for speed: thousands may join at once
             drawn = index + random.below(len(pool) - index)

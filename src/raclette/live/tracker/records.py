@@ -110,7 +110,7 @@ class PeerRecord:
         record = cls(
             chain_id=message.chain_id,
             node_id=message.node_id,
-            name=heard_name(message.name),
+            name=heard_name(message.name),  # raises if the name is too long or not printable
             account_key=message.account_key,
             host=message.host,
             port=message.port,
@@ -118,6 +118,7 @@ class PeerRecord:
             signature=message.signature,
             seen_at=message.seen_at,
         )
+        # A `Claim` is (public key, digest, signature), and it `holds` if the signature is valid.
         if not verifier.holds(Claim(record.node_id, record.digest, record.signature)):
             raise PeerFault("bad-signature", f"record of {record.node_id.hex()[:16]}")
         return record

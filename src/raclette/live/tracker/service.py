@@ -55,12 +55,12 @@ class TrackerHost:
         self.transport = transport
         self.store = store
         self.failure: BaseException | None = None
-        self.faults: Counter[str] = Counter()
+        self.faults: Counter[str] = Counter()  # peers' violations of the protocol, by reason
         self._clock = clock or make_steady_clock()
         self._now = 0
         self._alive = False
         self._ended = asyncio.Event()
-        self._dialled: set[bytes] = set()
+        self._dialled: set[bytes] = set()  # the node ids of the last `Dial` effect
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self.effects: EffectQueue[TrackerEffect] = EffectQueue(self._perform, store.sync, self._fail)
 
@@ -99,6 +99,7 @@ class TrackerHost:
 
     def on_up(self, hello: PeerHello) -> None:
         """Report a new link to the machine."""
+        # `network` is the peer's IP subnet, whose peers share limits. `source` is the host from which it connected.
         network = self.transport.network(hello.node_id) if isinstance(self.transport, LocatesPeers) else ""
         source = self.transport.source(hello.node_id) if isinstance(self.transport, TlsTransport) else ""
         self._handle_event(LinkUp(self._time(), hello.node_id, network, source))
@@ -108,7 +109,7 @@ class TrackerHost:
         self._handle_event(LinkDown(self._time(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
-        """Pass a tracker frame to the machine; ban a peer that sends node frames."""
+        """Pass a frame (message) of the tracker protocol to the machine; ban a peer that sends one meant for a node."""
         if service is Service.TRACKER:
             self._handle_event(Received(self._time(), peer, frame))
         else:
@@ -154,11 +155,14 @@ class TrackerHost:
     def _perform(self, effect: TrackerEffect) -> None:
         match effect:
             case Send(peer, frame):
+                # `Lane.BLOCKS` is the send queue of middle priority, and the string is a label for traffic statistics.
                 self.transport.send((peer,), Lane.BLOCKS, frame, "tracker", Service.TRACKER)
             case Fault(peer, reason):
                 self.on_fault(peer, reason)
+                # The last argument is the ban's duration. A peer that has merely not registered gets none.
                 self.transport.drop(peer, reason, 0 if reason == NOT_JOINED else FAULT_BAN)
             case Dial(addresses):
+                # The transport keeps dialling a peer from `want` until `unwant`.
                 wanted = {address.node_id for address in addresses}
                 for peer in sorted(self._dialled - wanted):
                     self.transport.unwant(peer)
