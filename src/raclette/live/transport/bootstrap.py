@@ -29,7 +29,8 @@ from raclette.live.transport.limits import (
 from raclette.primitives.errors import ConfigError, DecodeError, PeerFault
 from raclette.primitives.hashing import HASH_BYTES
 
-# A part that would wait longer is refused: the connection has `handshake_timeout`, 5 s by default.
+# A request is refused if the rate limit would delay its answer for longer than this. The transport closes a joining
+# peer's connection after `handshake_timeout`, 5 s by default.
 WAIT_SECONDS_MAX = 2.0
 # Enough for about 30 resets of four validators. With more, none is sent, and `raclette join` needs them as files.
 RESETS_BYTES_MAX = 32 * 1_024
@@ -40,7 +41,7 @@ NO_SNAPSHOT = "no-snapshot"
 class GenesisPart(NamedTuple):
     """A part of a genesis file of `size` bytes, as the sender has it.
 
-    The fields from `peers` on come with offset 0.
+    The fields from `peers` on are filled only in the first part, whose offset is 0.
     """
 
     chain: ChainIdentity
@@ -124,11 +125,14 @@ class Bootstrap:
         self._busy_until = 0.0
 
     def answer(self, now: float, offset: int, count: int) -> tuple[float, bytes]:
-        """Return the seconds to wait before sending, and the encoded part. Raises PeerFault."""
+        """Serve up to `count` bytes of the genesis file from `offset` on. Raises PeerFault to refuse the request.
+
+        Returns the seconds to wait before sending, and the encoded `GenesisPart`.
+        """
         wait = self._rate_delay(now)
         try:
             with self._file.open("rb") as file:
-                size = file.seek(0, 2)
+                size = file.seek(0, 2)  # seeks to the end
                 file.seek(min(offset, size))
                 data = file.read(min(count, GENESIS_PART_BYTES_MAX))
         except OSError as error:
@@ -160,6 +164,7 @@ class Bootstrap:
         return wait
 
     def _charge(self, start: float, data: bytes) -> None:
+        """Charge the rate limit for a part that is sent at `start`. Even a tiny part costs a minimum."""
         self._busy_until = start + max(len(data), GENESIS_PART_COST_MIN) / GENESIS_BYTES_PER_SECOND
 
     def _peers(self) -> tuple[PeerAddress, ...]:
@@ -174,6 +179,7 @@ class Bootstrap:
             for peer in self._configured
             if peer.node_id in validators_or_linked or not self._was_validator(peer.node_id)
         }
+        # A linked peer declares its address in its `hello`. An address that we dial ourselves takes precedence.
         declared = (PeerAddress(link.hello.node_id, link.hello.host, link.hello.port) for link in self._links.links())
         for peer in (*self._links.wanted, *declared):
             if peer.node_id in validators and peer.host:

@@ -17,7 +17,8 @@ from dataclasses import dataclass, field
 
 # Seconds for which evidence counts; longer than the longest wait between two dials.
 RECENT_S = 60.0
-# Returns of a replaced instance that show a clone. One late hello of a dead process causes two.
+# So many returns prove a clone. Two do not: a dead process's delayed hello is one return, and the next hello of the
+# live process is another.
 RETURNS_MIN = 3
 # Peers remembered, and instances for each.
 PEERS_MAX, INSTANCES_MAX = 1_024, 4

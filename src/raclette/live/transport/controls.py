@@ -86,7 +86,7 @@ def encode_hello(hello: PeerHello, chain: ChainIdentity) -> bytes:
         role=hello.role,
         instance=hello.instance,
         software=hello.software,
-        rules=hello.rules,
+        rules=hello.rules,  # the latest version of the consensus rules that the sender can follow
     )
     return wire.Control(hello=message).SerializeToString()
 
@@ -120,7 +120,7 @@ def encode_get_snapshot(wanted: bytes, offset: int, count: int) -> bytes:
 
 def decode_control(payload: bytes) -> Control:
     """Decode a control frame. Raises DecodeError."""
-    if len(payload) > HELLO_BYTES_MAX:
+    if len(payload) > HELLO_BYTES_MAX:  # the hello's limit applies to every control frame
         raise DecodeError("control-size", f"{len(payload)} bytes, at most {HELLO_BYTES_MAX}")
     message = wire.Control()
     try:
@@ -205,6 +205,6 @@ def _decode_greeting(message: wire.Hello) -> Greeting:
 
 def check_greeting(greeting: Greeting, chain: ChainIdentity, proven_id: bytes) -> None:
     """Check a hello's version, chain and node id against ours and the TLS key. Raises PeerFault."""
-    compare(greeting.version, greeting.chain, chain)
+    compare(greeting.version, greeting.chain, chain)  # raises if version, chain id or genesis hash differ
     if greeting.hello.node_id != proven_id:
         raise PeerFault("wrong-key", "the hello's node id is not the key that TLS has proven")

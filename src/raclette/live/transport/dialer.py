@@ -30,7 +30,11 @@ DIALS_AT_ONCE, TURN_SECONDS = 8, 1.0
 
 
 class Dialer:
-    """Dialler of wanted peers. `link_to(peer)` returns an existing link, `banned_for(peer)` a ban's seconds left."""
+    """Dialler of wanted peers. `link_to(peer)` returns an existing link, `banned_for(peer)` a ban's seconds left.
+
+    `make_link(address)` creates an unconnected `Link`, an asyncio protocol. Its future `greeted` resolves to whether
+    the peer's first message (its `hello`) was accepted, and its future `closed` resolves when the link ends.
+    """
 
     def __init__(
         self,
@@ -77,7 +81,7 @@ class Dialer:
         elif address not in (*self._configured[peer], *self._learned[peer]):
             self._tasks[peer].cancel()
             self._learned[peer] = [address, *self._learned[peer]][:PLACES_MAX]
-            self._start_task(peer, first=len(self._configured[peer]))
+            self._start_task(peer, first=len(self._configured[peer]))  # restart at the new address
 
     def _start_task(self, peer: bytes, first: int = 0) -> None:
         """Start the peer's dialling task at the address with index `first`; configured addresses come first."""
@@ -175,7 +179,7 @@ class Dialer:
             port,
             ssl=self._context,
             server_hostname=SERVER_NAME,
-            ssl_handshake_timeout=LIBRARY_SECONDS,
+            ssl_handshake_timeout=LIBRARY_SECONDS,  # very long, so that the timeout in `_connect` decides
         )
 
     async def _connect(self, address: PeerAddress, hosts: list[str]) -> bool:
@@ -183,7 +187,7 @@ class Dialer:
         seconds = self._limits.handshake_timeout / SECOND
         link = self._make_link(address)
         try:
-            async with patient_timeout(seconds):
+            async with patient_timeout(seconds):  # does not count time in which this process was starved of CPU
                 await self._open(link, address, hosts)
                 return await asyncio.shield(link.greeted)
         except TimeoutError:

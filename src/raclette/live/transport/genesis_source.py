@@ -29,13 +29,14 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND
 from raclette.primitives.units import KIBIBYTE
 
-# A genesis of five million accounts with names and public keys.
+# The largest file accepted: enough for five million accounts with names and public keys.
 GENESIS_BYTES_MAX = 1 << 30
 # Timeout of a TCP connection, and the longest silence within an answer.
 ANSWER_SECONDS = 10.0
-# Wait for one of a name's addresses before the next is tried beside it (RFC 8305).
+# If a host name has several addresses, each gets this head start before the next is tried in parallel (RFC 8305).
 NEXT_ADDRESS_SECONDS = 0.25
-# Connections in a row without a whole part, before the node counts as lost. The size asked for falls each time.
+# The download fails after this many connections in a row without a whole part. After each of them the client pauses,
+# and requests smaller parts, down to PART_BYTES_MIN.
 ATTEMPTS_MAX = 6
 PAUSE_SECONDS = 1.0
 PART_BYTES_MIN = 4 * KIBIBYTE
@@ -48,7 +49,8 @@ LINK_BYTES_PER_BYTE = 3
 # this many bytes for each opening bracket and for each comma, less an allowance in bytes. Real files pass, since the
 # shortest account has 46 bytes, and a storage slot 12.
 _BYTES_PER_BRACKET, _BYTES_PER_COMMA, _ALLOWANCE = 32, 8, 1 << 20
-# The largest answer: a part, up to 73 addresses of at most 330 bytes, and the records of the validator set's resets.
+# The largest answer: a part, up to 73 addresses (64 peers, 8 nodes and a tracker) of at most 330 bytes, and the chain's
+# *resets*, which are changes of validators that operators have ordered without a vote.
 _FRAME_BYTES_MAX = GENESIS_PART_BYTES_MAX + 32 * KIBIBYTE + RESETS_BYTES_MAX
 _READ_BYTES = 64 * KIBIBYTE
 
@@ -104,6 +106,7 @@ class GenesisSource:
             progress(done)
 
         try:
+            # Each reported byte postpones the deadline by its transfer time on the slowest supported link.
             async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
                 write_part(self.first.data)
                 await self._fetch_rest(write_part)
@@ -178,6 +181,7 @@ class _Connection:
         self._frames = FrameReader(_FRAME_BYTES_MAX)
         self.ip = str(writer.get_extra_info("peername")[0])
         self.own_ip = str(writer.get_extra_info("sockname")[0])
+        # A node's id is the public key in its TLS certificate.
         self.node_id = node_id_of(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
 
     async def ask(self, offset: int, count: int) -> GenesisPart:
@@ -206,6 +210,7 @@ def _read_answer(tag: int, payload: bytes, expected: int) -> bytes:
     """Return the payload if it has the `expected` tag. Raises Interrupted if the server is busy, else PeerFault."""
     if tag == expected:
         return payload
+    # A server refuses with a `Goodbye`, the control frame that ends a connection and gives the reason.
     control = decode_control(payload) if tag == CONTROL_TAG else None
     if not isinstance(control, Goodbye):
         raise PeerFault("bad-answer", f"a frame with tag 0x{tag:02x}")
@@ -218,7 +223,7 @@ def _read_answer(tag: int, payload: bytes, expected: int) -> bytes:
 async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connection]:
     """Open a TLS connection. Raises PeerFault, or Interrupted if the other side closes it at once."""
     options: dict[str, Any] = {}
-    if isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):  # as in `join`; uvloop lacks the option
+    if isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):  # asyncio's own loop; uvloop lacks the option
         options["happy_eyeballs_delay"] = NEXT_ADDRESS_SECONDS
     try:
         async with asyncio.timeout(ANSWER_SECONDS):

@@ -20,7 +20,7 @@ EXCHANGE_SECONDS = 10.0
 class InboundSlot(NamedTuple):
     """An inbound link, or a new connection that applies for a slot.
 
-    `since` is when it connected, in seconds. `useful` counts the peer's useful frames, over earlier links too.
+    `since` is when it connected, in seconds. `useful` counts the peer's messages with new blocks or transactions.
     """
 
     peer: bytes
@@ -44,6 +44,7 @@ def gives_way(places: Sequence[InboundSlot], newcomer: InboundSlot, last_exchang
     sizes = Counter(slot.network for slot in candidates)
     largest = max(sizes.values())
     own_size = sizes[newcomer.network]
+    # Evict at once if that evens out the networks, or if the newcomer is known to be valuable.
     if largest > own_size + 1 or newcomer.is_validator or newcomer.useful:
         # Evict the youngest, so that an attacker cannot use its newer links to close the older ones of others.
         return max((slot for slot in candidates if sizes[slot.network] == largest), key=lambda slot: slot.since)

@@ -24,7 +24,7 @@ class Lanes:
         self._bytes_max = limits.lane_bytes_max
         self._frames_max = limits.lane_frames_max
         self.queued_bytes = [0 for _ in Lane]
-        self.dropped = [0 for _ in Lane]
+        self.dropped = [0 for _ in Lane]  # frames refused because the lane was full
 
     def push_control(self, payload: bytes) -> None:
         """Queue one of the transport's own frames, before everything else."""

@@ -38,12 +38,14 @@ NAME_BYTES_MAX = 64
 # DNS allows 253.
 HOST_BYTES_MAX = 253
 
-# Written to TLS in one call: one record. Small frames are joined up to this, and large ones cut, so that a reader's
-# progress shows. One turn of the event loop writes at most `WRITES_PER_TURN`.
+# The bytes passed to TLS in one call, which make one TLS record. Small frames are joined up to this size. Large ones
+# are cut, so that the sender notices whether the peer keeps reading. One turn of the event loop makes at most
+# `WRITES_PER_TURN` such calls for a link.
 WRITE_BYTES = 16 * KIBIBYTE
 WRITES_PER_TURN = 32
 
-# Unsent bytes in TLS, and again in the kernel, where priorities no longer apply. The event loop buffers 64 KiB more.
+# The limit of unsent bytes in the TLS layer, and again in the kernel. It is low because an urgent frame cannot overtake
+# bytes that have left the lanes. The event loop buffers 64 KiB more.
 SOCKET_BYTES_HIGH = 16 * KIBIBYTE
 
 # A link counts as busy with a transfer once a frame has been arriving, or the send buffer has been full, for
@@ -63,13 +65,13 @@ class TransportLimits:
     inbound_per_ip_max: int = 64
     # Connections without a valid hello. Beyond it, the oldest of the network with the most is closed.
     handshakes_max: int = 64
-    # TLS and hello together. Honest ones take tens of milliseconds.
+    # The time for the TLS handshake and the hellos together. Honest peers need tens of milliseconds.
     handshake_timeout: int = 5 * SECOND
     # Time between pings, and time without received data after which the link counts as dead.
     ping_interval: int = 5 * SECOND
     silence_timeout: int = 20 * SECOND
-    # Bytes and frames waiting in each lane of each peer: consensus, blocks, transactions. One whole view change
-    # (some MB of proofs), a few blocks, and about a second of transactions.
+    # The most bytes and frames waiting in each lane of each peer: consensus, blocks, transactions. The lanes have room
+    # for one whole view change (some MB of proofs), a few blocks, and about a second of transactions, respectively.
     lane_bytes_max: tuple[int, int, int] = (16 * MEBIBYTE, 32 * MEBIBYTE, 8 * MEBIBYTE)
     lane_frames_max: tuple[int, int, int] = (16_384, 4_096, 16_384)
     # Bytes queued for all peers together. Beyond it, the most backlogged link of the most backlogged network is cut.
@@ -77,13 +79,14 @@ class TransportLimits:
     # Rate limits for one peer, with a burst of one second's worth. Beyond them reading pauses, so nothing is lost.
     inbound_bytes_per_second: int = 64 * MEBIBYTE
     inbound_frames_per_second: int = 20_000
-    # The same for all peers of one network together, except validators: decrypting a MiB takes milliseconds, whatever
-    # the frames are good for.
+    # The rate limit for all peers of one network together, except validators. Decrypting a MiB takes milliseconds, even
+    # if its frames turn out to be useless.
     network_bytes_per_second: int = 32 * MEBIBYTE
     # Largest frame after the hello.
     frame_bytes_max: int = FRAME_BYTES_MAX
-    # Waits between dials: doubled from the first to the last, and spread by up to half to avoid lockstep. The last
-    # wait and the timeouts of two addresses fit into the 30 s in which a tracker's peers must link.
+    # The wait between dials doubles from `redial_first` to `redial_last`, and is shortened by up to half at random to
+    # avoid lockstep. Peers of one tracker must link within 30 s, which allows for the longest wait and for the timeouts
+    # of two addresses.
     redial_first: int = SECOND // 4
     redial_last: int = 15 * SECOND
     # How long a stopping process lets queued frames leave.

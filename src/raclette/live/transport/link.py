@@ -134,6 +134,7 @@ class Link(asyncio.Protocol):
         self._refilled_at = 0.0
         # Bytes that came and are not charged to the peer's network yet.
         self._uncounted = 0
+        # The token buckets of `_charge`, which were last refilled at `_refilled_at`.
         self._byte_tokens = float(owner.limits.inbound_bytes_per_second)
         self._frame_tokens = float(owner.limits.inbound_frames_per_second)
         # The latest unanswered ping: nonce -> `perf_counter_ns` when it was queued.
@@ -153,7 +154,7 @@ class Link(asyncio.Protocol):
         # The peer's IPv4 /24 or IPv6 /64. Peers of one network share limits.
         self.network = ""
         self.lanes = Lanes(owner.limits)
-        self.reason = ""
+        self.reason = ""  # why the link was retired or closed: "code" or "code: detail"
         # `heard` is when data last arrived, and `since` when the link was created.
         self.heard = self._loop.time()
         self.since = self.heard
@@ -162,8 +163,8 @@ class Link(asyncio.Protocol):
         # Bytes taken from the lanes but not yet written. They may begin inside a frame, so they must be written next.
         self._unsent = memoryview(b"")
         # The link counts as busy until this sliding deadline, which starts expired. Only slow transfers extend it.
-        self._progress = Progress(-BUSY_SILENCE, BUSY_SILENCE)
-        self.pinged = self.heard
+        self._progress = Progress(now=-BUSY_SILENCE, silence=BUSY_SILENCE)
+        self.pinged = self.heard  # when the last ping was queued
         self.round_trip_ns = 0
         # How far (ns) our clock is ahead of the peer's, according to its last pong; None if unknown.
         self.clock_offset: int | None = None
@@ -177,7 +178,7 @@ class Link(asyncio.Protocol):
         """Identify the peer after the TLS handshake; as the dialler, send the hello."""
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(high=SOCKET_BYTES_HIGH)
-        limit_unsent(transport.get_extra_info("socket"), SOCKET_BYTES_HIGH)
+        limit_unsent(transport.get_extra_info("socket"), SOCKET_BYTES_HIGH)  # keeps the kernel's send queue short too
         peername = transport.get_extra_info("peername")
         if peername:
             ip = plain_ip(str(peername[0]))
@@ -200,6 +201,7 @@ class Link(asyncio.Protocol):
             self._count_progress(self._frame_began, len(data))
         frames, was_inside_frame = 0, self._reader.is_inside_frame
         try:
+            # A frame's tag byte marks it as the transport's own (CONTROL_TAG), or names its receiver and lane (TAGS).
             for tag, payload in self._reader.feed(data):
                 frames += 1
                 if tag == CONTROL_TAG:
@@ -261,7 +263,7 @@ class Link(asyncio.Protocol):
         return self.hello.instance if self.hello is not None else b""
 
     def push(self, lane: Lane, head: bytes, frame: bytes) -> bool:
-        """Queue a frame; False if the lane is full."""
+        """Queue the payload `frame` behind its `head` (length and tag); return False if the lane is full."""
         if not self.lanes.push(lane, head, frame):
             return False
         if not self._pump_scheduled and not self._write_blocked:
@@ -286,7 +288,7 @@ class Link(asyncio.Protocol):
         if self.state in (State.OPENING, State.UP):
             self.state = State.RETIRED
             self.reason = "duplicate"
-            self.lanes = Lanes(self._owner.limits)
+            self.lanes = Lanes(self._owner.limits)  # the winning link may have taken over the old queues
             self._write_control(encode_goodbye("duplicate"))
             self._abort_later()
 
@@ -295,7 +297,7 @@ class Link(asyncio.Protocol):
         if self.state is State.CLOSED:
             return
         if self._transport is not None and not self._transport.is_closing():
-            # `turned` rewords the detail from the peer's point of view.
+            # A detail such as "they are on chain 1, we on 2" is `turned` round to the peer's point of view.
             self._write_control(encode_goodbye(reason, turned(reason, detail)))
             self._transport.close()
             self._abort_later()
@@ -424,7 +426,7 @@ class Link(asyncio.Protocol):
             self.greeted.set_result(True)
 
     def _on_get_part(self, request: GetGenesis | GetSnapshot) -> None:
-        """Send a file's part within the rate limit; at most one waits and one is buffered. Raises PeerFault."""
+        """Schedule a file's part within the rate limit. Raises PeerFault if the previous part has not left yet."""
         if self.state is not State.OPENING or self.dialled is not None:
             raise PeerFault("late-genesis-request", "accepted: instead of a hello")
         if self._is_part_scheduled or self._write_blocked:
@@ -448,7 +450,7 @@ class Link(asyncio.Protocol):
             self._transport.close()
             self._abort_later()
         if self.state is State.UP and reason == "restarted":
-            # The peer has seen another process with our key and takes it for our restart, or it lies.
+            # The peer has seen another process with our key (a *twin*) and takes it for our restart, or it lies.
             reason, detail = "twin", "the peer says that another process uses this node's key"
         # `read` words the detail from our point of view.
         detail = read(reason, detail, self._owner.chain)
@@ -466,6 +468,7 @@ class Link(asyncio.Protocol):
             self.closed.set_result(self.reason)
 
     def _abort_later(self) -> None:
+        """Abort the connection after `farewell_timeout`, in case the orderly close never completes."""
         transport = self._transport
         if self._abort_timer is None and transport is not None:
             self._abort_timer = self._loop.call_later(self._owner.limits.farewell_timeout / SECOND, transport.abort)
@@ -497,7 +500,7 @@ class Link(asyncio.Protocol):
         was_paused = self._paused
         self._paused &= ~cause
         if was_paused and not self._paused:
-            self.heard = self._loop.time()  # its latest frames are still unread
+            self.heard = self._loop.time()  # our own pause must not count as the peer's silence
             if self._transport is not None and not self._transport.is_closing():
                 self._transport.resume_reading()
 

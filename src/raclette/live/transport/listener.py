@@ -20,12 +20,13 @@ from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.link import Link
 from raclette.primitives.units import SECOND
 
-# An honest handshake takes less than this over any distance. A younger one is evicted only to even out the networks.
+# An honest handshake takes less than this over any distance. A handshake that is younger is evicted only if its network
+# has at least two more than the new connection's.
 HANDSHAKE_SECONDS = 1.0
 # The rate limit on one network's handshakes, each of which takes milliseconds of CPU time. The burst lets a hundred
 # nodes start on one machine.
 HANDSHAKES_BURST, HANDSHAKES_PER_SECOND = 100, 10
-# Networks whose handshakes are counted.
+# The most networks for which a rate limit is tracked.
 NETWORKS_MAX = 4_096
 # Connections accepted beyond a network's limit. Validators are exempt from it, but are recognised only after TLS.
 RESERVED_HANDSHAKES = 8
@@ -34,7 +35,11 @@ _ACCEPT_PAUSE_SECONDS = 0.1
 
 
 class Listener:
-    """Accepts connections on one socket and makes links of them."""
+    """Accepts connections on one socket and makes links of them.
+
+    `make_link` creates an unconnected `Link`, an asyncio protocol. Its future `greeted` resolves to whether the hello
+    was accepted, and its future `closed` resolves when the link ends. `on_refused` gets each refusal's reason.
+    """
 
     def __init__(
         self,
@@ -114,6 +119,7 @@ class Listener:
 
     def _why_refused(self, now: float, network: str) -> str:
         """Return why a connection from this network is refused, or an empty string. May end another handshake."""
+        # Despite its name, `inbound_per_ip_max` applies to a whole network.
         if self._per_network[network] >= self._limits.inbound_per_ip_max + RESERVED_HANDSHAKES:
             return "too-many-from-ip"
         is_full = len(self._handshakes) >= self._limits.handshakes_max
@@ -175,6 +181,8 @@ class Listener:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         link = self._make_link()
         try:
+            # This timeout does not count time in which our process was starved of CPU. LIBRARY_SECONDS is so long that
+            # asyncio's own timeout does not come first.
             async with patient_timeout(seconds):
                 await loop.connect_accepted_socket(
                     lambda: link, connection, ssl=self._context, ssl_handshake_timeout=LIBRARY_SECONDS

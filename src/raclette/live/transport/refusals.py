@@ -13,7 +13,7 @@ from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.limits import TRANSPORT_VERSION
 from raclette.primitives.errors import PeerFault
 
-# reason -> text, their value first. Older versions parse these texts.
+# Reason -> the template of its detail, with their value first. Keep the wording, since older versions parse it.
 _TEMPLATES = {
     "wrong-version": "they speak {}, we {}",
     "wrong-chain": "they are on chain {}, we on {}",
@@ -75,7 +75,7 @@ class RefusalMemory:
 
 
 def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
-    """Raise PeerFault for the first mismatch of version, chain id or genesis hash."""
+    """Compare a peer's transport `version`, chain id and genesis hash with ours; raise PeerFault at a mismatch."""
     pairs = {
         "wrong-version": (str(version), str(TRANSPORT_VERSION)),
         "wrong-chain": (str(theirs.chain_id), str(ours.chain_id)),

@@ -50,7 +50,7 @@ class Download:
         self.is_resumed = False
         for file in folder.glob(DOWNLOADS):
             name = file.stem.removeprefix("snapshot-")
-            if len(name) == 64 and not name.strip("0123456789abcdef"):
+            if len(name) == 64 and not name.strip("0123456789abcdef"):  # an id of 32 bytes in hexadecimal
                 self._id, self._done = bytes.fromhex(name), file.stat().st_size
 
     @property
@@ -64,6 +64,7 @@ class Download:
             async with asyncio.timeout(PREPARE_SECONDS):
                 await self._fetch(lambda: bool(self._size), PART_BYTES_MIN, lambda size: None)
             async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
+                # Parts of a snapshot have the same size limit as those of the genesis file.
                 await self._fetch(lambda: self._done == self._size, GENESIS_PART_BYTES_MAX, extend_deadline)
         except TimeoutError:
             if not self._size:
@@ -89,10 +90,11 @@ class Download:
                         failures, is_answered = 0, True
                         if part.size or self._size:
                             self._take(part)
+                            # Credit each byte several times, to allow for the overhead of reconnecting.
                             extend_deadline(LINK_BYTES_PER_BYTE * len(part.data))
                         else:  # the peer is still writing its snapshot
                             await asyncio.sleep(PAUSE_SECONDS)
-            except Interrupted as cause:
+            except Interrupted as cause:  # the connection has ended, or the peer is busy
                 failures += 1
                 if failures == ATTEMPTS_MAX:
                     raise PeerFault("lost", str(cause)) from None
@@ -108,10 +110,10 @@ class Download:
             raise PeerFault("changed", "it replaced its snapshot during the download")
         if part.offset != self._done or len(part.data) > self._size - self._done:
             raise PeerFault("bad-part", f"it sent other bytes than were asked for, from byte {self._done:,} on")
-        # Small parts would cost far more than their bytes.
+        # Refuse tiny parts, except the last: each costs a round trip and a file access, however few bytes it has.
         if len(part.data) < min(PART_BYTES_MIN, self._size - self._done):
             raise PeerFault("bad-part", f"it sent a part of only {len(part.data):,} bytes")
-        with open(self._file, "ab", opener=private) as file:
+        with open(self._file, "ab", opener=private) as file:  # only the owner may read the file
             file.write(part.data)
         self._done += len(part.data)
         self._progress(self._done, self._size)

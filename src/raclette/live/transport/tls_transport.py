@@ -93,6 +93,7 @@ class TlsTransport:
         self._awaits_address = awaits_address
         self._advertise = advertise
         host, port = advertise or ("", 0)
+        # The last three fields: this process's instance id, its release, and the latest consensus rules that it knows.
         self.hello = PeerHello(
             self.node_id, host, port, name, role, os.urandom(INSTANCE_BYTES), software(), RULES_KNOWN
         )
@@ -119,7 +120,7 @@ class TlsTransport:
         self._network_buckets: dict[str, tuple[float, float]] = {}
         self._watcher: asyncio.Task[None] | None = None
         self._listener = Listener(
-            self.limits, context_for(seed, server=True), lambda: self._new_link(None), self._count_refusal
+            self.limits, context_for(seed, server=True), lambda: self._new_link(dialled=None), self._count_refusal
         )
         self._dialer = Dialer(
             self.node_id, self.limits, context_for(seed, server=False), self._new_link, self.live_link, self._banned_for
@@ -330,9 +331,10 @@ class TlsTransport:
             raise PeerFault("banned")
         if refusal := self._refusal(link):
             raise PeerFault(NOT_PERMITTED, refusal)
-        if self.clones.greeted(peer, link.hello_instance):
+        if self.clones.greeted(peer, link.hello_instance):  # True when two processes prove to alternate under this key
             _log.warning("peer-cloned", peer=peer.hex()[:16], address=link.address)
         older = self._links.get(peer)
+        # `dialled` is None for an inbound link. That needs a free slot, unless we want the peer or have a link with it.
         if older is None and link.dialled is None and peer not in self._dialer.wanted:
             self._free_inbound_slot(link)
         if older is not None and older.hello is not None and older.hello.instance != link.hello_instance:
@@ -350,7 +352,7 @@ class TlsTransport:
         self._links[peer] = link
         if older is None:
             return True
-        link.take_over(older)
+        link.take_over(older)  # inherits its send queues
         if older.state is State.UP:
             self._others.add(older)
             older.retire()
@@ -369,7 +371,7 @@ class TlsTransport:
             raise PeerFault("too-many-from-ip", f"{len(from_network)} inbound links from your network")
         if len(slots) < self.limits.inbound_max:
             return
-        evicted = gives_way(slots, newcomer, self._evicted_at)
+        evicted = gives_way(slots, newcomer, self._evicted_at)  # the slot to evict, or None
         if evicted is not None:
             self._evicted_at = newcomer.since
             self._links[evicted.peer].close("full", "another peer needs the place")
@@ -384,10 +386,13 @@ class TlsTransport:
         return self._values is not None and self._values.is_validator(peer)
 
     def network_wait(self, link: Link, size: int) -> float:
-        """Charge bytes to the link's network; return the seconds to pause. One second's burst; validators exempt."""
+        """Charge received bytes to the link's network; return the seconds to pause reading, if positive.
+
+        A network may be ahead of its rate by one second's worth of bytes. Validators are exempt.
+        """
         if self._is_validator(link.node_id):
             return 0.0
-        rate, now = self.limits.network_bytes_per_second, link.heard
+        rate, now = self.limits.network_bytes_per_second, link.heard  # `heard` is when these bytes arrived
         debt, since = self._network_buckets.pop(link.network, (0.0, now))
         debt = max(0.0, debt - (now - since) * rate) + size
         self._network_buckets[link.network] = debt, now
@@ -399,6 +404,7 @@ class TlsTransport:
         """Return the seconds to wait and an encoded part of the genesis file or a snapshot. Raises PeerFault."""
         if self.bootstrap is None or self._stopping:
             raise PeerFault("no-genesis", f"this {self.hello.role.name.lower()} does not send its genesis file")
+        # A peer that only downloads sends no hello, so its role is None.
         if self.admission is not None and (refusal := self.admission(peer, None)):
             raise PeerFault(NOT_PERMITTED, refusal)
         now = asyncio.get_running_loop().time()
@@ -438,6 +444,7 @@ class TlsTransport:
         if self._links.get(peer) is not link:
             self._note_refusal(link)
         elif link.reason == "duplicate" and self._has_opening_link(peer):
+            # The peer has retired this link for one whose handshake has not finished here. Give that one time.
             asyncio.get_running_loop().call_later(self.limits.handshake_timeout / SECOND, self._settle, peer, link)
         else:
             self._lose(peer, link)
@@ -475,7 +482,7 @@ class TlsTransport:
         del self._links[peer]
         slug = link.reason.partition(":")[0]
         count_reason(self.counters.links_lost, slug)
-        if slug == "twin":
+        if slug == "twin":  # the peer says that another process uses our key
             self.clones.reported(peer)
         _log.info("link-down", peer=peer.hex()[:16], name=_name_of(link), reason=link.reason)
         if self._handler is not None:
@@ -492,6 +499,7 @@ class TlsTransport:
         self._count_refusal(slug)
         dialled = link.dialled is not None
         peer = link.dialled.node_id if link.dialled is not None else link.node_id
+        # Log a known peer's reason only when it changes, since dials are repeated.
         if not peer or self._refusals.is_news(peer, link.reason, dialled=dialled, address=link.dialled):
             _log.info("link-refused", peer=str(link.dialled or link.address), reason=link.reason)
 
@@ -516,7 +524,8 @@ class TlsTransport:
             slept_at = loop.time()
             await asyncio.sleep(interval_s)
             now = loop.time()
-            # After our own suspension the peers' data is still unread: skip this check.
+            # This process was suspended, so the peers' data is still unread. Restart their silence timers (`excuse`)
+            # instead of checking them.
             if now - slept_at > interval_s + self.limits.ping_interval / SECOND:
                 for link in self._links.values():
                     link.excuse(now)
