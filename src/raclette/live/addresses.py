@@ -22,7 +22,7 @@ _SCHEMES = ("http://", "ws://", "tcp://")
 
 def without_scheme(text: str) -> str:
     """Strip a known scheme and a trailing slash: `http://127.0.0.1:8545/` becomes `127.0.0.1:8545`."""
-    text = bare(text)
+    text = bare(text)  # strips white space and invisible characters
     scheme = next((scheme for scheme in _SCHEMES if text.lower().startswith(scheme)), "")
     return text[len(scheme) :].removesuffix("/")
 
@@ -69,7 +69,10 @@ def parse_peer(text: str) -> PeerAddress:
 
 
 def parse_proxy(text: str) -> str:
-    """Validate a trusted proxy's IP address or network. Raises ConfigError, also for /0, which allows spoofing."""
+    """Validate a trusted proxy's IP address or network. Raises ConfigError.
+
+    A /0 network is refused: every client would count as a proxy, and could claim to forward for any address.
+    """
     text = bare(text)
     try:
         network = ipaddress.ip_network(text)

@@ -68,13 +68,14 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
         if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):  # any key with the prefix `dev/`
             raise StoreRefused(f"{database}: is a development chain's; stop it and copy its folder")
         archive = Archive(store)
+        # `Archive` reads the stored blocks. Its `need_` methods raise StoreDamaged if a row is missing.
         head, final = (archive.need_header(archive.need_hash(Table.META, key)) for key in (HEAD_KEY, FINALIZED_KEY))
         manifest = {
             "kind": KIND,
             "chain_id": identity.chain_id,
             "genesis": f"0x{identity.genesis_hash.hex()}",
             "database_format": identity.format,
-            "first": read_kept(store).block,  # earlier blocks are pruned
+            "first": read_kept(store).block,  # the lowest block that is not pruned
             "head": head.number,
             "final": final.number,
             "final_hash": f"0x{final.hash.hex()}",
@@ -95,11 +96,11 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
     target = follow_link(file)
     if target.resolve().parent == store.path.resolve():
         raise StoreRefused(f"{file}: is in the database's folder, whose files are the node's; name another")
-    hash_at = Archive(store).canonical
+    hash_at = Archive(store).canonical  # maps a height to the hash of this chain's block there
     check_replaced(file, target, manifest, hash_at)
     temporary = temporary_in(target.parent)
     try:
-        with open(temporary, "xb", opener=private) as out:
+        with open(temporary, "xb", opener=private) as out:  # only the owner may read the file
             write_rows(out, manifest, rows)
             out.flush()
             sync_file(out.fileno())
@@ -113,6 +114,7 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
 
 
 def _rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
+    """Yield the (table, key, value) rows that go into a backup, and report the progress in rows."""
     total = sum(table.keys or 0 for table in table_stats(store))
     rows = ((table, key, value) for table in Table for key, value in store.scan(table) if belongs(table, key))
     # If no header is pruned, the chain's total fork-choice weight follows from the headers, so its row is omitted.
@@ -140,7 +142,7 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
                     shutil.rmtree(staging)  # left by a restore that was killed
                 with closing(RocksStore(staging, options=options)) as store:
                     yield store
-                    mark_lost(store, os.urandom(RANDOM_BYTES))
+                    mark_lost(store, os.urandom(RANDOM_BYTES))  # the salt of the code that permits signing again
                     store.sync()
                 begin_series(staging)  # tells later backups apart from those before this restore
                 _check_free(database)
@@ -156,7 +158,7 @@ def _check_free(database: Path) -> None:
         raise StoreRefused(f"{database}: in use by a running node, {process_called(holder)}; nothing was changed")
     if (database.parent / "CURRENT").exists():  # every RocksDB folder has this file
         raise StoreRefused(f"{database.parent}: is a database; expected a node's data_dir that has none")
-    if database.is_symlink() or (database.exists() and visible(database)):
+    if database.is_symlink() or (database.exists() and visible(database)):  # `visible` ignores hidden files
         raise StoreRefused(
             f"{database}: exists, and a restore never replaces a database, which has the node's voting record. "
             "If `raclette db check` finds it damaged, move it away first"
@@ -169,13 +171,13 @@ def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], No
     for table, key, value in reader:
         if not belongs(table, key):
             raise StoreRefused(f"forged backup: table {table.value}, key {key[:64].hex()}: no backup has this row")
-        # This row caches the genesis rules behind the genesis file's digest. Zero the digest, so that the node reads
-        # its own genesis file and does not trust the backup's copy.
+        # The row FILE_KEY has the digest of the genesis file, followed by a cached copy of the file's rules. Zero the
+        # digest, so that the node reads its own genesis file and does not trust the backup's copy.
         is_genesis_cache = table is Table.META and key == FILE_KEY
         batch.put(table, key, bytes(HASH_BYTES) + value[HASH_BYTES:] if is_genesis_cache else value)
         counts[table] += 1
         size += len(key) + len(value)
-        if size >= FRAME_BYTES or len(batch) == _STEP_ROWS:
+        if size >= FRAME_BYTES or len(batch) == _STEP_ROWS:  # FRAME_BYTES is the size of a row file's chunks
             store.write(batch)
             batch, size = Batch(), 0
             progress(reader.offset)
@@ -193,6 +195,7 @@ def explained(path: Path) -> Iterator[None]:
     try:
         yield
     except (OSError, StoreRefused) as error:
+        # `refusal_in` returns the system's cause, such as a full disk, with advice; None for any other error.
         cause = refusal_in(error) or (error.strerror if isinstance(error, OSError) else None)
         if cause is None:
             raise

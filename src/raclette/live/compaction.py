@@ -27,9 +27,11 @@ LOOK_SECONDS = 5.0  # polling interval
 LIVE_SHARE_MAX = 2 / 3
 # The tables are measured again once pruning has advanced by 1/MEASUREMENTS of the number of retained blocks.
 MEASUREMENTS = 16
-# Files (of up to 64 MiB) in one step, besides those that RocksDB merges with them. A stopping node awaits the step.
+# The number of data files (of up to 64 MiB) in one step, besides those that RocksDB merges with them. It is small
+# because a node that shuts down must wait for the running step.
 STEP_FILES = 8
-# A step needs free space for a copy of the table's live rows, but at most this, which RocksDB takes at once.
+# A step needs free space for a copy of the table's live rows. The demand is capped at this size, since RocksDB rewrites
+# no more at once.
 STEP_BYTES_MAX = 2048 * MEBIBYTE
 # Free space that is left for the node's own writes.
 RESERVE_BYTES = 32 * MEBIBYTE
@@ -38,7 +40,7 @@ _log = Logger("compaction")
 
 
 class Compaction:
-    """One task on the host's loop, whose steps run in a thread."""
+    """The compaction task. It runs on the event loop of the `host`, which does the node's I/O; steps use a thread."""
 
     def __init__(self, host: "LiveHost", store: RocksStore) -> None:
         self._host, self._store = host, store
@@ -68,6 +70,7 @@ class Compaction:
             # While the number of retained blocks falls, pruning is catching up, and a pass would come too early.
             is_steady, retained_before = retained_before is not None and retained >= retained_before, retained
             try:
+                # Measure as soon as anything is pruned, and then whenever pruning has advanced far enough.
                 if is_steady and first > (measured_at + retained // MEASUREMENTS if measured_at else 0):
                     due, measured_at = await asyncio.to_thread(self._measure), first
                 due = {table: live for table, live in due.items() if not await self._compact(table, live)}
@@ -77,7 +80,8 @@ class Compaction:
 
     def _measure(self) -> dict[Table, int]:
         """Return the tables that are worth a pass, each with its estimated live bytes on disk."""
-        # The first rows of INDEX are no fair sample: it also has the address index's shorter rows, under one prefix.
+        # `live_share` estimates the live fraction, and takes a table's first rows as a sample if its keys are hashes.
+        # That would mislead for INDEX, which also has the address index's shorter rows, all under one prefix.
         shares = {table: live_share(self._store, table, has_hashed_keys=table is not Table.INDEX) for table in TABLES}
         worth = (table for table, share in shares.items() if share <= LIVE_SHARE_MAX)
         return {table: int(shares[table] * bytes_on_disk(self._store, table)) for table in worth}
@@ -89,7 +93,7 @@ class Compaction:
             if self._stopping.is_set() or not self._has_room(table, live_bytes):
                 return False
             await asyncio.to_thread(self._store.compact, table, start, stop)
-        # RocksDB's C interface discards the error of a compaction, so only the size shows it.
+        # RocksDB's C interface discards a compaction's error, so a failure shows only in a size that has not fallen.
         after = bytes_on_disk(self._store, table)
         if after < before:
             _log.info("compacted", table=table.value, freed_bytes=before - after, kept_bytes=after)

@@ -44,7 +44,7 @@ from raclette.store.text_files import read_toml
 _DEFAULTS = TransportLimits()
 _FAUCET = FaucetLimits()
 ALL = "all"  # the value of `node.history` that keeps every past state
-_ACCOUNT_KEY = re.compile("0[23][0-9a-f]{64}")
+_ACCOUNT_KEY = re.compile("0[23][0-9a-f]{64}")  # a compressed secp256k1 public key
 # Characters of a wrong value that an error message quotes.
 _SHOWN_MAX = 80
 # A tebibyte a second: more than any machine reads, so it is no limit.
@@ -77,7 +77,7 @@ def _valid_node_id(text: str) -> str:
 
 def _valid_name(text: str) -> str:
     try:
-        return check_name(same_text(text))
+        return check_name(same_text(text))  # `same_text` strips the text and normalises its Unicode
     except DecodeError as error:
         raise ValueError("accepted: printable characters, at most 64 bytes of them") from error
 
@@ -121,6 +121,7 @@ def _valid_amount(text: str) -> str:
 
 
 def _valid_history(text: str) -> str:
+    # HISTORY_DEFAULT is also the minimum, since consensus protocols may read states that far below the head.
     if text.lower() == ALL:
         return ALL
     number = parse_number(text)
@@ -130,6 +131,7 @@ def _valid_history(text: str) -> str:
 
 
 def _valid_trust(text: str) -> str:
+    """Validate and normalise `NUMBER:HASH`, a block that the chain must have. Empty text stays empty."""
     return text and str(TrustedBlock.parse(text))
 
 
@@ -140,14 +142,14 @@ OptionalPeer = Annotated[str, AfterValidator(_valid_optional_peer)]
 NodeId = Annotated[str, AfterValidator(_valid_node_id)]
 Name = Annotated[str, AfterValidator(_valid_name)]
 Address = Annotated[str, AfterValidator(_valid_address)]
-Called = Annotated[str, AfterValidator(_valid_named_address)]
+Called = Annotated[str, AfterValidator(_valid_named_address)]  # `name=0x…`
 AccountKey = Annotated[str, AfterValidator(_valid_account_key)]
 Policy = Annotated[str, AfterValidator(_valid_policy)]
 Amount = Annotated[str, AfterValidator(_valid_amount)]
 History = Annotated[str, AfterValidator(_valid_history)]
 
-# Default limit of connections and of queued requests at the wallet page's port behind a reverse proxy. It allows
-# several waiting calls for each of 3,000 phones.
+# The default limit of connections, and of queued requests, at the port of the wallet page (a web wallet that the node
+# serves) behind a reverse proxy. It allows several waiting calls for each of 3,000 users' phones.
 CROWD_REQUESTS = 16_384
 
 
@@ -168,8 +170,8 @@ class NodeSection(Section):
     active: bool = Field(default=True, description="Propose, vote or mine; false: only follow.")
     joined: bool = Field(
         default=False,
-        description="The node was not made as a validator: until the validators add it, having no vote is healthy. "
-        "`raclette join` sets it.",
+        description="The node has joined an existing network, so the health checks do not expect it to vote until the "
+        "validators add it. `raclette join` sets this.",
     )
     trust: Annotated[str, AfterValidator(_valid_trust)] = Field(
         default="",
@@ -193,9 +195,8 @@ class NodeSection(Section):
         default=1,
         ge=0,
         le=1024,
-        description="Threads that search nonces, under proof of work; 0: one, and only after `raclette chain mine`, "
-        "until "
-        "there is a block (`nakamoto`).",
+        description="Threads that search nonces, under proof of work. With 0 (`nakamoto`), one thread mines only on "
+        "request: from `raclette chain mine` until the next block.",
     )
     history: History = Field(
         default=str(HISTORY_DEFAULT),
@@ -213,8 +214,9 @@ class NodeSection(Section):
     flood_max: int = Field(
         default=FLOOD_MAX,
         ge=0,
-        description="Under `pbft` and `senate`, the most linked validators, with this one, among which it relays "
-        "everything to all. Among more it [relays to a few](../../spec/repetition.md#relay-among-many-validators).",
+        description="Under `pbft` and `senate`, the node relays everything to all linked validators while they are at "
+        "most this many, counting itself. Among more it "
+        "[relays to a few](../../spec/repetition.md#relay-among-many-validators).",
     )
     index: bool = Field(
         default=True,
@@ -245,7 +247,7 @@ class NetworkSection(Section):
     listen: HostPort = Field(
         default="127.0.0.1:7045",
         description="Address for peers; port 0: any free one. `[::]` takes IPv6 and IPv4. If the machine does not have "
-        "the address yet, the node listens there as soon as it has; so at the other addresses below.",
+        "the address yet, the node listens there as soon as it has; the addresses below work alike.",
     )
     advertise: OptionalHostPort = Field(
         default="",
@@ -345,8 +347,8 @@ class RpcSection(Section):
         default=0.25,
         gt=0,
         le=1,
-        description="Part of connections, places and memory that one client keeps on a full node: a network, "
-        "IPv4 /24 or IPv6 /64. Behind a proxy that `trusted_proxies` lacks all clients are one: 1 there.",
+        description="Fraction of the connections, request slots and memory that one client (an IPv4 /24 or IPv6 /64) "
+        "keeps when they run out. Set 1 behind a proxy that is not in `trusted_proxies`: all clients look like one.",
     )
     max_log_blocks: int = Field(
         default=100_000,
@@ -440,7 +442,7 @@ class LimitsSection(Section):
     inbound_per_ip_max: int = Field(
         default=_DEFAULTS.inbound_per_ip_max, ge=1, description="Of those, from one network (IPv4 /24, IPv6 /64)."
     )
-    handshakes_max: int = Field(default=_DEFAULTS.handshakes_max, ge=1, description="Connections without a hello yet.")
+    handshakes_max: int = Field(default=_DEFAULTS.handshakes_max, ge=1, description="Connections in their handshake.")
     handshake_timeout_s: float = Field(
         default=_DEFAULTS.handshake_timeout / SECOND,
         gt=0,
@@ -474,7 +476,7 @@ class LimitsSection(Section):
     queued_mib_max: int = Field(
         default=_DEFAULTS.queued_bytes_max // MEBIBYTE,
         ge=1,
-        description="MiB that may wait for all peers together; beyond it the peer for which most waits is cut.",
+        description="MiB in the send queues of all peers together; beyond it the most backlogged peer is cut off.",
     )
     peer_cpu_percent: float = Field(
         default=100 * BudgetLimits().background_share,
@@ -605,6 +607,7 @@ def load_config(model: type[F], path: Path | None) -> F:
         except OSError as error:
             raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
     base = path.parent if path is not None else Path()
+    # Key path, such as ("rpc", "listen") -> the name of the environment variable that overrides it.
     variables = dict(variables_for(model, {*NodeConfigFile.model_fields, *TrackerConfigFile.model_fields}))
     # Write each environment variable over the file's value. Validation reports a table that is no dict.
     for (*tables, key), name in variables.items():
@@ -638,11 +641,12 @@ def _resolve_paths(config: F, base: Path) -> F:
 def _explain(model: type[BaseModel], where: str, variables: Mapping[tuple[str, ...], str], error: ErrorDetails) -> str:
     """Describe one mistake: its location, the value, and what is accepted."""
     location = [str(part) for part in error["loc"]]
+    # A key path has two parts, or three in a nested table. `location` may continue with the index in a list.
     variable = variables.get(tuple(location[:2])) or variables.get(tuple(location[:3]))
     path = f"environment: {variable}" if variable else f"{where}: {'.'.join(location)}"
     if error["type"] == "extra_forbidden":
         return f"{path}: unknown key; {_known_keys(model, location)}"
-    accepted = accepts(error)
+    accepted = accepts(error)  # a text that describes the accepted values
     shown = repr(error["input"])
     return f"{path}: {accepted}" if shown in accepted else f"{path}: {shown[:_SHOWN_MAX]}; {accepted}"
 
@@ -654,6 +658,7 @@ def _known_keys(model: type[BaseModel], location: list[str]) -> str:
     for part in location[:-1]:
         parent = type(parent.model_fields[part].default)
     known = sorted(parent.model_fields)
+    # An unknown section may belong to the other program's file.
     for program, other in (("node", NodeConfigFile), ("node tracker", TrackerConfigFile)):
         if len(location) == 1 and location[0] in other.model_fields:
             return f"it is for `raclette {program}`; accepted: {', '.join(known)}"

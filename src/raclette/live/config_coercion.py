@@ -22,6 +22,7 @@ _TRUE, _FALSE = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
 _QUOTES = ('""', "''")
 
 
+# The base class of the sections in `config.py`. It coerces every value before pydantic validates it.
 class Section(BaseModel):
     """A table of the file: unknown keys are errors."""
 
@@ -33,7 +34,8 @@ class Section(BaseModel):
         field = cls.model_fields[info.field_name or ""]
         # The validation context is the folder of the configuration file.
         coerced = as_meant(value, field.annotation, info.context or Path())
-        # An unset shell variable is empty text, and must not replace a default that has entries.
+        # A script that expands an unset shell variable passes empty text. That must not clear a list whose default has
+        # entries; only an explicit `[]` may.
         if coerced == () and field.default and isinstance(value, str) and "[" not in value:
             raise ValueError("the value is empty; accepted: a list of entries, or [] for none")
         return coerced
@@ -64,6 +66,7 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
         if not math.isfinite(value):
             raise ValueError("accepted: a finite number, or text in quotes")
         value = format(Decimal(repr(value)), "f")
+    # `parse_path` expands `~` and the like. A relative path stays relative.
     return parse_path(value, base) if wanted is Path and isinstance(value, str) else value
 
 
@@ -74,7 +77,7 @@ def is_empty(value: Any) -> bool:
 
 def _unquoted(text: str) -> str:
     """Strip quotes, which `docker --env-file` keeps."""
-    text = bare(text)
+    text = bare(text)  # strips white space and invisible characters
     return bare(text[1:-1]) if len(text) > 1 and text[0] + text[-1] in _QUOTES else text
 
 

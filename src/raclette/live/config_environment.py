@@ -3,6 +3,7 @@
 Many variables with this prefix name no key, and are ignored: those of other commands (`RACLETTE_RPC`), those of the
 other program's sections, and those that container systems set (`RACLETTE_NODE_SERVICE_HOST`). But a variable that names
 a key with the wrong underscores is an error: if it were ignored, the node would start with unintended settings.
+A *tracker* is the directory server of peers. A `model` is the pydantic class of a whole configuration file.
 """
 
 import os
@@ -41,6 +42,7 @@ def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[
         if not separator:
             continue
         if section in model.model_fields:
+            # A further `__` selects a key of a nested table, as in RACLETTE_STORAGE__BODIES__CACHE_MIB.
             table, _, inner = key.partition("__")
             is_table = inner and isinstance(getattr(model.model_fields[section].default, table, None), BaseModel)
             yield ((section, table, inner) if is_table else (section, key)), name
@@ -70,7 +72,7 @@ def read_variable(name: str, replaced: Any = "", where: str = "") -> str:
     """
     text = os.environ[name]
     try:
-        check_typed(text)
+        check_typed(text)  # rejects a value that was not valid UTF-8
     except TextError as error:
         raise ConfigError(f"environment: {name}: {error}") from None
     if is_empty(text) and "".join(text.split()) != "[]" and not is_empty(replaced):

@@ -1,4 +1,8 @@
-"""The section `[storage]` of `node.toml`: compression, buffers, caches and filters of the database's tables."""
+"""The section `[storage]` of `node.toml`: compression, buffers, caches and filters of the database's tables.
+
+A *table* is one RocksDB column family of the node's database, and has its own subsection, such as `[storage.bodies]`.
+`Section` is a pydantic model that rejects unknown keys. The descriptions become the operator's reference.
+"""
 
 from dataclasses import replace
 from typing import Any, Literal
@@ -35,6 +39,7 @@ class TableSection(Section):
 
 
 def _built_in(table: Table) -> TableSection:
+    """Return the store's default settings of a table, in the units of the configuration file."""
     options = TABLE_OPTIONS[table]
     return TableSection.model_validate(
         {
@@ -47,6 +52,7 @@ def _built_in(table: Table) -> TableSection:
 
 
 def _table(table: Table, description: str) -> Any:
+    """Return the pydantic field for a table's subsection. `description` says what the table holds."""
     return Field(default=_built_in(table), description=description)
 
 

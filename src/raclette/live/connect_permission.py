@@ -27,6 +27,7 @@ def node_admission(
     `configured` has the node ids of `network.peers`, `allowed` those of `network.allow`, and `tracker()` returns the id
     of the node's tracker. Validators and nodes about to become validators (`is_needed`) are always admitted.
     """
+    # The ledger is the chain's application. `rules.names` are the permissions that it enforces.
     rules = permissions_of(node.ledger)
     is_on_chain = rules is not None and CONNECT in rules.names
     if not is_on_chain and not allowed:
@@ -39,6 +40,7 @@ def node_admission(
         if not is_on_chain:
             return "" if is_known else _not_allowed(peer, "node")
         state = node.chain.state(node.chain.head.hash)
+        # REVOKED is a second list in the state: the nodes from which `connect` has been withdrawn.
         if is_listed(CONNECT, peer, state) or (is_known and not is_listed(REVOKED, peer, state)):
             return ""
         return explain_refusal(peer, CONNECT)
@@ -52,10 +54,10 @@ def _outgoing_validators(node: Node) -> tuple[bytes, ...]:
     A *term* is the period of one validator set. The outgoing validators must still pass their last block, the `base` of
     the current term, to the new ones.
     """
-    terms = node.view.terms()
+    terms = node.view.terms()  # None if the protocol cannot change its validators
     if terms is None or not terms.current.number or node.chain.finalized.number > terms.current.base.number:
         return ()
-    return terms.all[-2].record.validators
+    return terms.all[-2].record.validators  # `all` ends with the current term
 
 
 def tracker_admission(genesis: Genesis, allowed: Collection[bytes]) -> Admission | None:

@@ -4,11 +4,12 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-# A timeout counts down in steps of this many seconds. The lag with which a step ends is deducted from that step.
+# A timeout counts down in steps of this many seconds. If a step's timer fires late, the step counts that much less.
 LOOK_SECONDS = 0.25
 # The least fraction of a step that counts, so that a timeout also expires under constant lag.
 SLOWEST = 1 / 12
-# Timeout for libraries that count lag too, such as asyncio's TLS handshake: long, so that `patient_timeout` decides.
+# The timeout to give to libraries whose own timers count lag, such as asyncio's TLS handshake. It is so long that an
+# enclosing `patient_timeout` expires first.
 LIBRARY_SECONDS = 3600.0
 
 

@@ -1,4 +1,4 @@
-"""The operations by which a starting node or tracker changes its disk.
+"""The operations by which a starting node or tracker (the directory server of peers) changes its disk.
 
 They are in one class so that `raclette node --check`, a dry run of the start, can override them with operations that
 write nothing (`preflight.UnchangedDisk`).

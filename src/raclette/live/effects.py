@@ -19,6 +19,7 @@ from raclette.node.host import Flush
 
 E = TypeVar("E")
 
+# An entry of the queue: an effect, a barrier, or a future from `mark`.
 _Entry: TypeAlias = "E | Flush | asyncio.Future[None]"
 
 
@@ -89,6 +90,7 @@ class EffectQueue(Generic[E]):
         return future
 
     def _drain(self) -> None:
+        """Execute entries until the queue is empty, or a `Flush` needs a new sync; `_on_synced` then continues."""
         self._draining = True
         waiting = self._waiting
         try:
@@ -122,6 +124,7 @@ class EffectQueue(Generic[E]):
         self._sync_requests.put(self._sync_began)
 
     def _work(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Run the requested syncs in the sync thread, and report each result to the event loop."""
         while (started := self._sync_requests.get()) is not None:
             error: BaseException | None = None
             try:

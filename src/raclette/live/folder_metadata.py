@@ -21,7 +21,8 @@ FILE = "past.json"
 BACKUP_FILE = "raclette-backed-up"
 # In the folder of a restored database: the name of its *series*, the backups made since that restore.
 SERIES_FILE = "raclette-series"
-# The chain and the founder's keystore in a server's copy, beside its data folder.
+# Two files that lie beside the data folder in a server's copy: the chain's backup, and the encrypted key of the account
+# that founded the network.
 CHAIN_FILE, OWNER_FILE = "chain.backup", "owner.json"
 
 
@@ -69,7 +70,10 @@ def _read(folder: Path) -> FolderMetadata | None:
 
 
 def has_run(folder: Path, genesis_hash: bytes) -> bool:
-    """Return whether a node of this chain may have run in the folder. A power cut can leave the file unreadable."""
+    """Return whether a node of this chain may have run in the folder.
+
+    A file that exists but is unreadable counts as a run, since a power cut can leave it so.
+    """
     past = _read(folder)
     return (folder / FILE).exists() if past is None else past.genesis_hash == genesis_hash
 
@@ -80,6 +84,7 @@ def is_in_copy(folder: Path) -> bool:
     `has_run` does not detect every copy, since those of release 0.17 have no `past.json`.
     """
     parent = folder.absolute().parent
+    # `publish` marks a server's folder, and only a copy of that folder has one of the two files.
     return (parent / "publish").exists() and any((parent / name).exists() for name in (CHAIN_FILE, OWNER_FILE))
 
 
@@ -113,13 +118,15 @@ def note_backup(database: Path) -> None:
     """Record that a backup of this database has just been completed."""
     with suppress(OSError):
         (database / BACKUP_FILE).unlink(missing_ok=True)  # a file that root has left would not be writable
-        write_file(database / BACKUP_FILE, b"%d" % time.time())  # a copy of the folder may change the file's own date
+        # Store the time as content, since copying the folder may change the file's modification time.
+        write_file(database / BACKUP_FILE, b"%d" % time.time())
 
 
 def last_backup(database: Path) -> int:
     """Return the time of this database's last backup in seconds since 1970; 0 if none is known."""
     try:
-        with suppress(PermissionError, ValueError):  # the file is root's, or empty as releases up to 0.23 leave it
+        # Fall back on the modification time if only root can read the file, or a release up to 0.23 left it empty.
+        with suppress(PermissionError, ValueError):
             return int((database / BACKUP_FILE).read_bytes())
         return int((database / BACKUP_FILE).stat().st_mtime)
     except OSError:

@@ -21,7 +21,7 @@ _EXIT_CODE = 3
 def exiting_without(database: Path) -> Iterator[None]:
     """Exit the process as soon as this open database has left its path. Needs a running event loop.
 
-    The process ends as by a kill: closing the database would write into the one that has taken its place.
+    The process exits without any cleanup, since closing the database would write into whatever is now at its path.
     """
     lock = database.absolute() / "LOCK"  # RocksDB keeps it open, so no other file gets its inode
     opened = lock.stat()

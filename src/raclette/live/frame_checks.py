@@ -38,19 +38,22 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
 _log = Logger("gate")
 
-# Bytes that one peer may have queued at the gate in all lanes (a little more than two of the largest frames), and
-# frames, since small ones have overhead too. Reading pauses above and resumes below half.
+# The most bytes that one peer may have queued in all lanes: a little more than two of the largest frames. The number of
+# frames is limited too, since small ones have overhead. Reading from the peer pauses above either limit, and resumes at
+# half of both.
 BACKLOG_BYTES_MAX = 8 * MEBIBYTE
 BACKLOG_FRAMES_MAX = 4_096
-# One job for a thread: enough to be worth the hop (about 100 us), small enough that a vote gets its turn soon.
+# The size of one job: large enough to be worth the hand-over to a thread (about 100 us), and small enough that a vote
+# gets its turn soon.
 JOB_BYTES = 32 * KIBIBYTE
 JOB_FRAMES = 32
-# The same for non-validators: a job's results are delivered together, and votes wait meanwhile.
+# Non-validators' jobs are smaller, since a job's results are delivered together, and votes wait meanwhile.
 LIMITED_JOB_BYTES = 4 * KIBIBYTE
 # Frames in the background are handled for so long before the loop does something else: a pause that a vote hardly
 # notices. One frame may take longer.
 BACKGROUND_SECONDS = 0.001
-# Most time charged for one background turn; anything longer means that the process was stalled.
+# The pause after a background turn grows with the turn's duration, of which at most this much counts. A longer turn
+# means that the process was stalled.
 BACKGROUND_SECONDS_MAX = 1.0
 # Interval at which a peer's exemption is rechecked, since validators change.
 EXEMPTION_SECONDS = 10.0
@@ -109,6 +112,7 @@ class FrameScheduler:
         self._gate = gate
         self._slow = slow
         self._signatures = signatures
+        # Some gates can `cut` a large frame into smaller frames, between which the loop can do other work.
         self._cut = gate.cut if isinstance(gate, SplitsFrames) else None
         self._verifier = verifier
         self._transport = transport
@@ -123,7 +127,7 @@ class FrameScheduler:
         self._executor = ThreadPoolExecutor(threads, "gate") if threads else None
         self._running_jobs = 0
         self._turn_scheduled = False
-        self._held = False
+        self._held = False  # see `hold`
         self._backlogs: dict[bytes, _Backlog] = {}
         # For each lane, the backlogs that wait for a job, next first.
         self._ready: tuple[deque[_Backlog], ...] = tuple(deque() for _ in Lane)
@@ -136,16 +140,17 @@ class FrameScheduler:
         """Open a received frame at once, or queue it."""
         backlog = self._backlogs.get(peer)
         if backlog is None:
-            backlog = self._backlogs[peer] = _Backlog(peer, "")
+            backlog = self._backlogs[peer] = _Backlog(peer, network="")
         if not backlog.network and (now := time.monotonic()) - backlog.looked_up >= EXEMPTION_SECONDS:
             backlog.network, backlog.looked_up = self._peers.network(peer), now
         queue = backlog.lanes[lane]
         is_idle = not queue and not backlog.busy[lane] and not self._held
+        # The fast path, without a queue. `carried_by` returns a parcel's transactions, which may need slow checks.
         if is_idle and not self._gate.is_heavy(frame) and not self._is_over_budget(backlog):
             if backlog.network:
                 self._open_and_deliver(backlog, lane, [frame])
             elif isinstance(item := self._open(peer, frame), PeerFault) or (self._slow and self._slow.carried_by(item)):
-                self._check_and_deliver(backlog, lane, [item], 0.0)
+                self._check_and_deliver(backlog, lane, [item], seconds=0.0)
             else:  # a validator's vote, as nearly always: its time is not measured, since it is not charged
                 self._deliver(peer, item)
             return
@@ -234,7 +239,7 @@ class FrameScheduler:
                 if backlog.in_background or backlog.busy[lane]:
                     continue
                 if self._is_over_budget(backlog):
-                    self._schedule_lane(backlog, lane)
+                    self._schedule_lane(backlog, lane)  # moves the peer to the background
                     continue
                 queue = backlog.lanes[lane]
                 frames: list[bytes] = []
@@ -264,11 +269,13 @@ class FrameScheduler:
     def _open_next_on_loop(self) -> None:
         """Open one queued frame. If the signature process is free, the gate may defer certificates to it."""
         self._turn_scheduled = False
-        job = self._next_job(1) if not self._held else None
+        job = self._next_job(frames_max=1) if not self._held else None
         if job is None:
             return
         backlog, lane, (frame,) = job
         process = self._signatures if self._signatures is not None and self._signatures.is_free else None
+        # `deferring` lets the gate skip the certificates' signatures, and collects them in `deferred`. They must be
+        # verified before the parcel is delivered.
         deferring, started = DeferringVerifier(self._verifier), time.thread_time()
         opened = self._open(backlog.peer, frame, deferring if process else None)
         seconds = time.thread_time() - started
@@ -283,6 +290,7 @@ class FrameScheduler:
     def _on_verified(
         self, backlog: _Backlog, lane: int, parcel: Parcel, seconds: float, done: "asyncio.Task[tuple[bool, float]]"
     ) -> None:
+        """Finish a frame whose deferred signatures are now checked. `seconds` is the CPU time of opening it."""
         backlog.busy[lane] = False
         if done.cancelled():
             return
@@ -327,6 +335,7 @@ class FrameScheduler:
     def _on_checked(
         self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float, done: "asyncio.Task[float]"
     ) -> None:
+        """Deliver frames whose slow checks have ended. The result of `done` is the checks' CPU seconds."""
         backlog.busy[lane] = False
         if not done.cancelled():
             self._deliver_and_charge(backlog, opened, seconds + done.result())
@@ -357,7 +366,7 @@ class FrameScheduler:
                 self._accuse(backlog.peer, item.reason)
             else:
                 worth += self._deliver(backlog.peer, item)
-        if backlog.network and not backlog.in_background:
+        if backlog.network and not backlog.in_background:  # the background is throttled instead of charged
             seconds += time.thread_time() - started - worth
             if seconds > 0:
                 self._budget.charge(backlog.network, seconds)
@@ -417,7 +426,10 @@ class FrameScheduler:
         self._dispatch()
 
     def _serve_next_peer(self, waiting: deque[_Backlog]) -> None:
-        """Handle one frame of a network's next peer. With its allowance earned back, the peer leaves the background."""
+        """Handle one frame of a network's next peer.
+
+        The peer leaves the background if it has no more frames, its network is within budget again, or it is exempt.
+        """
         backlog = waiting.popleft()
         ready = [lane for lane in next(self._lane_orders) if backlog.lanes[lane] and not backlog.busy[lane]]
         if ready:

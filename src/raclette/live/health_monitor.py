@@ -64,7 +64,7 @@ _CLEAN_SHUTDOWN = "shutdown"
 
 
 class HealthMonitor:
-    """One host's health state and the latest facts."""
+    """The health state and the latest facts of one `host`, the object that does a node's I/O."""
 
     def __init__(self, host: "LiveHost", view: NodeView | None) -> None:
         self._host = host
@@ -73,7 +73,7 @@ class HealthMonitor:
         self.facts = Facts()
         self._lag = LagWatch()  # tracks how far the node is behind the chain
         self._stalled_ns = 0  # total stall time of the event loop
-        # How the last link ended, as the transport calls it; empty if none has.
+        # The transport's reason for the end of the last link, such as "silent"; empty if no link has ended.
         self.parting = ""
         # Leaders that consensus has abandoned for lack of progress since the start.
         self.view_changes = 0
@@ -128,7 +128,9 @@ class HealthMonitor:
             return None
         self._load_past_once()
         standing = self.conditions.standing
+        # Before the first check, and while the node is still JOINING its network, it cannot know the chain's height.
         awaits_peers = not self.facts.now or any(condition.name == JOINING for condition in standing)
+        # `height_evidence` is what the node knows of blocks beyond its own head.
         return self._lag.look(self._view.height_evidence(), standing, awaits_peers=awaits_peers)
 
     def readiness(self) -> tuple[bool, str]:
@@ -142,18 +144,21 @@ class HealthMonitor:
         return explain_isolation(self._gather(self._host.now()))
 
     def _look(self, now: int) -> None:
+        """Gather facts, update conditions, and do the periodic writes. `Facts.now` is 0 before the first call."""
         before, self.facts = self.facts, self._gather(now)
         if before.now:
-            self._count_view_changes(before.turn, self.facts.turn)
+            self._count_view_changes(before.turn, self.facts.turn)  # `turn` counts abandoned leaders
         self._update_conditions()
         self.horizon()  # updates `_lag`, also while no client asks
         self.note()
-        if self._stamper is not None:  # the stamp's write gives the probing sync something to store
+        # `probe` syncs the database of an idle node. Only with a stamper does that sync have something to write.
+        if self._stamper is not None:
             self._host.effects.probe(PROBE_SECONDS)
         if now - self._counts_saved_at >= COUNTS_INTERVAL:
             if isinstance(self._host.store, RocksStore):
                 self._host.store.save_counts()
-                self._host.store.sync_saves_counts = False  # saves that work in the sync of each vote
+                # By default every sync saves the statistics too, which would slow down each vote.
+                self._host.store.sync_saves_counts = False
             self._counts_saved_at = now
 
     def _update_conditions(self) -> None:
@@ -167,7 +172,10 @@ class HealthMonitor:
                 _log.warning("condition-began", name=condition.name, detail=condition.detail, advice=condition.helps)
 
     def note(self) -> None:
-        """Update the data folder's metadata for the next start. At a stop, the facts are old or absent."""
+        """Update the data folder's metadata for the next start.
+
+        The host also calls this when it stops. The facts may then be old, or may never have been gathered.
+        """
         folder, facts, view = self._host.settings.data_dir, self.facts, self._view
         if folder is None or view is None:
             return
@@ -187,6 +195,7 @@ class HealthMonitor:
     def _load_past_once(self) -> None:
         if self._past is None and self._view is not None:
             self._past = self._load_past(self._view)
+            # Tell `_lag` the final height of the previous run. If the database has less, that becomes `lost_height`.
             self._lag.recall(self._past.final, self._view.height_evidence())
 
     def _load_past(self, view: NodeView) -> FolderMetadata:
@@ -214,7 +223,7 @@ class HealthMonitor:
         host = self._host
         facts = Facts(peers=len(host.transport.links())) if self._view is None else self._view.facts()
         self._load_past_once()
-        # Node id -> obstacle, for unlinked validators and all that is dialled in vain, including the tracker.
+        # Node id -> obstacle, for unlinked validators and for each peer or tracker that is dialled without success.
         obstacles = {}
         if isinstance(host.transport, TlsTransport):
             obstacles, clones = host.transport.obstacles(facts.unlinked), host.transport.clones
@@ -225,7 +234,7 @@ class HealthMonitor:
                 twin_witnesses=clones.witnesses(),
                 cloned=clones.cloned(),
                 clock_offset=host.transport.clock_offset,
-                busy_links=tuple(sorted(host.transport.moving())),
+                busy_links=tuple(sorted(host.transport.moving())),  # links with a slow transfer under way
                 queued_bytes=sum(sum(link.queued_bytes) for link in host.transport.links()),
                 cut_links=host.transport.counters.links_lost["not-reading"],
             )
@@ -258,6 +267,7 @@ class HealthMonitor:
                 self._votes_sent = max(self._votes_sent, cast)
 
         if len(self._host.effects):
+            # The future of `mark` completes once all that is queued now, including these votes, has been sent.
             self._host.effects.mark().add_done_callback(on_sent)
         else:
             self._votes_sent = cast
@@ -273,6 +283,7 @@ class HealthMonitor:
         if link is None or not (online := handler.online(REASONS_MAX))[0]:
             return None
         # Name the configured address only if it differs from the one from which this node reaches the tracker.
+        # `hello.host` is the address that we announce; with `finds_address`, none is configured.
         announced = "" if transport.finds_address or transport.hello.host == link.local_host else transport.hello.host
         return Unreached(*online, transport.port, announced, link.local_host)
 
@@ -283,7 +294,8 @@ class HealthMonitor:
             # The tracker counts as a missing peer until it has once accepted us: before that, other peers are unknown.
             self._has_joined = self._has_joined or handler.joined
             missing -= {handler.tracker_id} if self._has_joined else set()
-        # A node that only accepts connections knows just that it had a link.
+        # A node that only accepts connections has no list of expected peers. It counts one as missing if its last link
+        # has ended other than by a clean shutdown.
         lost_last_link = not facts.peers and self.parting not in ("", _CLEAN_SHUTDOWN)
         return len(missing) or int(lost_last_link)
 
@@ -303,7 +315,7 @@ class HealthMonitor:
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
         self._names = {peer: known[peer] for peer in (*facts.voters, *forked) if peer in known}
-        # The id stays, since any peer can take a validator's name.
+        # A forked peer's label includes its id, since any peer can take a validator's name.
         names = {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in forked if peer in known}
         names |= {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}
         for peer in (*facts.unlinked, *facts.silent):

@@ -96,7 +96,8 @@ USEFUL_MAX = 4_096
 # How often the loop's lag is measured, and the lag that is worth a line in the log.
 LAG_INTERVAL_SECONDS = 0.25
 LAG_SECONDS_NOTABLE = 0.5
-# A node that is far behind logs only every n-th head: a line for each takes a quarter as much disk as empty blocks.
+# A node that is far behind logs only every n-th head. Logging each would take a quarter as much disk space as the
+# blocks themselves, if they are empty.
 FETCHED_HEADS_PER_LINE = 1_000
 # How long a stopping host waits for effects that are still behind a sync.
 DRAIN_SECONDS_MAX = 10.0
@@ -115,7 +116,7 @@ class HostSettings:
     gate_threads: int = 1
     data_dir: Path | None = None
     peer_budget: BudgetLimits = field(default_factory=BudgetLimits)
-    shared_genesis: Path | None = None
+    shared_genesis: Path | None = None  # the genesis file, if RPC clients may fetch it
     signature_process: bool = False
 
 
@@ -169,7 +170,7 @@ class TakesApprovals(Protocol):
 
 
 class FaucetHandler(Protocol):
-    """The host's faucet."""
+    """The host's faucet: an account of the operator that funds new users."""
 
     async def give(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
         """Pay `amount` to `address` within the faucet's limits; return the transaction, JSON-able. Raises Refused."""
@@ -208,6 +209,7 @@ class LiveHost:
         """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
         self.node = node
         self.transport = transport
+        # Returns the peers whose link is busy with a slow transfer; none if the transport cannot tell.
         self._busy_links = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
         self.store = store
         self.settings = settings or HostSettings()
@@ -231,11 +233,13 @@ class LiveHost:
         self._view = view
         if isinstance(view, NodeReads):
             view.clock = self.now
-        self._outdated = OutdatedPeers(view, transport)
+        self._outdated = OutdatedPeers(view, transport)  # handles peers that run an older or newer release
         # Peer -> number of its useful frames. The peer whose last one is oldest comes first.
         self._useful: dict[bytes, int] = {}
+        # Optional abilities of the node. A rater knows which peers are validators (`is_needed`), and `gains()` counts
+        # the new transactions and the useful answers that all peers have sent so far.
         self._rater = node if isinstance(node, RatesPeers) else None
-        self._gains = self._rater.gains if self._rater is not None else lambda: Gains(0, 0)
+        self._gains = self._rater.gains if self._rater is not None else lambda: Gains(transactions=0, answers=0)
         self._put_aside = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
         self._now = 0
@@ -249,6 +253,7 @@ class LiveHost:
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
         self.effects: EffectQueue[HostEffect] = EffectQueue(self._execute_queued, store.sync, self._fail)
+        # Runs expensive checks of transactions, such as proofs, in a thread, if the chain's application has any.
         self._slow: SlowChecks | None = None
         if view is not None and isinstance(view.ledger, ChecksSlowly):
             self._slow = SlowChecks(view.ledger, view, decode)
@@ -385,6 +390,7 @@ class LiveHost:
         """Pay from the operator's faucet. Raises Refused: "no-faucet", "syncing", or as `Faucet.give`."""
         if self.faucet is None:
             raise Refused("no-faucet", "this node has no faucet: its configuration has no [faucet] with a key_file")
+        # The horizon says which blocks the node has, and how far the chain is known to reach.
         if (horizon := self.watch.horizon()) is not None and horizon.is_behind:
             raise Refused("syncing", f"the faucet signs nothing now; try again later. {horizon.note}")
         return await self.faucet.give(address, amount, name=name, request=request, client=client)
@@ -446,7 +452,7 @@ class LiveHost:
         if hello.role is Role.TRACKER:
             # The node keeps no scores for trackers, so other peers that claim this role are dropped.
             if self.tracker_handler is None or not self.tracker_handler.on_tracker_up(hello):
-                self.transport.drop(hello.node_id, "not-our-tracker", 0)
+                self.transport.drop(hello.node_id, "not-our-tracker", 0)  # 0: without a ban
             return
         if self._outdated.admits(hello):
             self._handle_event(Connected(self.now(), hello.node_id))
@@ -457,7 +463,7 @@ class LiveHost:
         self._outdated.forget(peer)
         if self.tracker_handler is not None and self.tracker_handler.on_tracker_down(peer):
             return
-        self.watch.parting = reason
+        self.watch.parting = reason  # the health monitor reports why the last link ended
         self._handle_event(Disconnected(self.now(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
@@ -471,7 +477,7 @@ class LiveHost:
         if self.tracker_handler is not None:
             self.tracker_handler.on_tracker_frame(peer, frame)
         if self.finder is not None:
-            # Addresses are repeated, so those of a peer that has used up its allowance can be dropped.
+            # Peers resend addresses regularly, so it is safe to drop this frame if the peer is over its CPU budget.
             self.scheduler.do_within_budget(peer, partial(self._pass_to_finder, self.finder, peer, frame))
 
     def _pass_to_finder(self, finder: FinderHandler, peer: bytes, frame: bytes) -> None:
@@ -487,7 +493,10 @@ class LiveHost:
     # -- events in
 
     def _report_clock_lead(self) -> None:
-        """Report changes of the clock's lead to the node."""
+        """Tell the node how far its time is ahead of the system clock, which happens when that is set back.
+
+        A report `is_due` when the lead has changed by at least a second, or has ended.
+        """
         now = self.now()
         ahead = self._clock.ahead if isinstance(self._clock, NodeClock) else 0
         if ClockSet.is_due(ahead, self._reported_lead):
@@ -523,6 +532,7 @@ class LiveHost:
                 handler(effect)
         if queued:
             self.effects.add(queued)
+            # Back-pressure: deliver no frames until the effects queued so far are done, which `mark` signals.
             if len(self.effects) > EFFECTS_WAITING_MAX and not self._held:
                 self._held = True
                 self.scheduler.hold(True)
@@ -553,6 +563,7 @@ class LiveHost:
 
     def _fire(self, name: str) -> None:
         del self._timers[name]
+        # Name the peers whose frames are still queued here or in transit, since the awaited answer may be among them.
         self._handle_event(Fired(self.now(), name, self.scheduler.unheard(), self._busy_links()))
 
     def _on_sealed(self, header: Header) -> None:
@@ -613,7 +624,7 @@ class LiveHost:
 
     def _on_refused_frame(self, peer: bytes, reason: str) -> None:
         self.faults[reason] += 1
-        if not self._outdated.excuses(peer, reason):
+        if not self._outdated.excuses(peer, reason):  # a newer release may send transactions unknown to ours
             self._handle_event(Misbehaved(self.now(), peer, reason))
 
     @property
@@ -628,7 +639,8 @@ class LiveHost:
         if not self._alive:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
         if self.watch.facts.is_replaced:
-            # With this reason, wallets keep a transaction that an earlier attempt may have delivered.
+            # Another machine has taken over this validator. The reason "node-stopping" makes wallets keep the
+            # transaction, which an earlier attempt may have delivered.
             why = "this node is replaced and has left the network; send the transaction to another node"
             return [Refused("node-stopping", why) for _ in transactions]
         if self._disk_hangs:

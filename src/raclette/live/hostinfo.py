@@ -16,14 +16,18 @@ if TYPE_CHECKING:
 
 
 def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
-    """Return the host's identity, uptime, health, load, links and services, JSON-able."""
+    """Return the host's identity, uptime, health, load, links and services, JSON-able.
+
+    `view` is read-only access to the node's chain. The *faucet* is an account that funds new users, and the *tracker*
+    is the directory server of peers.
+    """
     data_dir, horizon = host.settings.data_dir, host.watch.horizon()
     return {
         "name": host.settings.name,
         "node_id": host.node.node_id.hex(),
         "started_at": host.started_at // SECOND,
         "uptime_s": (host.now() - host.started_at) // SECOND,
-        **host.watch.info(),
+        **host.watch.info(),  # the health monitor's state and active problems
         "horizon": None if horizon is None else horizon.to_json(),  # the range of blocks that answers cover
         "loop_lag_ms": round(host.loop_lag_seconds * 1000, 1),
         "effects_waiting": len(host.effects),  # the node's actions that wait for an fsync
@@ -33,7 +37,7 @@ def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
         "links": [describe_link(link) for link in host.transport.links()],
         "faucet": host.faucet.info() if host.faucet is not None else None,
         "tracker": host.tracker_handler.info() if host.tracker_handler is not None else None,
-        "indexed_to": host.index.reached if host.index is not None else None,
+        "indexed_to": host.index.reached if host.index is not None else None,  # the last block indexed by account
         "backup": describe_backup(data_dir, view) if data_dir is not None else None,
     }
 
@@ -41,14 +45,15 @@ def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
 def describe_link(link: LinkStatus) -> dict[str, Any]:
     """Return a link's status, JSON-able."""
     return {
+        # `hello` is the peer's description of itself, of which only the node id is proven.
         "node_id": link.hello.node_id.hex(),
         "name": link.hello.name,
         "version": link.hello.software or UNIDENTIFIED,
         "rules": link.hello.rules,  # the latest version of the chain's rules that the peer can follow
         "role": link.hello.role.name.lower(),
         "address": link.address,
-        "dialled": link.dialled,
+        "dialled": link.dialled,  # whether this side opened the connection
         "round_trip_us": link.round_trip // 1000,
         "queued_bytes": list(link.queued_bytes),  # for each send queue: consensus, blocks, transactions
-        "dropped": link.dropped,
+        "dropped": link.dropped,  # frames discarded because a send queue was full
     }

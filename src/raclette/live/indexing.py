@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 # Seconds of pause when the index has reached the head, or the loop lags.
 IDLE_S = 0.5
-# Pause as a multiple of the work time: a tenth of a core at most, and a hundredth while transactions are pending.
+# The pause after a turn, as a multiple of the turn's duration. Indexing thus takes at most a tenth of a core, and a
+# hundredth while the mempool has transactions.
 REST = 9
 REST_BUSY = 99
 # Event loop lag (s) from which indexing yields to the node.
@@ -26,7 +27,7 @@ _log = Logger("index")
 
 
 class Indexing:
-    """One task on the host's loop. Nothing happens where the host keeps no index."""
+    """The indexing task, on the event loop of the `host` that runs the node. It ends at once if there is no index."""
 
     def __init__(self, host: "LiveHost") -> None:
         self._host = host
@@ -48,9 +49,10 @@ class Indexing:
         while index is not None and host.failure is None:
             began = time.perf_counter()
             try:
+                # `turn` returns False if it had nothing to do. `reached` is the number of the last indexed block.
                 has_more = host.loop_lag_seconds < LAG_S_MAX and index.turn() and index.reached < host.view.head.number
-            except Exception as error:  # a custom ledger may fail in any way
+            except Exception as error:  # indexing calls the ledger, which may be a user's code
                 _log.error("index-stopped", error=str(error) or repr(error), why="the node goes on without it")
                 return
-            pause_factor = REST_BUSY if len(host.view.pool) else REST
+            pause_factor = REST_BUSY if len(host.view.pool) else REST  # `pool` is the mempool
             await asyncio.sleep(pause_factor * (time.perf_counter() - began) if has_more else IDLE_S)

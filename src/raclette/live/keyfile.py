@@ -64,6 +64,7 @@ def load_key(path: Path) -> bytes:
             f"`openssl pkey -in {path} -out NEW` writes it, with mode 0600"
         )
     try:
+        # Re-encode as plain UTF-8, in case an editor has saved the file with a byte order mark.
         key = load_pem_private_key(decode(pem).encode(), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise ConfigError(f"key file {path}: not a private key in PEM") from error

@@ -27,7 +27,7 @@ from raclette.store.slow_work_notice import disable_notice
 LEVELS = ("debug", "info", "warning", "error", "critical")
 _SYSLOG_PRIORITIES = dict(zip(LEVELS, (7, 6, 4, 3, 2), strict=True))
 FORMATS = ("console", "json")
-# Keys that JSON lines also have under their former name, for existing queries.
+# Key -> its name in older releases. JSON lines carry both, so that operators' log queries keep working.
 _FORMER_KEYS = {"component": "room", "advice": "helps"}
 
 
@@ -169,7 +169,7 @@ def set_up_logs(
     if style not in FORMATS:
         raise ConfigError(f"log.format: {style!r}; accepted: {', '.join(FORMATS)}")
     stream = stream or sys.stderr
-    disable_notice()
+    disable_notice()  # the database's plain-text notice of slow work does not belong in a structured log
     processors: list[structlog.typing.Processor] = [
         structlog.contextvars.merge_contextvars,
         lambda logger, method, event: {**always, **event},
@@ -188,7 +188,7 @@ def set_up_logs(
         processors.append(structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText())
     if _is_journal(stream):
         processors.append(_for_journal)
-    atexit.unregister(_discard_unwritable_output)
+    atexit.unregister(_discard_unwritable_output)  # so that repeated calls register it only once
     atexit.register(_discard_unwritable_output)
     structlog.configure(
         processors=processors,

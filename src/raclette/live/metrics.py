@@ -32,9 +32,9 @@ from raclette.node.host import Lane
 from raclette.node.view import NodeView
 from raclette.primitives.units import SECOND
 
-# From a cached write to a disk that is in trouble.
+# Histogram buckets for an fsync, which range from a cached write to a disk that is in trouble.
 SYNC_SECONDS_BUCKETS = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 1.0, 5.0)
-# From one vote to a block full of transactions.
+# Histogram buckets for verifying frames, which range from one vote to a block full of transactions.
 GATE_SECONDS_BUCKETS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5)
 
 REQUEST_BYTES_MAX = 8_192
@@ -47,7 +47,7 @@ _TEXT = "text/plain; charset=utf-8"
 
 
 class HostCollector(Collector):
-    """Reads a host, its transport and its node's view at the moment of a scrape."""
+    """Collector that reads a host, its transport and its node's read-only `view` at each scrape."""
 
     def __init__(self, host: LiveHost, transport: TlsTransport, view: NodeView | None) -> None:
         self._host = host
@@ -97,6 +97,7 @@ class HostCollector(Collector):
 
     def _condition(self) -> Iterator[Metric]:
         monitor = self._host.watch
+        # `facts` is the health monitor's latest snapshot of the node, and `standing` lists the active conditions.
         facts, active = monitor.facts, {condition.name for condition in monitor.conditions.standing}
         if monitor.conditions.word == LEVEL:  # `word` is the overall health state
             active.add(LEVEL)
@@ -104,7 +105,7 @@ class HostCollector(Collector):
         for name in (LEVEL, *monitor.conditions.names):
             condition.add_metric([name], int(name in active))
         yield condition
-        behind = max(0, facts.highest - facts.height)
+        behind = max(0, facts.highest - facts.height)  # the height that peers credibly claim, less ours
         yield GaugeMetricFamily("raclette_blocks_behind", "Blocks behind the peers' height", behind)
         yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", monitor.view_changes)
         yield CounterMetricFamily("raclette_votes", "Votes sent", facts.votes_cast)
@@ -185,7 +186,7 @@ def _of_mempool(stats: Mapping[str, int]) -> Iterator[Metric]:
     yield waiting
     yield GaugeMetricFamily("raclette_mempool_transactions_max", "Capacity of the mempool", stats["limit"])
     yield GaugeMetricFamily("raclette_mempool_bytes", "Size of pooled transactions", stats["bytes"])
-    # Dashboards of earlier versions read all of it under one name.
+    # Also export all figures under one name, which the dashboards of earlier versions read.
     everything = GaugeMetricFamily("raclette_mempool", "All mempool figures, in mixed units", labels=["what"])
     for what, count in stats.items():
         everything.add_metric([what], count)
@@ -265,7 +266,10 @@ class MetricsServer:
         return cls(lambda: generate_latest(collector), lambda: (False, "failed") if host.failure else (True, LEVEL))
 
     async def start(self, host: str, port: int, *, awaits_address: bool = False) -> None:
-        """Listen. `awaits_address` as for `sockets.bind`. Raises ConfigError if the port cannot be had."""
+        """Start listening. Raises ConfigError if the port cannot be bound.
+
+        `awaits_address` allows an IP address that the machine does not have yet.
+        """
         listener = bind(host, port, "metrics.listen", awaits_address=awaits_address)
         self.port = int(listener.getsockname()[1])
         self._server = await asyncio.start_server(self._serve, sock=listener, limit=REQUEST_BYTES_MAX)
@@ -291,6 +295,7 @@ class MetricsServer:
             writer.transport.abort()  # `close` would keep the socket until the client has read everything
 
     def _admit(self, writer: asyncio.StreamWriter) -> None:
+        """Register a new connection. If there are too many, close the oldest of the network that has the most."""
         address = writer.get_extra_info("peername")
         self._open[writer] = network_of(address[0]) if address else ""
         if len(self._open) > CONNECTIONS_MAX:

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator
 
 from raclette.node.host import Notice
 
-# Notices queued for one subscriber. Subscribers normally read far faster than blocks arrive; one that falls this far
-# behind loses the oldest and receives their count.
+# The most notices queued for one subscriber. Subscribers normally read far faster than blocks arrive. One that falls
+# this far behind loses the oldest notices, which `Subscription.lost` counts.
 NOTICES_MAX = 1_024
 
 

@@ -44,17 +44,17 @@ from raclette.store.database import claim_store, read_identity
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.times import format_time
 
-# In `meta`: sha256 of the genesis file, and its rules in JSON.
+# A key in the table `meta`. Its value is the SHA-256 of the genesis file, followed by the rules in JSON.
 FILE_KEY = b"live/genesis-file"
-# In `meta`: the header of the chain's block 0, which a tracker's database has nowhere else.
+# A key in the table `meta`. Its value is the header of block 0, which a tracker's database has nowhere else.
 FIRST_KEY = b"live/genesis-header"
 
-# From this size on a genesis file has so many accounts that compiled hashes save time.
+# From this size on, a genesis file has so many accounts that compiling the hash functions to machine code pays off.
 LARGE_BYTES = MEBIBYTE
 
 # A genesis timestamp more than this far in the future causes a warning.
 AHEAD_SECONDS = 24 * 60 * 60
-# A genesis timestamp in 2242 or later is not in seconds.
+# A genesis timestamp from here on (the year 2242) is taken for a mistake, such as milliseconds instead of seconds.
 TIMESTAMP_END = 1 << 33
 _SECONDS_IN_400_YEARS = 146_097 * 24 * 60 * 60
 
@@ -80,6 +80,7 @@ def open_origin(
     """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
 
     Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
+    A dry run passes a `disk` that writes nothing (`is_written` is False).
     """
     data = _read(file)
     digest = sha256(data)
@@ -88,8 +89,8 @@ def open_origin(
     if opened is None:
         with _without_gc():
             opened = _open_from_file(file, data, digest, database, with_chain, options, disk)
-    # We hold the database's lock, so no replacement (`database_swap`) is running. The folder of one that was killed
-    # must go: its copy of the voting record is outdated from now on.
+    # We hold the database's lock, so no command is building a replacement for it (`database_swap`). Delete what a
+    # killed command has left: its copy of the voting record becomes outdated as soon as this node votes.
     if disk.is_written:
         with suppress(OSError):
             remove_leftovers(data_dir)
@@ -112,6 +113,7 @@ def _open_from_file(
     trie_nodes: list[tuple[bytes, bytes]] = []
 
     def root_of(state: dict[bytes, bytes]) -> bytes:
+        """Return the state's Merkle root, and keep the trie's nodes so that storing block 0 need not rebuild them."""
         trie_nodes.extend(nodes_of_state(state))
         return root_of_nodes(trie_nodes)
 
@@ -122,7 +124,7 @@ def _open_from_file(
             f"genesis file {file}: timestamp is {genesis.timestamp}, {_date(genesis.timestamp)}; accepted: seconds "
             "since 1970, where JavaScript's Date.now() has milliseconds"
         )
-    if genesis.unused:
+    if genesis.unused:  # keys that only other Ethereum clients use
         _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="nothing here depends on them")
     _make_directory(database.parent, disk)
     rules = replace(genesis, alloc={})
@@ -131,6 +133,7 @@ def _open_from_file(
         block = _claim(store, database, rules, block)
         if with_chain:
             _mark_if_empty(store, database, block.hash, genesis.protocol)
+            # Store block 0 and its state, unless the database has them.
             begin(Archive(store), block, state, genesis.chain_id, trie_nodes)
         batch = Batch()
         batch.put(Table.META, FILE_KEY, digest + json.dumps(rules.to_json()).encode())
@@ -143,10 +146,14 @@ def _open_from_file(
 
 
 def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: str) -> None:
-    """Before block 0 is stored, mark the database as new, or its voting record as lost if a node has run here."""
+    """Before block 0 is stored, mark the database as new, or its voting record as lost if a node has run here.
+
+    "New" means that the key has not signed in this folder, although it may have on another machine.
+    """
     if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
+        # `is_in_copy`: the folder is part of a server's backup, so its node has run elsewhere.
         is_lost = has_run(database.parent, genesis_hash) or is_in_copy(database.parent)
-        if is_lost and keeps_votes(find_protocol(protocol)):
+        if is_lost and keeps_votes(find_protocol(protocol)):  # nodes that only mine have no voting record
             why = (
                 "a node has run in this folder; after one start without its database, a validator does not sign, "
                 "even with the database back. If it is on a volume, mount that before the start"
@@ -168,6 +175,8 @@ def _validate(
     file: Path, data: bytes, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Genesis, Block, dict[bytes, bytes]]:
     """Return the genesis, block 0 and its state. Raises ConfigError with the file's name and all its mistakes."""
+    # `examine` and `attempt` add errors to `mistakes` instead of raising them. An invalid protocol or ledger (the
+    # chain's application) becomes "", and a failed attempt returns None.
     mistakes = ErrorCollector()
     with _errors_naming(file):
         genesis = Genesis.examine(data, mistakes)
@@ -188,7 +197,7 @@ def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]
 
 
 def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
-    """Claim the database for this chain; return block 0 as stored there."""
+    """Mark an empty database as this chain's, and return its block 0. Raises StoreRefused for another chain's."""
     stored = block_as_kept(store, rules, block)
     if stored.hash != block.hash:
         _log.warning(
@@ -206,7 +215,8 @@ def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
     if row is None or encoded is None:
         return block
     header = Header.decode(encoded)
-    # The spelling affects only `mix_hash`. That also covers the rules, which are therefore compared separately.
+    # The spelling affects only the header's `mix_hash`, so compare the headers without it. That hash also commits to
+    # the rules, which must therefore be compared separately.
     is_same = replace(header, mix_hash=block.header.mix_hash) == block.header
     return (
         Block(header) if is_same and _rules_only(Genesis.from_json(row[HASH_BYTES:])) == _rules_only(genesis) else block
@@ -214,6 +224,7 @@ def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
 
 
 def _rules_only(genesis: Genesis) -> Genesis:
+    """Return the genesis without accounts and with the default `spelling` option, for comparisons."""
     return replace(genesis, alloc={}, spelling=SPELLINGS[0])
 
 
@@ -257,7 +268,7 @@ def read_genesis(path: Path) -> Genesis:
 
 def load_genesis(path: Path) -> Genesis:
     """Read a genesis file and validate it with its protocol and ledger. Raises ConfigError."""
-    return _validate(path, _read(path), lambda state: EMPTY_ROOT)[0]
+    return _validate(path, _read(path), lambda state: EMPTY_ROOT)[0]  # the block is discarded, so skip its state root
 
 
 def chain_identity(genesis: Genesis) -> ChainIdentity:

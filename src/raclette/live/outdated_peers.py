@@ -22,12 +22,12 @@ from raclette.protocols.terms.messages import APPROVALS, ENVELOPE, HANDOVER
 
 _log = Logger("host")
 
-# The peer's log shows this.
+# The reason for closing a link. It is sent to the peer, whose log shows it.
 REASON = "too old for this chain, whose validators have changed: upgrade Raclette"
 
 
 class OutdatedPeers:
-    """The outdated ones among a host's links. There are none on a chain without terms."""
+    """The record of which linked peers are outdated or newer. There are none on a chain without terms."""
 
     def __init__(self, view: NodeView | None, transport: Transport) -> None:
         self._view, self._transport = view, transport
@@ -40,7 +40,10 @@ class OutdatedPeers:
         return None if terms is None else terms.current.number
 
     def admits(self, hello: PeerHello) -> bool:
-        """Record a new link; close it and return False if the peer cannot follow the chain."""
+        """Record a new link; close it and return False if the peer cannot follow the chain.
+
+        `hello` is the peer's first message, and RULES_KNOWN is the version that our own hello announces.
+        """
         if hello.rules > RULES_KNOWN and self._term() is not None:
             self._newer.add(hello.node_id)
         # None: the peer needs no special handling. 0: it is outdated, but can still follow. Above 0: it cannot.
@@ -57,11 +60,14 @@ class OutdatedPeers:
         self._newer.discard(peer)
 
     def excuses(self, peer: bytes, fault: str) -> bool:
-        """Return whether this node's older release may explain the fault. The peer's CPU budget still applies."""
+        """Return whether the peer's fault may be due to this node's older release, and so deserves no penalty."""
         return fault == "bad-transaction" and peer in self._newer
 
     def receivers(self, effect: Transmit) -> tuple[bytes, ...]:
-        """Return the frame's receivers that can read it. After term 0, also close outdated peers' links."""
+        """Return the frame's receivers that can read it. After term 0, also close outdated peers' links.
+
+        `effect` is the node's request to send one message, its `frame`, to its `peers`.
+        """
         if not self._outdated or self._outdated.isdisjoint(effect.peers):
             return effect.peers
         up_to_date = tuple(peer for peer in effect.peers if peer not in self._outdated)
@@ -70,10 +76,11 @@ class OutdatedPeers:
                 self._close(peer)
             return up_to_date
         frame = wire.parse(effect.frame)
+        # A consensus message is in one of these two protobuf fields. For other frames, both payloads are empty.
         payload = frame.engine.payload or frame.public_message.payload
         # A payload's first byte is its kind, and these are the kinds of `protocols.terms`.
         return up_to_date if payload.startswith((ENVELOPE, APPROVALS, HANDOVER)) else effect.peers
 
     def _close(self, peer: bytes) -> None:
         _log.warning("peer-dropped", peer=peer.hex()[:16], reason=REASON, ban_s=0)
-        self._transport.drop(peer, REASON, 0)
+        self._transport.drop(peer, REASON, 0)  # 0: without a ban

@@ -15,7 +15,7 @@ from raclette.live.sockets import EVERYWHERE
 
 LOOPBACK = "127.0.0.1"
 ALL_IPV4 = "0.0.0.0"
-WILDCARDS = (ALL_IPV4, EVERYWHERE)
+WILDCARDS = (ALL_IPV4, EVERYWHERE)  # EVERYWHERE is "::", all interfaces of both IP versions
 # Link-local addresses are valid only with an interface name, which differs between machines.
 _LINK_LOCAL = "fe80:"
 
@@ -58,6 +58,7 @@ def listen_host_of_member(tracker_ip: str, tracker_listens: str, dialled: str = 
     """
     if not is_loopback(tracker_ip):
         return listen_host(dialled or tracker_ip)
+    # The tracker is on this machine. If other machines can reach it, they must be able to reach this peer too.
     return tracker_listens if tracker_listens in WILDCARDS else listen_host(tracker_ip)
 
 
@@ -68,7 +69,10 @@ def host_to_announce(own_ends: Iterable[str]) -> str:
 
 
 def host_as_seen(own_end: str, far_end: str) -> str:
-    """Return the host from which a link comes; loopback for this machine, whichever of its addresses was dialled."""
+    """Return the host from which a link comes; loopback for this machine, whichever of its addresses was dialled.
+
+    Both ends of a link have the same IP address only if it stays within one machine.
+    """
     return LOOPBACK if own_end == far_end or is_loopback(far_end) else far_end
 
 

@@ -21,12 +21,12 @@ _ALL = ""
 class BudgetLimits:
     """The limits of the budgets. Bursts are CPU seconds, and shares are fractions of one core."""
 
-    # For all frames in the background.
+    # The share of the background queue, for all networks that are over budget.
     background_share: float = 0.25
     # For one network. The burst covers a few hundred ordinary frames, or one batch of headers.
     network_burst: float = 0.010
     network_share: float = 0.05
-    # For all networks together. The burst is shorter than an acceptable delay of a payment.
+    # For all networks together. The burst is so short that a payment that waits behind it is not noticeably delayed.
     total_burst: float = 0.020
     total_share: float = 0.15
 

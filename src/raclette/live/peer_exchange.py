@@ -1,6 +1,6 @@
 """Peer exchange: linked peers tell each other where they and their other peers listen.
 
-Without a tracker, peers that all joined the same one would be apart as soon as that one leaves. Each peer sends a
+Without a tracker, peers that all joined through one peer would lose each other when it leaves. Each peer sends a
 signed record of its own address to its links, and passes on the records of peers that it is linked with now. A peer
 dials those that it hears of until it has `LINKS_MAX` links.
 
@@ -28,17 +28,17 @@ from raclette.primitives.signing import Signer
 
 _RANDOM = SystemRandom()
 LOOK_SECONDS = 1.0  # interval of the periodic check, `look`
-# Links beyond which learned addresses are not dialled, unless fewer than DIALLED_MIN peers were. Inbound links are
-# still accepted.
+# A peer with LINKS_MAX links dials no further learned address, unless it has opened fewer than DIALLED_MIN of them
+# itself. That keeps an attacker's inbound links from isolating it. Inbound links are still accepted.
 LINKS_MAX, DIALLED_MIN = 16, 4
-# Records kept, and how many of them one peer may bring: each costs a signature check.
+# The most records kept, and the most that one peer may supply, since each costs a signature check.
 RECORDS_MAX, RECORDS_PER_PEER = 256, 64
 # A learned peer that is unreachable for this long is forgotten.
 GIVE_UP_SECONDS = 300.0
 # A check that is this late means that this process was stalled, not that its peers were away.
 PAUSE_SECONDS = 10.0
-# Interval at which records are resent, since a busy peer may have dropped them. Within it a peer can change its record
-# CHANGES_MAX times; signing costs the author nothing.
+# Records are resent at this interval, since a busy peer may have dropped them. Within one interval, only CHANGES_MAX
+# new records of a node are accepted, since it could otherwise flood the network with them.
 REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
 
 
@@ -115,12 +115,14 @@ class PeerExchange:
         """Send linked peers the records that they lack, and dial known peers that are not linked."""
         now, linked = time.monotonic(), self._linked()
         if (elapsed := now - self._checked_at) > PAUSE_SECONDS:
+            # Do not count our own stall towards GIVE_UP_SECONDS.
             self._learned = {peer: since + elapsed for peer, since in self._learned.items()}
         self._checked_at = now
         if now - self._repeated_at >= REPEAT_SECONDS:
             self._repeated_at = now
             self._told.clear()
             self._changes.clear()
+        # Limit `_told` to linked peers, and to the signatures of records that are still current.
         current = {record.signature for record in self._records.values()}
         if self._own is not None:
             current.add(self._own.signature)
@@ -141,11 +143,13 @@ class PeerExchange:
         return tuple(link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE)
 
     def _announce(self, record: PeerRecord, peers: tuple[bytes, ...]) -> None:
+        """Send the record to those of `peers` that do not have it yet."""
         receivers = tuple(peer for peer in peers if peer != record.node_id and record.signature not in self._told[peer])
         for peer in receivers:
             self._told[peer].add(record.signature)
         if receivers:
             frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
+            # `Lane.BLOCKS` is the send queue of middle priority, and the string is a label for traffic statistics.
             self._transport.send(receivers, Lane.BLOCKS, frame, "peer-exchange", Service.TRACKER)
 
     def _dial(self, linked: tuple[bytes, ...]) -> None:
@@ -193,6 +197,7 @@ class PeerExchange:
             return None
         if self._own is None or (self._own.host, self._own.port) != (host, port):
             node_id, name = self._signer.public_key, self._transport.hello.name
-            record = PeerRecord(self._chain_id, node_id, name, b"", host, port, time.time_ns())
+            # The empty field is the optional key of an account for payments.
+            record = PeerRecord(self._chain_id, node_id, name, b"", host, port, sequence=time.time_ns())
             self._own = record.signed(self._signer)
         return self._own

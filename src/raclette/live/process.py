@@ -73,7 +73,7 @@ _log = Logger("process")
 
 @dataclass(slots=True)
 class NodeProcess:
-    """A running node and its components. The host's `failure` tells whether it ended cleanly."""
+    """A running node and its components. `host.failure` is the error that has stopped it, if any."""
 
     config: NodeConfigFile
     node: Node
@@ -111,6 +111,7 @@ def _advertised(config: NodeConfigFile) -> tuple[str, int] | None:
 
 
 def _searcher_factory(config: NodeConfigFile) -> SearcherFactory:
+    """Return the factory of the proof-of-work miner. With `miner_threads` 0, one thread mines on request."""
     from raclette.live.miner.driver import Miner  # only miners need it
 
     threads = max(1, config.node.miner_threads)
@@ -134,7 +135,7 @@ def _tracker_client(
         signer,
         transport,
         store,
-        is_validator=node.is_needed,
+        is_validator=node.is_needed,  # also true for nodes that are about to become validators
         configured=configured,
         usefulness=host.usefulness,
         places=config.network.max_peers,
@@ -152,8 +153,9 @@ def _tune_interpreter() -> None:
 
     sys.setswitchinterval(THREAD_SWITCH_SECONDS)
     enable_compiled_functions()
-    ECDSA(SHA256())  # imports a backend, which the P-256 precompile would otherwise need a file descriptor for
-    collect_seldom()
+    # Import the ECDSA backend now. The EVM's P-256 check would import it late, when no file descriptor may be left.
+    ECDSA(SHA256())
+    collect_seldom()  # makes garbage collections rare
 
 
 @asynccontextmanager
@@ -188,8 +190,9 @@ def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_ha
     if node.node_id not in owners and node.node_id in node.engine.validators():
         await_renewal(store)
     elif node.record.salt and not is_drawn_by_node(store):
-        # The salt is from a command or an earlier release. Such a release may have shown it here, and its renewal may
-        # be under way, so it stays valid if a node has run here.
+        # The record is already marked as lost, but a command or an earlier release drew the salt, so draw a new one. An
+        # earlier release that ran here may have shown the old code to the operator, and a renewal that names it may be
+        # under way. In that case the old code stays valid too.
         may_be_shown = bool(last_node_id) or has_run(data_dir, genesis_hash)
         await_renewal(store, node.record.salt if may_be_shown else "")
     else:
@@ -208,7 +211,7 @@ async def prepare_process(
     """
     if config.network.tracker and not config.node.name:
         raise ConfigError("node.name: needed where network.tracker is set; accepted: a name of your own")
-    refuse_if_failed(config.node.data_dir)
+    refuse_if_failed(config.node.data_dir)  # a node that has failed a safety self-check must not restart
     if not config.node.compiled_code:
         disable_compiled_code()
     database = open_origin(
@@ -220,7 +223,7 @@ async def prepare_process(
         if isinstance(store, RocksStore) and store.dropped_bytes:
             why = "a power cut; all that was synced is there"
             _log.warning("database-end-dropped", bytes=store.dropped_bytes, why=why)
-        seed = disk.node_key(config.key_path)
+        seed = disk.node_key(config.key_path)  # the 32 bytes of the node's private key
         signer = Ed25519Signer(seed)
         beneficiary, active = parse_address(config.node.beneficiary), config.node.active
         core_config = node_config(
@@ -240,13 +243,15 @@ async def prepare_process(
         )
         if disk.is_written:
             node = _open_in_folder(core_config, store, config.node.data_dir, chain.genesis_hash)
+            # Let the ledger (the chain's application) do slow preparations now, before the node has to vote.
             optional_members(node.ledger).on_node_start()
         else:
-            # Skip the check beside a running node, whose folder metadata gets ahead of our view of its database.
+            # Skip the check if a running node holds the database. That node keeps updating the folder's metadata, so
+            # our read-only view of its database would look outdated.
             if disk.holder is None:
                 _warn_if_outdated(store, read_past(config.node.data_dir, chain.genesis_hash))
             node = open_node(core_config, store)
-        resets = follow_resets(node, config.node.data_dir)
+        resets = follow_resets(node, config.node.data_dir)  # applies the reset files in the data folder
         transport = TlsTransport(
             seed,
             chain,
@@ -254,7 +259,7 @@ async def prepare_process(
             advertise=_advertised(config),
             name=config.node.name,
             limits=config.limits.transport(_dial_limit(config)),
-            awaits_address=True,
+            awaits_address=True,  # the machine may get its IP address only later
         )
         tracker_id = parse_peer(config.network.tracker).node_id if config.network.tracker else None
         transport.admission = node_admission(
@@ -280,6 +285,7 @@ async def prepare_process(
             decode=node.decode,
             view=node.view,
             settings=settings,
+            # A protocol that `seals` uses proof of work, and needs a miner.
             make_searcher=_searcher_factory(config) if find_protocol(database.genesis.protocol).seals else None,
         )
         cleanup.push_async_callback(stop_and_flush, host, node.chain)
@@ -295,6 +301,7 @@ async def prepare_process(
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         cleanup.callback(finder.stop)
         if disk.is_written:
+            # Count each fsync in the database and in the folder, so that a later start can detect an old copy.
             host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, chain.genesis_hash))
         host.start_node()
         if config.node.keep_blocks and disk.is_written and isinstance(store, RocksStore):
@@ -304,6 +311,7 @@ async def prepare_process(
         if config.network.share_genesis:
             snapshots = SnapshotServer(node, store, config.node.data_dir)
             cleanup.push_async_callback(snapshots.stop)
+            # Serve the genesis file, peers' addresses and snapshots to new nodes.
             transport.bootstrap = Bootstrap(
                 config.node.genesis,
                 chain,
@@ -321,7 +329,8 @@ async def prepare_process(
         addresses = addresses_of(config, serves_clients=serves_clients)
         # Only a dry run warns here of an address that the machine lacks. A real start warns when it listens.
         check_addresses(addresses, are_held=disk.holder is not None, warns=not disk.is_written)
-        # Warn of unsafe protocol parameters: those of genesis, or the current term's once the term has changed.
+        # Warn of unsafe protocol parameters: those of genesis, or the current term's once the term has changed. A term
+        # with a `problem` is one that this release cannot follow.
         parameters, terms = database.genesis.protocol_parameters, node.view.terms()
         if terms is not None and terms.borders and not terms.current.problem:
             parameters = terms.current.record.parameters
@@ -360,6 +369,7 @@ def _dial_limit(config: NodeConfigFile) -> int:
 
 
 def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tracker: TrackerClient | None) -> None:
+    """Start dialling the configured peers and the tracker. `want` makes the transport redial a peer for good."""
     addresses_by_peer: dict[bytes, list[PeerAddress]] = {}
     for peer in config.peers:
         addresses_by_peer.setdefault(peer.node_id, []).append(peer)
@@ -372,7 +382,7 @@ def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tr
 
 def _listed_addresses(machine: TrackerMachine) -> list[PeerAddress]:
     """Return the addresses of some peers that the tracker lists."""
-    records = map(machine.book.record, machine.book.listed_after(b"", GENESIS_PEERS_MAX))
+    records = map(machine.book.record, machine.book.listed_after(b"", GENESIS_PEERS_MAX))  # b"": from the first id on
     return [record.address for record in records if record.address is not None]
 
 
@@ -387,7 +397,7 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
             ping_interval=int(config.tracker.ping_interval_s * SECOND), records_max=config.tracker.records_max
         )
         policy = NeighbourPolicy.parse(config.tracker.neighbours)
-        random = Random(int.from_bytes(seed[:8], "big"))
+        random = Random(int.from_bytes(seed[:8], "big"))  # for the choice of neighbours and for retry jitter
         machine = TrackerMachine(store, chain.chain_id, policy, random, limits)
         transport = TlsTransport(
             seed,

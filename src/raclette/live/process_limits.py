@@ -2,6 +2,7 @@
 
 The database fails without file descriptors, so the process reduces its connections if its limit is low.
 The database aborts silently if it cannot start a thread, so that is tested first.
+The process is a node, or a *tracker* (the directory server of peers).
 """
 
 from threading import Event, Thread
@@ -55,9 +56,12 @@ def fitted(config: F, files: int) -> F:
             sections["rpc"]["max_downloads"] = config.rpc.max_downloads
     free = max(1, files - OWN_FILES - open_files_max())  # `open_files_max` is the database's share
     needed = sum(sum(values.values()) for values in sections.values())
-    # Count downloads twice: up to twice `max_downloads` have a file open while one client yields to another.
+    # Count downloads of shared files twice: while one client's downloads give way to another's, up to twice
+    # `max_downloads` files are open.
     needed += sections.get("rpc", {}).get("max_downloads", 0)
-    if isinstance(config, NodeConfigFile):  # each address of the wallet page has connections of its own
+    # The wallet page is a web wallet that the node serves. Each of its addresses has connections of its own, up to
+    # `page_limit`: that is `max_connections`, or a much higher default behind a reverse proxy.
+    if isinstance(config, NodeConfigFile):
         pages, page_limit = len(config.wallet_page.listen), config.page_limit("max_connections")
         if page_limit > config.rpc.max_connections and pages and needed + pages * page_limit > free:
             # The page's higher default behind a proxy does not fit, and must not cost peers their connections.

@@ -16,11 +16,11 @@ async def progress_timeout(seconds: float) -> AsyncIterator[Callable[[int], None
     a byte, but never to more than `seconds` ahead. So a slow download succeeds, and a mere trickle times out.
     """
     loop = asyncio.get_running_loop()
-    progress = Progress(int(loop.time() * SECOND), int(seconds * SECOND))
+    progress = Progress(now=int(loop.time() * SECOND), silence=int(seconds * SECOND))  # in nanoseconds
 
     def on_received(size: int) -> None:
         if not timeout.expired():
-            progress.moved(int(loop.time() * SECOND), size)
+            progress.moved(int(loop.time() * SECOND), size)  # postpones `progress.deadline`
             timeout.reschedule(progress.deadline / SECOND)
 
     async with asyncio.timeout(seconds) as timeout:

@@ -58,6 +58,7 @@ def _is_own(host: str) -> bool:
 
 
 def _address_in(text: str) -> IPv4Address | IPv6Address | None:
+    """Parse an IP address, without its `%` zone and with IPv4-mapped ones unwrapped; None for a host name."""
     try:
         address = ip_address(text.partition("%")[0])
     except ValueError:

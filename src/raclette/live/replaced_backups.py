@@ -44,6 +44,7 @@ class Extent(NamedTuple):
         for key, latest in _FORMATS.items():
             if (version := manifest.get(key, latest)) not in range(1, latest + 1):
                 raise _refusal(file, f"has {key} {version!r:.20}, but this version reads up to {latest}")
+        # The first case is a backup's manifest, and the second a snapshot's.
         match {"first": 0, **manifest}:  # releases without pruning wrote no `first`
             case {
                 "genesis": str(genesis),
@@ -63,7 +64,7 @@ class Extent(NamedTuple):
         archive = Archive(store)
         genesis = archive.need_hash(Table.META, GENESIS_KEY)
         head, final = (archive.need_header(archive.need_hash(Table.META, key)) for key in (HEAD_KEY, FINALIZED_KEY))
-        first = max(read_kept(store).block, 1)
+        first = max(read_kept(store).block, 1)  # `block` is the lowest block that is not pruned
         return cls(f"0x{genesis.hex()}", first, final.number, f"0x{final.hash.hex()}", head.number)
 
     @property
@@ -98,6 +99,7 @@ def check_replaced(
 
 def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
     """Raise StoreRefused if the folder's node may once have had blocks. Call it for a database that has none."""
+    # A file beside the database records the last final height. If it is unreadable, any earlier run counts.
     metadata = read_past(data_dir, genesis_hash)
     had_blocks = metadata.final > 0 if metadata else has_run(data_dir, genesis_hash)
     if not had_blocks and is_in_copy(data_dir):  # the folder is part of a whole server's backup
@@ -116,7 +118,7 @@ def extent_of(file: Path, kind: str) -> Extent | None:
     if not file.exists() or not file.stat().st_size:
         return None
     with file.open("rb") as old:
-        manifest = manifest_of(old, str(file))
+        manifest = manifest_of(old, str(file))  # None for a foreign file; empty if the manifest is damaged
     if manifest is None or manifest.get("kind", kind) != kind:
         raise StoreRefused(f"{file}: exists and is no {kind}; name another file")
     return Extent.of(file, manifest) if manifest else None
@@ -143,6 +145,6 @@ def loses_history(old: Extent, new: Extent) -> bool:
     """Return whether `new` lacks more of `old` than the blocks that a pruning node drops between two backups.
 
     That is so if `new` starts later, and `old` either has the whole history or more than twice as many blocks: the
-    number of blocks that a pruning node has varies by less than half.
+    number of blocks that a pruning node keeps varies over time, but ordinary pruning never halves it.
     """
     return new.first > old.first and old.blocks > 0 and (old.first == 1 or 2 * new.blocks < old.blocks)

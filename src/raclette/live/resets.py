@@ -22,6 +22,7 @@ from raclette.store.files import make_folder, write_file
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.text_files import read_json
 
+# The subfolder of the data folder that has the reset files, and the version of their format.
 FOLDER, FORMAT = "resets", 1
 EARLIER_FIRST = "apply the earlier reset first, with `raclette validators reset --file FILE --config node.toml`"
 
@@ -58,6 +59,8 @@ def stored_resets(data_dir: Path, genesis_hash: bytes) -> dict[Path, Border]:
 
 def withdraw_resets(node: Node, kept: Collection[Border]) -> None:
     """Delete the resets whose terms have not begun, except `kept`, from a node that has not started (TERM-43)."""
+    # `terms` is None if the protocol cannot change validators. `forget_resets` drops the resets from memory, and
+    # returns their keys in the database.
     if node.terms is not None and (keys := node.terms.engine.forget_resets(kept)):
         batch = Batch()
         for key in keys:
@@ -68,7 +71,7 @@ def withdraw_resets(node: Node, kept: Collection[Border]) -> None:
 def follow_resets(node: Node, data_dir: Path, *, allows_gap: bool = False) -> list[Border]:
     """Give a node that has not started the resets of its data folder and no others, and return them.
 
-    With `allows_gap`, a reset may lack an earlier one, so that the caller can add that. Raises ConfigError.
+    Raises ConfigError. `allows_gap` tolerates a reset whose predecessor is missing, so that the caller can add that.
     """
     resets = stored_resets(data_dir, node.chain.genesis.hash)
     withdraw_resets(node, resets.values())
@@ -98,7 +101,7 @@ def stopped_node(
 
     Raises ConfigError, StoreDamaged, and StoreRefused if the node is running.
     """
-    opened = open_origin(genesis, data_dir, with_chain=True, options=options)
+    opened = open_origin(genesis, data_dir, with_chain=True, options=options)  # the database, with block 0
     try:
         # The zero address is the beneficiary of block rewards, which a stopped node does not need.
         config = NodeConfig(opened.genesis, signer, bytes(20), first_block=opened.first_block(), history=history)

@@ -16,7 +16,10 @@ class Searcher(Protocol):
     """Searches nonces in threads of its own, one header at a time (see `miner.driver.Miner`)."""
 
     def start(self, header: Header, target: int) -> None:
-        """Search for a nonce; replaces a running search. The sealed header is reported once, from any thread."""
+        """Search for a nonce; replaces a running search. The sealed header is reported once, from any thread.
+
+        The header's proof-of-work hash, read as a number, must be at most `target`.
+        """
 
     def stop(self) -> None:
         """Stop searching within milliseconds. Idempotent."""
@@ -25,6 +28,7 @@ class Searcher(Protocol):
         """Stop and end the threads."""
 
 
+# Makes a searcher from the callback to which it is to report each sealed header.
 SearcherFactory: TypeAlias = Callable[[Callable[[Header], None]], Searcher]
 
 

@@ -17,7 +17,7 @@ from raclette.node.view import NodeView
 from raclette.store.files import write_file
 from raclette.store.times import format_time
 
-FILE, FORMAT = "copies.json", 4
+FILE, FORMAT = "copies.json", 4  # the record's file name, and the version of its format
 # Age from which the last backup is overdue: without a repository, and with one.
 OVERDUE_SECONDS, UPLOAD_OVERDUE_SECONDS = 24 * 60 * 60, 3 * 60 * 60
 # The series of a database that was never restored, and of all backups of release 0.18.
@@ -34,15 +34,15 @@ class Copies(NamedTuple):
     local: int = 0  # time of the last complete copy on the server
     has_repository: bool = False
     uploaded: int = 0  # time of the last complete upload
-    thinned: int = 0  # time at which old uploads were last deleted; before that, of the first upload
+    thinned: int = 0  # time at which old uploads were last deleted; until then, the time of the first upload
     problem: str = ""  # why the last attempt failed; it names paths and hosts, so it is only for the operator
     read_back: int = 0  # time at which an upload was last verified by reading it
     rival: int = 0  # time of the last upload of this chain by another server
     since: int = 0  # time since which there is a repository
     own: tuple[str, ...] = ()  # ids of this server's snapshots in the repository, in order of upload
     lacks: int = 0  # number of a final block that the repository has and this chain lacks; 0 for none
-    lacks_hash: str = ""
-    locks: tuple[str, ...] = ()  # ids of the repository's locks
+    lacks_hash: str = ""  # that block's hash, in hexadecimal
+    locks: tuple[str, ...] = ()  # ids of restic's locks in the repository, as last seen
     locks_since: int = 0  # time at which a new lock was last seen
 
     def with_repository(self, has_one: bool) -> Self:
@@ -77,6 +77,7 @@ def read_copies(data_dir: Path) -> Copies | None:
     """Return the record; None if there is no readable one."""
     try:
         fields = Copies._field_defaults | orjson.loads((data_dir / FILE).read_bytes())
+        # Convert each value to its default's type, such as a JSON list to a tuple. Unknown keys are ignored.
         return Copies(**{name: type(default)(fields[name]) for name, default in Copies._field_defaults.items()})
     except (OSError, ValueError, TypeError, KeyError):
         return None
@@ -90,7 +91,7 @@ def write_copies(data_dir: Path, copies: Copies) -> None:
 def last_copy(data_dir: Path) -> int:
     """Return the time of the last complete backup; 0 for none. With a repository, only an uploaded one counts."""
     if (copies := read_copies(data_dir)) is None:
-        return last_backup(data_dir / "db")
+        return last_backup(data_dir / "db")  # no regular backups: use the time of the last manual one
     return copies.uploaded if copies.has_repository else copies.local
 
 
@@ -107,6 +108,7 @@ def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, A
         return None
     age = int(time.time()) - made_at if made_at else None
     record = copies or Copies()
+    # Without a backup, count from when the repository was set up. With `abs`, a time far ahead is overdue too.
     waited = abs(time.time() - (made_at or record.since))
     lacks = record.lacks if record.lacks and not (view and _has_or_fetches(view, record)) else None
     return {
@@ -122,7 +124,7 @@ def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, A
 def _has_or_fetches(view: NodeView, copies: Copies) -> bool:
     """Return whether the node now has the block `copies.lacks`, has pruned that height, or is syncing up to it."""
     if copies.lacks > view.finalized.number:
-        progress = view.syncing()
+        progress = view.syncing()  # None unless the node is behind; `highest` is the height that it syncs to
         return progress is not None and progress.highest >= copies.lacks
-    header = view.canonical(copies.lacks)
+    header = view.canonical(copies.lacks)  # None if that height is pruned
     return header is None or header.hash.hex() == copies.lacks_hash

@@ -50,11 +50,11 @@ class SlowChecks:
     def carried_by(self, parcel: Parcel) -> Iterable[Transaction]:
         """Return the transactions in a parcel, which is a peer's decoded and verified frame."""
         match parcel.content:
-            case Transactions(transactions):
+            case Transactions(transactions):  # gossip for the mempool
                 return transactions
-            case BlockTransactions(_, indexed):
+            case BlockTransactions(_, indexed):  # requested transactions of one block, as (index, transaction)
                 return (transaction for _, transaction in indexed)
-            case Bodies(_, bodies):
+            case Bodies(_, bodies):  # blocks fetched while catching up, as (block hash, encoded transactions)
                 return (self._decode(raw) for _, raws in bodies for raw in raws)
         return ()
 
@@ -64,6 +64,7 @@ class SlowChecks:
         state, began = None, 0.0
         try:
             for transaction in remaining:
+                # Fetch the state only at the first transaction, since most frames carry none.
                 if state is None:
                     state, began = self._view.state(self._view.head.hash), time.perf_counter()
                 if state is not None and (check := self._ledger.slow_check(transaction, state)) is not None:
@@ -77,6 +78,7 @@ class SlowChecks:
     async def _finish(
         self, checks: Sequence[Callable[[], object]], is_last: bool, remaining: Iterable[Transaction]
     ) -> float:
+        """Run `checks` in the thread, then select and run further batches; return the thread's CPU seconds."""
         seconds = 0.0
         while True:
             seconds += await asyncio.get_running_loop().run_in_executor(self._thread, _run, checks)

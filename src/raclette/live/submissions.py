@@ -48,14 +48,17 @@ class Submissions:
         threaded: bool,
         slow: SlowChecks | None = None,
     ) -> None:
-        """Use `submit` to pass transactions to the node; it returns each one's refusal or None."""
+        """Use `submit` to pass transactions to the node; it returns each one's refusal or None.
+
+        `has_failed` tells whether the node has stopped with an error. With `threaded`, `many` decodes in a thread.
+        """
         self._decode = decode
         self._slow = slow
         self._submit = submit
         self._effects = effects
         self._has_failed = has_failed
         self._decoder = ThreadPoolExecutor(1, "decode") if threaded else None
-        self._intake_lock = asyncio.Lock()
+        self._intake_lock = asyncio.Lock()  # lets only one job of `many` submit its slices at a time
         # Queued single transactions, with the futures of their clients.
         self._arrived: list[tuple[bytes, asyncio.Future[bytes | Refused]]] = []
 
@@ -95,6 +98,7 @@ class Submissions:
     def _answer(
         self, decoded: Sequence[Transaction | Refused], answers: Sequence["asyncio.Future[bytes | Refused]"], *_: object
     ) -> None:
+        """Submit the transactions and complete their clients' futures. `_` takes the task of a done-callback."""
         results: Sequence[bytes | Exception]
         try:
             results = self._submit_decoded(decoded)
@@ -107,14 +111,15 @@ class Submissions:
         """Submit transactions in order; return each one's hash or refusal."""
         results: list[bytes | Refused] = []
         for start in range(0, len(raws), JOB_TRANSACTIONS):
-            # In a separate task, since the caller may be held to a time budget meant for queries.
+            # Use a separate task, since the RPC server may throttle the calling task by a time budget for queries.
             results += await asyncio.create_task(self._submit_job(raws[start : start + JOB_TRANSACTIONS]))
         await self._await_durable()
         return results
 
     async def _submit_job(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
         """Decode, check and submit up to JOB_TRANSACTIONS transactions; return each one's hash or refusal."""
-        # `ahead` yields `raws` unchanged, and recovers their senders in groups beforehand.
+        # A `DecodeMemo` is a caching decoder. Its `ahead` yields `raws` unchanged, but first recovers their senders
+        # from the signatures in groups.
         prepared = self._decode.ahead(raws) if isinstance(self._decode, DecodeMemo) else raws
         # `map` is lazy: without a thread or slow checks, decoding happens in the timed loop below.
         decoded: Iterable[Transaction | Refused] = map(self._decode_or_refuse, prepared)
@@ -160,6 +165,7 @@ class Submissions:
     def _submit_decoded(self, decoded: Sequence[Transaction | Refused]) -> list[bytes | Refused]:
         """Submit the decoded transactions at once; return each one's hash or refusal."""
         refusals = iter(self._submit([tx for tx in decoded if not isinstance(tx, Refused)]))
+        # `refusals` has one item for each transaction that was decoded: its refusal, or None if it was accepted.
         return [tx if isinstance(tx, Refused) else next(refusals) or tx.hash for tx in decoded]
 
     async def _await_durable(self) -> None:
@@ -167,7 +173,7 @@ class Submissions:
         if not len(self._effects) and not self._has_failed():
             return
         try:
-            await self._effects.mark()
+            await self._effects.mark()  # the queue cancels this future if it fails
         except asyncio.CancelledError:
             if not self._has_failed():
                 raise
@@ -175,7 +181,7 @@ class Submissions:
 
 
 async def _decode_in_slices(decoded: Iterable[Transaction | Refused]) -> AsyncIterator[Transaction | Refused]:
-    """Decode on the loop, which does something else after every TURN_TRANSACTIONS."""
+    """Consume the lazily decoding iterator, and yield to the event loop after every TURN_TRANSACTIONS."""
     for count, tx in enumerate(decoded, 1):
         yield tx
         if not count % TURN_TRANSACTIONS:

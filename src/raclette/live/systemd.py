@@ -13,7 +13,7 @@ def report_ready() -> None:
     if not _notify(READY):
         return
     period = os.environ.get("WATCHDOG_USEC", "")
-    # systemd names the process that it has started: this one, or a script that has started it.
+    # The watchdog applies only to the process in WATCHDOG_PID. Accept our parent too, which may be a start script.
     if period.isdecimal() and os.environ.get("WATCHDOG_PID", str(os.getpid())) in map(str, (os.getpid(), os.getppid())):
         _report_alive(int(period) / _MICROSECONDS / 2)
 

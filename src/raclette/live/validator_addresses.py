@@ -69,17 +69,18 @@ class ValidatorAddresses:
         self._changes: Counter[bytes] = Counter()
         self._repeated_at = time.monotonic()
         self._own: PeerRecord | None = None
-        self._missing_since: float | None = None
+        self._missing_since: float | None = None  # since when links to validators have been missing
         # Peers that are dialled only because of learned records.
         self._learned: set[bytes] = set()
         # (Term number, validators and newcomers) at the last check.
         self._membership: tuple[int, tuple[bytes, ...]] = 0, ()
-        # Validators of earlier terms that are not among those.
+        # Validators of earlier terms that are now neither validators nor newcomers.
         self._former: set[bytes] = set()
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         """Load the stored records and start the periodic check."""
+        # A node id has 32 bytes, so the upper bound lies above every key with the prefix.
         for key, value in self._store.scan(Table.PEERS, KEY_PREFIX, KEY_PREFIX + b"\xff" * 33):
             with suppress(PeerFault, ProtobufError):
                 self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(raw)) for raw in rlp.decode_list(value)]
@@ -114,7 +115,7 @@ class ValidatorAddresses:
             is_of_use = self._changes[message.node_id] < CHANGES_MAX if is_newer else len(known) < PLACES_MAX
             if not is_of_use:
                 return
-            record = PeerRecord.from_wire(message, self._node.chain.chain_id)
+            record = PeerRecord.from_wire(message, self._node.chain.chain_id)  # verifies the signature
             self._changes[message.node_id] += is_newer
             self._learn(record)
         exchanged.add(message.signature)
@@ -128,11 +129,11 @@ class ValidatorAddresses:
             self._exchanged.clear()
             self._changes.clear()
         self._exchanged = {peer: signatures for peer, signatures in self._exchanged.items() if peer in node.links}
-        terms = node.view.terms()
+        terms = node.view.terms()  # None if the protocol cannot change validators; the first term has number 0
         if terms is not None and (terms.current.number or node.newcomers):
             self._follow_changes(terms)
             return
-        missing = node.vote_relay.missing()
+        missing = node.vote_relay.missing()  # the unlinked validators; empty if this node is no validator
         if not missing:
             self._missing_since = None
         elif self._missing_since is None:
@@ -140,6 +141,7 @@ class ValidatorAddresses:
         self._dial(missing)
         if self._missing_since is not None and now - self._missing_since >= GRACE_SECONDS:
             self._announce(self._own_record(), node.links.all())
+        # Pass each record on to its `receivers`: the validators that rely on this node for its signer's messages.
         for node_id, records in self._known.items():
             for record in reversed(records):
                 self._announce(record, node.vote_relay.receivers(node_id))
@@ -155,6 +157,8 @@ class ValidatorAddresses:
             self._membership = term.number, members
             self._former = {former for past in terms.all for former in past.record.validators}.difference(members)
             self._exchanged.clear()
+        # Dial if we are a member or have no link, or if we or a peer that we keep dialling (`wanted`) have left the
+        # validators.
         relies_on = (node.node_id, *(address.node_id for address in self._transport.wanted))
         dials = node.node_id in members or not len(node.links) or not self._former.isdisjoint(relies_on)
         self._dial(tuple(peer for peer in members if dials and peer not in node.links and peer != node.node_id))
@@ -173,7 +177,7 @@ class ValidatorAddresses:
         for node_id in missing:
             for record in reversed(self._known.get(node_id, [])):
                 if record.address is not None:
-                    self._transport.suggest(record.address)
+                    self._transport.suggest(record.address)  # adds the address, and keeps dialling until `unwant`
                     if node_id not in wanted:
                         self._learned.add(node_id)
         for node_id in [known for known in self._learned if not self._node.is_needed(known)]:
@@ -189,6 +193,7 @@ class ValidatorAddresses:
             self._exchanged[peer].add(record.signature)
         if due:
             frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
+            # `Lane.BLOCKS` is the send queue of middle priority, and the string is a label for traffic statistics.
             self._transport.send(due, Lane.BLOCKS, frame, "whereabouts", Service.TRACKER)
 
     def _own_record(self) -> PeerRecord | None:
@@ -199,12 +204,13 @@ class ValidatorAddresses:
         if self._own is None or (self._own.host, self._own.port) != (host, port):
             node_id = self._signer.public_key
             name = self._transport.hello.name or node_id.hex()[:NAME_DIGITS]
-            record = PeerRecord(self._node.chain.chain_id, node_id, name, b"", host, port, time.time_ns())
+            # The empty field is the optional key of an account for payments.
+            record = PeerRecord(self._node.chain.chain_id, node_id, name, b"", host, port, sequence=time.time_ns())
             self._own = record.signed(self._signer)
         return self._own
 
     def _learn(self, record: PeerRecord) -> None:
-        """Keep the latest records by sequence, the same address once. Repeated old ones do not replace them."""
+        """Add a verified record, and store its node's PLACES_MAX latest records, with at most one for each address."""
         if record.address is None:
             return
         latest: dict[PeerAddress, PeerRecord] = {}
