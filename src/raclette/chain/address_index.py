@@ -2,8 +2,9 @@
 
     "mention/" | kind (1 byte) | subject | block number (5) | position in the block (3) | log index (3)
 
-A row is only a hint: readers confirm it with the ledger. Rows of reverted blocks therefore need no deletion. Writes are
-idempotent, so a crash or reorganisation only re-indexes some blocks.
+A row is only a hint: a reader loads the transaction at that position and checks that it really involves the address.
+Rows of reverted blocks therefore need no deletion. Writes are idempotent, so a crash or reorganisation only re-indexes
+some blocks.
 
 Rows without a place record that an account has held a token. The current balance comes from the contract, which may
 compute it in any way.
@@ -30,8 +31,8 @@ TOKEN, HOLDER = 4, 5
 # Kinds whose rows have no place. The subject of HAS_HAD is account | token | token id (if the token has ids); that of
 # WAS_HAD_BY is token | account | token id.
 HAS_HAD, WAS_HAD_BY = 6, 7
-# The prefix of all rows. They share their table with the index by transaction hash, which is all that older releases
-# read there.
+# The prefix of all rows. They share their table with the index by transaction hash. Older releases look up only hashes
+# in that table, so these rows do not disturb them.
 MARK = b"mention/"
 # The key prefix of each kind.
 ROW = [MARK + bytes((kind,)) for kind in range(WAS_HAD_BY + 1)]
@@ -85,6 +86,7 @@ MentionFinder: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
 
 def mention_finder(ledger: Ledger) -> MentionFinder:
     """Return a function that lists a transaction's mentions. The sender is SENT, not also MET."""
+    # The ledger, which executes transactions, may have a hook that lists what they involve. The default lists nothing.
     ledger_mentions = optional_members(ledger).mentions
 
     def find(transaction: Transaction, receipt: Receipt) -> set[Mention]:
@@ -105,7 +107,7 @@ def places(
         prefix = ROW[kind] + subject
         rows = reader.scan(Table.INDEX, prefix + first.encode(), prefix + end.encode(), reverse=newest)
         scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(prefix) + PLACE_BYTES)
-    # A stale row may have the same position as a valid one.
+    # Yield each place once: a row left by a reverted block may have the same place as a valid row of another kind.
     return (place for place, _ in groupby(merge(*scans, reverse=newest)))
 
 

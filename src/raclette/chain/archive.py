@@ -43,7 +43,7 @@ FIRST_BLOCK_KEY = b"chain/first"
 # Followed by number (8 bytes) and hash: a block of the tree. The value is the reward it paid.
 TREE_PREFIX = b"tree/"
 HASH_BYTES = 32
-# Headers of blocks below the base kept decoded, at about 1.5 KiB each: engines walk back through recent ones.
+# The most decoded headers in the cache, at about 1.5 KiB each. Consensus protocols often read recent ancestors.
 HEADERS_CACHED_MAX = 2048
 
 _T = TypeVar("_T")
@@ -86,7 +86,8 @@ def put_kept(batch: Batch, store: Reader, kept: Kept) -> None:
     """Record the first unpruned block and header, and raise the store's format so that older releases refuse it."""
     batch.put(Table.META, FIRST_BLOCK_KEY, number_key(kept.block) + number_key(kept.header))
     needed = contract.FORMAT_PRUNED.to_bytes(4, "big")
-    # A store without a format row gets none.
+    # This is the format of the whole store, not `FORMAT` above. It is only ever raised, and a store without a format
+    # row gets none.
     if (store.get(Table.META, contract.FORMAT_KEY) or needed) < needed:
         batch.put(Table.META, contract.FORMAT_KEY, needed)
 
@@ -118,7 +119,7 @@ class Archive:
             if header.hash != block_hash:
                 if self.store.get(Table.META, BORROWED_KEY) != header.hash:
                     raise damaged(Table.HEADERS, block_hash, f"the header there hashes to {header.hash.hex()}")
-                header = header.known_as(block_hash)
+                header = header.known_as(block_hash)  # a copy that reports the forked chain's hash
             self.cache_header(header)
         return header
 

@@ -66,6 +66,8 @@ class Base:
     @property
     def oldest_state(self) -> int:
         """The number of the lowest block whose state is available."""
+        # States are served up to `history_depth` blocks below the base, the nearest `undo_depth` of them from undo
+        # records. `first` is the lowest block of the per-key history, or None if there is no such history.
         limits, first = self._limits, self.history.first
         # The undo record or history rows of block N give the state after block N - 1.
         lowest = max(self.undo_from - 1, self.number - min(limits.undo_depth, limits.history_depth), 0)
@@ -78,10 +80,13 @@ class Base:
         return OldState(self._archive.store, self.flat, header.number)
 
     def old_layer(self, header: Header) -> StateLayer | None:
-        """Return an old state as a layer over the base, or None if the history exceeds `proof_rows_max`."""
+        """Return an old state as a layer over the base, or None if the history exceeds `proof_rows_max`.
+
+        Merkle proofs need this form. Building it scans every row of the per-key history, hence the limit.
+        """
         if not self.history.is_shorter(self._limits.proof_rows_max):
             return None
-        return StateLayer(self.flat, (), changed_since(self._archive.store, header.number))
+        return StateLayer(self.flat, (), under=changed_since(self._archive.store, header.number))
 
     def begin_history(self) -> None:
         """Initialise the per-key history. Call once, before the base moves."""
@@ -120,7 +125,7 @@ class Base:
             merged.update(undo)
             nodes.append(TreeNode(header, reward))
             batch.delete(Table.UNDO, header.hash)
-            self.history.take_back(batch, header.number, undo)
+            self.history.take_back(batch, header.number, undo)  # deletes the block's history rows
             put_tree(batch, header, reward)
         last = blocks[-1]
         parent = self._archive.need_header(last.parent_hash)
@@ -140,10 +145,10 @@ class Base:
         before = self.flat.get_many(dict.fromkeys(key for written in changes for key in written))
         latest = before.copy()
         if not changes:
-            batch.put_all(Table.UNDO, zip(hashes, repeat(encode_undo(0, {}))))
+            batch.put_all(Table.UNDO, zip(hashes, repeat(encode_undo(reward=0, before={}))))
         for index, written in enumerate(changes):
             undo = {key: latest[key] for key in written}
-            batch.put(Table.UNDO, hashes[index], encode_undo(0, undo))
+            batch.put(Table.UNDO, hashes[index], encode_undo(reward=0, before=undo))
             self.history.add(batch, self.number + 1 + index, undo)
             latest.update(written)
         self._move(batch, last, latest, self._executor.update(self.trie, latest))
@@ -162,7 +167,7 @@ class Base:
                 undo = self._need_undo(block_hash)[1]
                 self.history.take_back(batch, number, undo)
                 for key, value in undo.items():
-                    merged.setdefault(key, value)
+                    merged.setdefault(key, value)  # the oldest block overwrote the value that `parent` had
         before = self.flat.get_many(merged)
         self._move(batch, parent, merged, self._executor.update(self.trie, merged))
         return before
@@ -178,19 +183,19 @@ class Base:
                 batch.put(Table.STATE, key, value)
         self._table.write(batch, self.trie, trie)
         batch.put(Table.META, BASE_KEY, header.hash)
-        self.history.moved(batch, header)
+        self.history.moved(batch, header)  # records the history's new end and deletes some expired rows
         self._archive.store.write(batch)
-        self.flat.replaced(changes)
+        self.flat.replaced(changes)  # updates the read cache
         self.header = header
         self.trie = trie
-        self._table.trim(trie, self._limits.trie_nodes_max)
+        self._table.trim(trie, self._limits.trie_nodes_max)  # unloads trie nodes if too many are in memory
 
     def undone(self, trie: StateTrie, before: Changes) -> StateTrie:
         """Return the parent's trie from a block's `trie` and its undo values. Raises StoreDamaged."""
         return self._executor.update(trie, before)
 
     def need_undo(self, header: Header) -> tuple[Reward, Changes]:
-        """Return the undo record of a block at or below the base. Raises StoreDamaged."""
+        """Return the reward and the overwritten values of a block at or below the base. Raises StoreDamaged."""
         return self._need_undo(header.hash)
 
     def _need_undo(self, block_hash: bytes) -> tuple[Reward, Changes]:

@@ -25,7 +25,7 @@ class Block:
     def with_hashes(cls, header: Header, transactions: tuple[bytes, ...], hashes: tuple[bytes, ...]) -> "Block":
         """Create a block whose transaction hashes are already known."""
         block = cls(header, transactions)
-        block.__dict__["transaction_hashes"] = hashes
+        block.__dict__["transaction_hashes"] = hashes  # fills the cached property
         return block
 
     @property
@@ -70,6 +70,7 @@ class Block:
 
         Stops at the first nested item or beyond BLOCK_TRANSACTIONS_MAX, which bounds the cost of hostile input.
         """
+        # `header_at` reads an RLP prefix: whether the item is a list, and where its payload starts and ends.
         is_list, offset, end = rlp.header_at(data, 0, len(data))
         if not is_list or end != len(data):
             raise DecodeError("body-shape", "not one list and nothing else")

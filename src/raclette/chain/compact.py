@@ -102,7 +102,8 @@ class Reassembly:
             return None
         if self._root(raws) == self.header.transactions_root:
             return Block.with_hashes(self.header, tuple(raws), tuple(self._hashes))
-        # Otherwise a mempool transaction with a colliding short id may have caused the mismatch.
+        # The peer is to blame only if no transaction came from our mempool. Otherwise one of ours with a colliding
+        # short id may have caused the mismatch.
         is_peers_fault = self._whole or not raws
         self._forget_all()
         if is_peers_fault:

@@ -34,6 +34,7 @@ _WANTED = (
 
 def load_compiled_functions() -> list[BytesFunction]:
     """Return Keccak, the transfer decoder and the subtree operations, not yet installed. Raises CodeUnavailable."""
+    # "hashes" names this bundle of compiled code. The functions come back in the order of `_WANTED`.
     return bytes_functions("hashes", (keccak, transfer_kernel, subtree_kernel), _WANTED)
 
 

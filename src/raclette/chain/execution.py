@@ -26,7 +26,12 @@ from raclette.primitives.hashing import ZERO_HASH
 
 
 class DraftLike(Protocol):
-    """The block fields that the engine chooses (`raclette.engine.contract.Draft`)."""
+    """The block fields that the engine chooses (`raclette.engine.contract.Draft`).
+
+    `transactions_max` limits the block (0: no extra limit). A non-zero `sample` draws that many mempool transactions
+    with `sample_seed`. `transactions`, if not None, were ordered by consensus and replace the mempool; `proposers` says
+    which replica proposed each.
+    """
 
     @property
     def timestamp(self) -> int: ...
@@ -94,17 +99,19 @@ class Executor:
             parent.number + 1,
             draft.timestamp,
             draft.beneficiary,
-            *terms_after(self._ledger, parent),
-            own_part(reward),
+            *terms_after(self._ledger, parent),  # base fee and gas limit
+            own_part(reward),  # the beneficiary's part; `pay_others` below pays the rest
             parent.hash,
             partial(self.hash_before, parent.hash),
             is_ordered=draft.transactions is not None,
         )
+        # The journal collects the block's writes. Without `strict`, the ledger skips invalid transactions.
         journal = StateJournal(layer)
         result = self._ledger.execute(
             context, self.within_limits(candidates, draft.transactions_max), journal, strict=False
         )
         refused = result.refused
+        # Find a transaction that removes the last stake, and execute the block again without it.
         while keeps_stake and not has_stake(self._ledger, journal):
             if (ending := ending_transaction(self._ledger, context, layer, result.included)) is None:
                 break
@@ -164,6 +171,7 @@ class Executor:
             raise InvalidBlock("gas-limit", f"{header.gas_limit}, the chain's is {gas_limit}")
         if header.base_fee != base_fee:
             raise InvalidBlock("base-fee", f"{header.base_fee}, the chain's is {base_fee}")
+        # The number of header fields from Ethereum's forks after London that this block must have.
         later = self._optional.later_fields(header.number, header.timestamp)
         if header.later != later:
             raise InvalidBlock("header-fields", f"{header.later} of later forks, the chain's blocks have {later}")
@@ -222,4 +230,5 @@ class Executor:
             standing = self._ledger.admit(transaction, layer)
         except Refused:
             return False
+        # `admit` also accepts future nonces. It reports the sender's next nonce and funds, and the maximum cost.
         return transaction.nonce == standing.next_nonce and standing.cost <= standing.funds

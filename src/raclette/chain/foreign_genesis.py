@@ -62,6 +62,7 @@ def set_aside(
         ledger = _with_forks(config)
         cleaned["config"] = {key: value for key, value in config.items() if not _SETTINGS.fullmatch(key)}
         if len(cleaned["config"]) < len(config):  # another client's file: keep only known keys and typos
+            # A likely misspelling of a known key stays, so that the parser reports it instead of ignoring it.
             known = [key for key in cleaned["config"] if key in config_keys or did_you_mean(key, config_keys)]
             cleaned["config"] = {key: config[key] for key in known}
         used = {**cleaned["config"], **ledger.get("fork", {})}
@@ -91,7 +92,10 @@ def _is_ignorable(key: str, value: Any) -> bool:
 
 
 def explain(unused: Sequence[str], used: Sequence[str]) -> str:
-    """Return the error message for a geth or Besu genesis without protocol and ledger."""
+    """Return the error message for a geth or Besu genesis without protocol and ledger.
+
+    `unused` are the paths of the file's ignored keys, and `used` the top-level keys that Raclette reads.
+    """
     aside = f"; not used here: {', '.join(unused)}" if unused else ""
     return (
         'a genesis of geth or Besu: add config.protocol and config.ledger, for example "protocol": "nakamoto", '

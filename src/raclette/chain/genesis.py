@@ -11,8 +11,9 @@ Numbers may be JSON integers, decimal strings or 0x strings. Block 0 is hashed a
 keccak256 of the canonical JSON. The genesis hash thus commits to protocol and parameters, and nodes with different
 rules never become peers.
 
-Accounts are hashed as written: `100` and `"0x64"` give two chains. With `"spelling": "free"` only the state root covers
-them. That is opt-in, because old and new versions must compute the same hash from an existing file.
+Accounts are hashed as written, so the balances `100` and `"0x64"` give two different chains. With `"spelling": "free"`,
+`mixHash` omits the accounts and only the state root covers them, so the notation no longer matters. That is opt-in,
+because old and new versions must compute the same hash from an existing file.
 
 The *protocol* is the consensus protocol, the *ledger* the application that executes transactions, and `alloc` its
 initial accounts. A `path` names a value of the file in error messages.
@@ -98,9 +99,11 @@ class Genesis:
         An invalid protocol or ledger becomes "". Raises ConfigError if `source` is not a JSON object.
         """
         loaded = source if isinstance(source, Mapping) else _load(source)
+        # Remove the keys that only geth or Besu use; `unused` lists their paths.
         data, unused = foreign_genesis.set_aside(loaded, _KEYS, _CONFIG_KEYS)
         _check_keys(data, _KEYS, "", mistakes)
         fields: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
+        # `attempt(function, *arguments)` returns the call's result, or records its ConfigError and returns None.
         config = mistakes.attempt(_section, data.get("config", {}), "config")
         if config is not None:
             _check_keys(config, _CONFIG_KEYS, "config.", mistakes)
@@ -187,7 +190,7 @@ def make_genesis_block(
         mix_hash=genesis.digest,
         nonce=genesis.nonce,
         base_fee=genesis.base_fee,
-        later=optional_members(ledger).later_fields(0, genesis.timestamp),
+        later=optional_members(ledger).later_fields(0, genesis.timestamp),  # how many post-London fields it has
     )
     return Block(header), state
 
@@ -207,6 +210,7 @@ def _first_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]
 def quantity(value: Any, path: str, *, low: int = 0, high: int = UINT256_MAX) -> int:
     """Parse a JSON integer, or a decimal or 0x string. Raises ConfigError with `path` and the range."""
     number: int | None = None
+    # The limit of 80 characters bounds the cost of parsing; a 256-bit number has at most 78 digits.
     if type(value) is str and value.isdecimal() and value.isascii() and len(value) <= 80:
         number = int(value)  # as nearly every balance is written
     elif isinstance(value, int) and not isinstance(value, bool):
@@ -249,6 +253,7 @@ def owners_of(alloc: Mapping[str, Any]) -> list[bytes]:
 
 
 def _load(source: str | bytes) -> Mapping[str, Any]:
+    """Parse the JSON text. If the fast parser declines it, the slow one accepts it or names the error."""
     text = source if isinstance(source, str) else decode(source)
     data = parse_quickly(text, JSON_DEPTH_MAX)
     if data is None:

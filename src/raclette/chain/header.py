@@ -24,8 +24,8 @@ ZERO_BLOOM = bytes(BLOOM_BYTES)
 EMPTY_UNCLES_HASH = bytes.fromhex("1dcc4de8dec75d7aab85b567b6ccd41ad312451b948a7413f0a142fd40d49347")
 # keccak256(rlp(b"")): root of an empty Merkle-Patricia trie.
 EMPTY_ROOT = bytes.fromhex("56e81f171bcc55a6ff8345e692c0f86e5b48e01b996cadc001622fb5e363b421")
-# Consensus protocols put at most a few signatures or a ticket in `extra_data`. Ethereum's 32 bytes are too few for
-# that, and QBFT has no bound.
+# Consensus protocols put up to a few signatures or similar proofs in `extra_data`. Ethereum's limit of 32 bytes is too
+# small for that, and QBFT has no limit.
 EXTRA_DATA_BYTES_MAX = 4096
 # Number of fields in a London header.
 HEADER_FIELDS = 16
@@ -145,7 +145,7 @@ class Header:
         if len(data) > ENCODED_BYTES_MAX:
             raise DecodeError("header-size", f"{len(data)} bytes, at most {ENCODED_BYTES_MAX}")
         header = cls.from_items(rlp.decode_list(data))
-        vars(header)["encoded"] = data  # the encoding is canonical
+        vars(header)["encoded"] = data  # fills the cached property: encoding again would give the same bytes
         return header
 
     @classmethod
@@ -153,6 +153,7 @@ class Header:
         """Build a header from RLP items, checking their sizes. Raises DecodeError."""
         later = len(items) - HEADER_FIELDS
         blob_gas = items[HEADER_FIELDS + 1] if later > 1 else b""
+        # The fields after London's must have their empty values, except for the blob gas.
         if later < 0 or items[HEADER_FIELDS:] != [*LATER_FIELDS[:1], blob_gas, *LATER_FIELDS[2:]][:later]:
             raise DecodeError("header-fields", f"{len(items)} fields, or later forks' fields with unsupported values")
         extra_data = as_bytes(items[12])

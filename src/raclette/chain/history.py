@@ -2,9 +2,10 @@
 
     "history/" | state key | block number (8 bytes)  ->  value before that block, if any
 
-A key's value after block N is in its first row after N, else in the flat state: one seek at any age. Undo records alone
-would take one step per block. Old trie nodes are not kept, since they would take ten times the space; a proof is
-computed from the base's trie and the changes since.
+A key's value after block N is in the key's first row with a number above N. If there is none, the key has not changed
+since, and its value is in the flat state. A read thus takes one seek at any age, whereas undo records take one step per
+block. Old trie nodes are not kept, since they would take ten times the space; a Merkle proof is computed from the
+base's trie and the changes since.
 
 The rows share the table of undo records, because RocksDB cannot open a database with unknown tables and older versions
 must still open it. Those versions read that table by hash only.
@@ -53,7 +54,7 @@ class OldState(StateReader):
     def get(self, key: bytes) -> bytes | None:
         first = ROW + key + self._next_number_key
         for row, before in self._reader.scan(Table.UNDO, first, ROW + key + _LAST):
-            if len(row) == len(first):  # others are those of longer keys
+            if len(row) == len(first):  # skip the rows of longer state keys that begin with `key`
                 return before or None
         return self._flat.get(key)
 
@@ -145,7 +146,7 @@ class History:
         """
         if not self._adds:
             # Rows that are left from an earlier setting are deleted gradually.
-            self._sweeps = not self.is_shorter(1)
+            self._sweeps = not self.is_shorter(1)  # true if any row exists
             return
         self._sweeps = self._limits.history_depth < HISTORY_ALL
         first, reached = self._read()
@@ -156,6 +157,7 @@ class History:
             missing, first = [*range(undo_from, base.number + 1)], undo_from
         else:
             first = base.number + 1 if first is None else first
+            # Extend the stored history at both ends: down to the oldest undo record, and up to the base.
             missing = [*range(undo_from, first), *range(header.number + 1, base.number + 1)]
         for at in range(0, len(missing), BLOCKS_AT_ONCE):
             batch = Batch()
@@ -185,11 +187,12 @@ class History:
 
     def moved(self, batch: Batch, base: Header) -> None:
         """Record the new base and prune some expired rows, cycling through the table."""
+        # Rows of blocks below `oldest` have expired. If the history is disabled, that is all of them.
         oldest = base.number + 1 - (self._limits.history_depth if self._adds else 0)
         if self._sweeps and oldest > 0:
             self.first = max(self.first or 0, oldest) if self._adds else None
             self._sweep(batch, oldest)
-            batch.delete(Table.META, HISTORY_KEY)
+            batch.delete(Table.META, HISTORY_KEY)  # written again below, unless the history is disabled
         if self._adds and self.first is not None:
             batch.put(Table.META, HISTORY_KEY, number_key(self.first) + base.hash)
 

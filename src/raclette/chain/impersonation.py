@@ -32,8 +32,10 @@ def stamp(sender: bytes, **fields: Any) -> bytes:
 def read_stamped(raw: bytes) -> tuple[bytes, EthereumTransaction] | None:
     """Return sender and fields of an impersonated transaction; None for any other."""
     tail = raw[-_TAIL_BYTES:]
+    # 0x80 plus a length is the RLP prefix of a short string, here of `r`.
     if tail[:2] != bytes((0x80 + 1 + ADDRESS_BYTES,)) + _R_PREFIX or not tail.endswith(_S_MARKER):
         return None
+    # After the type byte: chain id, nonce, tip, fee cap, gas, recipient, value, data, access list, parity, r, s.
     items = rlp.decode_list(raw[1:], _FIELDS)
     chain_id, nonce, tip, fee, gas = map(bytes_to_int, items[:5])
     accesses = tuple((as_bytes(address), tuple(map(as_bytes, as_list(slots)))) for address, slots in _pairs(items[8]))

@@ -20,7 +20,8 @@ from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# Limits of one turn. A transaction takes 20 us, or 60 with sender recovery; the second limit bounds empty blocks.
+# Limits of one turn. A transaction takes 20 microseconds, or 60 if its sender must be recovered from the signature. The
+# limit on blocks ends a turn that meets only empty ones.
 TRANSACTIONS_PER_TURN = 32
 BLOCKS_PER_TURN = 64
 # The key of the trail in the table META. Its value has the number and hash of each block.
@@ -59,9 +60,9 @@ class Index:
 
     @property
     def reached(self) -> int:
-        """The number of the last indexed canonical block; at least one less than the first kept block's."""
+        """The number of the last indexed canonical block. Pruned blocks (below `chain.first`) count as indexed."""
         canonical = self._chain.canonical
-        lowest = max(self._chain.genesis.number, self._chain.first) - 1  # genesis is not 0 where a chain is continued
+        lowest = max(self._chain.genesis.number, self._chain.first) - 1  # a fork of another chain starts above 0
         for number, block_hash in self._trail:
             header = canonical(number)
             if header is not None and header.hash == block_hash:
@@ -80,6 +81,7 @@ class Index:
                 # A UTXO transaction (no nonce) may pay a fee although its `fee` per gas is rounded down to 0.
                 self._has_fees |= bool(header.base_fee or transaction.fee or transaction.nonce is None)
             if len(chunk) < room:  # the block is finished
+                # Earnings belong to no transaction, so they get the position `BLOCK_END`, after all of them.
                 for account in self._earners(header):
                     batch.put(Table.INDEX, row_of(Mention(EARNED, account), header.number, BLOCK_END), b"")
                 self._trail = [(header.number, header.hash)]
@@ -100,6 +102,7 @@ class Index:
             reward = self._chain.reward_of(header) if header.number > self._chain.genesis.number else 0
         except RacletteError:  # the reward depends on pruned blocks
             return [header.beneficiary]
+        # A reward has the beneficiary's `own_part`, and may have (account, amount) parts for others.
         others = [account for account, _ in other_parts(reward)]
         return [header.beneficiary, *others] if self._has_fees or own_part(reward) else others
 
@@ -121,7 +124,7 @@ class Index:
         return header
 
     def _restart_points(self, number: int) -> Iterator[tuple[int, bytes]]:
-        """Yield restart points at doubling distances, down to the final block."""
+        """Yield (number, hash) of ancestors of block `number` at doubling distances, down to the final block."""
         step = 1
         while number > self._chain.finalized.number:
             number = max(number - step, self._chain.finalized.number)

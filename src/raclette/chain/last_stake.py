@@ -29,6 +29,7 @@ def ending_transaction(
     """
 
     def ends_chain(last: int) -> bool:
+        # A trial run: the journal keeps the writes away from `state`, and invalid transactions are skipped.
         journal = StateJournal(state)
         ledger.execute(context, transactions[: last + 1], journal, strict=False)
         return not has_stake(ledger, journal)

@@ -136,7 +136,8 @@ class BlockContext:
     def random(self) -> bytes:
         """A value that is unpredictable until the parent exists.
 
-        The parent's author can bias it by grinding: a try costs a signature with voting, a block with proof of work.
+        The parent's author can bias it by trying many variants of its block. Each try costs only a signature in a
+        voting protocol, but the mining of a whole block under proof of work.
         """
         return keccak256(self.parent_hash)
 
@@ -222,20 +223,22 @@ class ChecksSlowly(Protocol):
     def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
         """Return a function that makes `admit` and `execute` quick for this transaction; None if they are.
 
-        Any thread may call it, or none: it reads no state, and changes no result.
+        The returned function may run on any thread, or never. It must read no state and change no result.
         """
 
 
 class OptionalMembers(NamedTuple):
     """Attributes and methods that a ledger may omit, with the values that nodes then assume."""
 
-    # Called with the node's time in nanoseconds before each event or submission, so that the ledger can bound the work
-    # of admissions and proposals in one turn. It must not change the validity of blocks.
+    # Called with the node's time in nanoseconds before each consensus event or submitted transaction. The ledger can
+    # use it to budget its work on admissions and proposals until the next call. It must not change the validity of
+    # blocks.
     on_node_turn: Callable[[int], None] | None = None
-    # Raises Refused if a transaction stays invalid after the earlier ones for which it waits in the mempool.
+    # Takes a new transaction, the mempool transactions that must run before it, and the state. Raises Refused if the
+    # new one would be invalid even after those.
     check_after: Callable[[Transaction, Sequence[Transaction], StateReader], None] | None = None
-    # Raises Refused to keep a transaction out of the mempool at this time of the node's clock, in seconds since 1970:
-    # an idle chain's state has an old time.
+    # Raises Refused to keep a transaction out of the mempool for now. Its last argument is the node's clock, in seconds
+    # since 1970. `admit` cannot judge by time, since the last block of an idle chain may be old.
     check_at: Callable[[Transaction, StateReader, int], None] | None = None
     # Returns the accounts other than the sender whose nonces a transaction increments.
     counts_up: Callable[[Transaction], Iterable[bytes]] | None = None
@@ -272,8 +275,9 @@ class OptionalMembers(NamedTuple):
     next_deadline: Callable[[StateReader], int | None] = lambda state: None
     # The chain's own currency, whose supply genesis fixes; None for the default unit, coins of 10**18 wei.
     own_currency: "Currency | None" = None
-    # Like `check_at`, but only for the node's own clients: at this time, a block would include the transaction as
-    # failed. A deadline belongs here, since engines wait for a block once a transaction is pooled.
+    # Like `check_at`, but only for transactions from the node's own clients. Raises Refused if a block made at this
+    # time would include the transaction as failed. Check deadlines here, and let `execute` include a late transaction
+    # as failed instead of skipping it: once a transaction is pooled, engines wait for a block.
     check_submission: Callable[[Transaction, StateReader, int], None] | None = None
     # Called by a live node before it votes or listens, to load what would delay a block. It must change no result.
     on_node_start: Callable[[], None] = lambda: None

@@ -17,7 +17,9 @@ def run_in_order(
 ) -> Execution:
     """Execute transactions as `Ledger.execute` does, without paying the reward.
 
-    Each uses exactly its `gas`; its receipt has its EIP-2718 type. Raises InvalidBlock if `strict`; the caller reverts.
+    Each transaction uses exactly its `gas`. With `strict` (validating a block), one that cannot be executed or does not
+    fit raises InvalidBlock, and the caller must discard the state. Without it (building a block), the former is skipped
+    and the latter ends the block.
     """
     result = Execution()
     for transaction in transactions:

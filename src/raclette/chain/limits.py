@@ -24,7 +24,8 @@ class Retention:
     # The lowest value of the node's setting `keep_blocks`: engines may look up this many ancestors of a final block
     # (`Engine.check_header`).
     keep_min: int = 2048
-    # Headers below the first whole block: BLOCKHASH reads this many hashes below any block that is executed or traced.
+    # How many headers are kept below the first whole block. The EVM's BLOCKHASH instruction can read the hashes of this
+    # many ancestors of any block that is executed or traced.
     headers_below: int = 256
     # Pruning starts a new series of steps each time the head has advanced by this many blocks.
     round_blocks: int = 16
@@ -34,9 +35,11 @@ class Retention:
     step_bytes: int = MEBIBYTE
     # Rows of the address index that one step looks at.
     step_rows: int = 2048
-    # Without finality, blocks become final at most this far ahead of pruning, since that deletes their undo records.
+    # If the protocol never finalises blocks, a pruning node finalises deep ones itself, but at most `keep_blocks` plus
+    # this many above its first whole block. A final block loses its undo record, and can never be reverted.
     final_ahead: int = 4096
-    # Headers below a snapshot's block, for engines and BLOCKHASH. `join` asks for a snapshot only of a longer chain.
+    # How many headers of ancestors come with a snapshot, for engines and BLOCKHASH. The command `raclette join` asks
+    # for a snapshot only if the chain is longer than this.
     snapshot_headers: int = 2048
     # Most whole blocks in a snapshot, and the total size after which no further block is added.
     snapshot_blocks: int = 256
@@ -53,10 +56,10 @@ class ChainLimits:
     # Most transactions, and most bytes of transactions, in a block. Gas is limited by the genesis header.
     transactions_max: int = BLOCK_TRANSACTIONS_MAX
     bytes_max: int = BLOCK_BYTES_MAX
-    # Blocks between base and head while nothing is final. Deeper reorganisations go through undo records; proof-of-work
-    # chains rarely see three blocks, so this costs them nothing.
+    # How far the base stays below the head while no newer block is final. A deeper reorganisation must first move the
+    # base down through undo records. That is rare: proof-of-work chains seldom revert even three blocks.
     layers_kept: int = 128
-    # The base advances once this many blocks are due, or sooner if they changed this many keys. A frequently changed
+    # The base advances once it can move this many blocks, or sooner if they changed this many keys. An often changed
     # account is then written once for many blocks, yet no single write takes much more than 20 ms.
     flush_blocks: int = 16
     flush_keys: int = 2048
@@ -65,8 +68,9 @@ class ChainLimits:
     # How many of those states are rebuilt from undo records, at about 0.25 ms per full block. Older undo records of
     # final blocks are deleted. If `history_depth` is larger, a per-key history serves the other states (`history`).
     undo_depth: int = HISTORY_DEFAULT
-    # Size of the per-key history from which Merkle proofs of its states are refused. A proof reads all rows, which
-    # takes some 0.2 s at this limit, and EIP-2935 adds two rows with every block.
+    # Once the per-key history has this many rows, Merkle proofs of its states are refused. A proof reads all rows,
+    # which takes some 0.2 s at this limit. With EIP-2935 (block hashes in the state), even an empty block adds two
+    # rows.
     proof_rows_max: int = 100_000
     # Most side blocks, at about 2 KiB each in memory.
     side_blocks_max: int = 2048
@@ -82,7 +86,7 @@ class ChainLimits:
     invalid_max: int = 1024
     # Trie nodes of the base kept loaded, at about 300 bytes each.
     trie_nodes_max: int = 300_000
-    # Overwritten base values that all side-branch states may hold, at about 100 bytes each. Without a limit, an old
-    # side block would hold everything that has changed since.
+    # When the base moves, each side block's state keeps the values that the move overwrote, at about 100 bytes each.
+    # This limits their total; otherwise an old side block would hold everything that has changed since.
     side_keys_max: int = 100_000
     retention: Retention = RETENTION

@@ -66,14 +66,15 @@ class MempoolLimits:
     sender_bytes_max: int = 4 * MEBIBYTE
     # Largest transaction (geth's txMaxSize is 128 KiB).
     transaction_bytes_max: int = 128 * KIBIBYTE
-    # How far beyond the sender's last executable nonce a transaction may lie: what gossip may reorder.
+    # How far beyond the sender's first missing nonce a transaction may lie. Gaps arise because gossip reorders.
     gap_max: int = 1_024
     # Most transactions that wait for a dependency (ledgers without nonces), in total and per sender.
     held_max: int = 1_024
     held_sender_max: int = 64
     # Minimum fee.
     fee_min: int = 0
-    # Percent by which a replacement must pay more (geth's PriceBump), so that replacing is never free relay.
+    # Percent by which a replacement must pay more (geth's PriceBump). Otherwise a sender could make the network relay
+    # endless replacements at no cost.
     price_bump: int = 10
     # Nanoseconds after which a transaction is forgotten (geth's Lifetime is three hours).
     age_max: Nanoseconds = 3 * HOUR
@@ -109,6 +110,8 @@ class Mempool:
         if self.limits.sample and random is None:
             raise Misuse("sampling blocks needs a seeded Random")
         self._ledger = ledger
+        # The ledger's optional hooks; each may be None. The checks raise Refused: `check_after` judges a transaction
+        # after its pooled predecessors, `check_at` by the clock, and `check_submission` only for local clients.
         optional = optional_members(ledger)
         self._check_after = optional.check_after
         # Returns the accounts other than the sender whose nonces a transaction increments.
@@ -124,7 +127,9 @@ class Mempool:
         self._base_fee = 0
         self._random = random
         self._held = DependentTransactions(self.limits.held_max, self.limits.held_sender_max)
-        # Transactions that depend on no others; the next three fields are parts of it.
+        # All transactions that are not held. The next three fields are parts of it: the entries by short id, the lanes
+        # by sender (by hash for loose transactions), and their order for inclusion and eviction. A lane's pending
+        # nonces are range(lane.next, lane.end).
         self._waiting = Lanes(takes_turns=has_free_gas(ledger))
         self._entries = self._waiting.entries
         self._lanes = self._waiting.by_key
@@ -258,7 +263,7 @@ class Mempool:
     def best(self, limit: int) -> list[Transaction]:
         """Return up to `limit` pending transactions in inclusion order."""
         out: list[Transaction] = []
-        for transaction in self._ranking.in_order(()):
+        for transaction in self._ranking.in_order(skip=()):
             if len(out) >= limit:
                 break
             out.append(transaction)
@@ -354,7 +359,8 @@ class Mempool:
         """Return the price per gas in the next block. Raises Refused if that block cannot include it."""
         if self._adaptive is None or self._next is None:
             return transaction.fee
-        # A leader dates its block by its clock, which may have passed a fork since the head of an idle chain.
+        # The next block will be dated by its proposer's clock. If the chain has been idle, a hard fork may have
+        # activated since the head's timestamp, so judge the transaction at the present time.
         if self._clock is not None and (now := max(self._clock(), self._parent_time)) != self._next.timestamp:
             self._next = replace(self._next, timestamp=now)
         self._adaptive.check_next(transaction, self._next)
@@ -407,12 +413,13 @@ class Mempool:
             raise Refused("short-id", "already known: another transaction has the same short id")
         try:
             standing = self._standing(transaction, state)
-        except Early as early:
+        except Early as early:  # it depends on the unconfirmed transactions `early.needs`
             self._check_bounds(size)
             if self._check_after is not None:
                 self._check_after(transaction, [one for one in map(self.get, early.needs) if one is not None], state)
             held.hold(transaction, early, self.__contains__, now)
             return None
+        # `futile` is (reason, message) if the transaction is valid but its execution would fail.
         if standing.futile is not None and not relayed:
             raise Refused(*standing.futile)
         if self._check_submission is not None and self._clock is not None and not relayed:
@@ -435,7 +442,7 @@ class Mempool:
 
     def append(self, transaction: Transaction, now: int) -> None:
         """Add a transaction without a nonce, whose short id is free, without any check or limit."""
-        self._waiting.insert(transaction, Standing(None, 0, 0), now, transaction.fee)
+        self._waiting.insert(transaction, Standing(next_nonce=None, funds=0, cost=0), now, transaction.fee)
 
     def _check_lane(
         self, transaction: Transaction, nonce: int, standing: Standing, fee: int
@@ -452,7 +459,7 @@ class Mempool:
             end, cost, count, size, old = next_nonce, 0, 0, 0, None
         else:
             if lane.next != next_nonce:
-                self._waiting.settle(lane, next_nonce)
+                self._waiting.settle(lane, next_nonce)  # sets `lane.next` and drops lower nonces
             end, cost, count, size = lane.end, lane.cost, len(lane.nonces), lane.bytes
             old = lane.entries.get(nonce)
         if nonce > end + self.limits.gap_max:
@@ -483,7 +490,8 @@ class Mempool:
     def _try_after(self, check: CheckAfter, transaction: Transaction, nonce: int, state: StateReader) -> None:
         """Run the ledger's check after the sender's earlier transactions. Raises Refused.
 
-        A transaction that blocks leave out would leave its nonce unused and block all later ones.
+        A transaction that fails this check would never enter a block. Its nonce would stay unused, which would hold up
+        all later transactions of its sender.
         """
         lane = self._lanes.get(transaction.sender)
         if lane is None or not lane.next < nonce <= min(lane.end, lane.next + TRIED_MAX):
@@ -493,6 +501,7 @@ class Mempool:
 
     def _check_loose(self, transaction: Transaction, fee: int) -> Entry | None:
         """Check the conflicts of a transaction without nonce. Return the entry to replace, if any."""
+        # The pooled entries that consume one of the same resources, such as a UTXO, by their unique arrival number.
         rivals: dict[int, Entry] = {}
         for key in transaction.conflicts:
             rival = self._waiting.claims.get(key)

@@ -1,7 +1,9 @@
 """Mempool transactions that depend on unconfirmed ones, such as payments from unconfirmed change.
 
-A ledger without nonces names the dependencies (`ledger.Early`). The transaction is held while all of them are in the
-pool, and retried when one leaves. A chain of payments thus confirms one per block and survives a reorganisation.
+A ledger without nonces, such as one of UTXOs, rejects such a transaction with the error `Early`, whose `needs` are the
+hashes of the dependencies. The transaction is held while all of them are in the pool, and retried when one leaves. In a
+series of dependent payments, each block thus confirms one, and the series can return to the pool after a
+reorganisation.
 """
 
 from collections.abc import Callable, Iterable, Iterator

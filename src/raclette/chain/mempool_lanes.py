@@ -46,7 +46,7 @@ class Lanes:
         if lane is None:
             lane = self.by_key[key] = Lane(key, standing.next_nonce or 0)
         self._arrivals += 1
-        ranking.version += 1
+        ranking.version += 1  # lets a running iteration over the ranking notice the change
         entry = Entry(transaction, lane, self._arrivals, now, cost, fee)
         self.entries[transaction.hash[:SHORT_ID_BYTES]] = lane.entries[nonce] = entry
         self.bytes += size
@@ -67,6 +67,8 @@ class Lanes:
             insort(lane.nonces, nonce)
             if nonce == lane.end:
                 self._extend(lane)
+        # `list_head` enters a new head into the inclusion order. `list_tail` updates the lane's rank for eviction,
+        # which depends on the fees from the given nonce upwards.
         if nonce == lane.next:
             ranking.list_head(entry)
         ranking.list_tail(lane, nonce)
@@ -93,6 +95,7 @@ class Lanes:
         del lane.nonces[:used_count]
         moved_up = next_nonce > lane.next
         lane.next = next_nonce
+        # If the next nonce rose within the pending range, the range keeps its end. Otherwise search for the end anew.
         if moved_up and lane.end >= next_nonce:
             self.pending += lane.end - next_nonce
         else:
@@ -113,7 +116,7 @@ class Lanes:
         self.bytes -= lane.bytes
         while lane.entries:
             _, entry = lane.entries.popitem()
-            entry.gone = True
+            entry.gone = True  # the ranking's heaps still hold the entry, and will skip it
             self.ranking.version += 1
             del self.entries[entry.transaction.hash[:SHORT_ID_BYTES]]
             for claim in entry.transaction.conflicts:

@@ -9,7 +9,8 @@ maintained only while the pool is full. Ordered reading leaves a heap intact by 
 
 Equal fees are ordered by arrival. On a chain with free gas, a long lane would then delay all later ones at no cost, so
 lanes *take turns* instead: a new head goes behind all other heads, and its successors rank by the gas ahead of them in
-their lane. Fees then rank as at most 0, since accounts without coins could not outbid one wei.
+their lane. Positive fees then count as 0, since otherwise an offer of one wei would beat every account without coins. A
+negative fee marks a transaction that the next block cannot include, and still ranks last.
 """
 
 from bisect import bisect_left
@@ -136,7 +137,7 @@ class Ranking:
                     if child < len(heads):
                         child_key, next_turn, child_entry = heads[child]
                         heappush(frontier, (child_key, next_turn, child, child_entry))
-                if entry.gone or nonce != lane.next:
+                if entry.gone or nonce != lane.next:  # a stale item: no longer the head of its lane
                     continue
             successor = lane.entries.get(nonce + 1)
             if successor is not None:
@@ -158,7 +159,7 @@ class Ranking:
         if not entry.in_heads and not self._heads_outdated:
             if len(self._heads) > 2 * len(self._lanes) + SLACK:
                 self._rebuild_heads()
-                if entry.in_heads:
+                if entry.in_heads:  # the rebuild has already added it
                     return
             heappush(self._heads, self._as_head(entry))
 

@@ -20,7 +20,7 @@ def terms_after(ledger: object, parent: Header) -> GasTerms:
 
 
 def has_free_gas(ledger: object) -> bool:
-    """Return whether genesis sets `freeGas`: nodes then suggest no fee, and senders take turns in blocks."""
+    """Return whether genesis sets `freeGas`: nodes then suggest no fee, and blocks serve senders in turn."""
     return optional_members(ledger).free_gas is True
 
 

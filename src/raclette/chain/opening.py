@@ -47,6 +47,7 @@ def begin(
         store.write(batch)
         return
     version = int.from_bytes(store.get(Table.META, records.FORMAT_KEY) or b"", "big")
+    # These are the oldest and the newest format; the newest adds internal transfers ("moves") to receipts.
     if not records.FORMAT <= version <= records.FORMAT_WITH_MOVES:
         newest = records.FORMAT_WITH_MOVES
         raise StoreRefused(f"the chain's records have format {version}, this program reads up to {newest}")
@@ -70,7 +71,7 @@ def _clear(store: Store) -> None:
 
 def write_state(store: Store, state: Mapping[bytes, bytes], nodes: Sequence[tuple[bytes, bytes]]) -> Batch:
     """Write the state and its trie `nodes` (path, encoding) in batches. Return the last batch unwritten."""
-    # In order, so that RocksDB has files that need no merging.
+    # Write in key order, so that RocksDB's files do not overlap and need no compaction.
     rows = chain(
         ((Table.STATE, key, value) for key, value in sorted(state.items(), key=itemgetter(0)) if value),
         ((Table.TRIE, path, encoded) for path, encoded in nodes),
@@ -92,10 +93,13 @@ def put_genesis(batch: Batch, genesis: Block, chain_id: int) -> None:
     batch.put(Table.CANONICAL, number_key(genesis.number), genesis.hash)
     batch.put(Table.META, records.FORMAT_KEY, int_to_bytes(records.FORMAT))
     batch.put(Table.META, records.CHAIN_ID_KEY, int_to_bytes(chain_id))
-    if (local_hash := keccak256(genesis.header.encoded)) != genesis.hash:  # it keeps the hash from the forked chain
+    if (local_hash := keccak256(genesis.header.encoded)) != genesis.hash:
+        # A block from a forked chain keeps its original hash, although its header is encoded differently here. Record
+        # the hash of our encoding, so that readers do not take the mismatch for damage.
         batch.put(Table.META, records.BORROWED_KEY, local_hash)
     if genesis.number:
-        # Only later blocks will have undo records, so no earlier state can be rebuilt.
+        # Undo records hold the values that a block overwrote. Only later blocks will have them, so no state before this
+        # block's can be rebuilt.
         batch.put(Table.META, records.UNDO_FROM_KEY, number_key(genesis.number + 1))
     for key in (records.GENESIS_KEY, records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
         batch.put(Table.META, key, genesis.hash)

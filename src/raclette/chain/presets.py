@@ -22,6 +22,7 @@ RICH_TOTAL = 1_000_000 * ETHER
 def sample_key(index: int) -> AccountKey:
     """Return the publicly known key of sample account `index`."""
     seed = keccak256(b"raclette sample account" + index.to_bytes(8))
+    # A valid secp256k1 private key lies between 1 and CURVE_ORDER - 1.
     return AccountKey((int.from_bytes(seed) % (CURVE_ORDER - 1) + 1).to_bytes(32))
 
 
@@ -36,7 +37,7 @@ def _sample_addresses() -> frozenset[bytes]:
 
 
 def sample_name(index: int) -> str:
-    """Return the directory name of sample account `index`."""
+    """Return the name under which genesis lists sample account `index` in the on-chain directory of names."""
     return f"sample-{index}"
 
 
@@ -63,7 +64,8 @@ PRESETS: Mapping[str, tuple[int, int]] = {
     "10_rich_man": (10, RICH_TOTAL // 10),
     "100_rich_man": (100, RICH_TOTAL // 100),
 }
-# Percent of RICH_TOTAL in the preset "unequal". Each is below a third, so any one stakeholder may be offline.
+# Percent of RICH_TOTAL in the preset "unequal". Each is below a third, so if votes are weighted by stake, any three
+# owners still have a quorum.
 _UNEQUAL_PERCENT = (32, 28, 24, 16)
 
 

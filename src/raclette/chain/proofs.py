@@ -24,6 +24,7 @@ ITEM_BYTES_MAX = 16 << 20
 
 def prove_item(items: Sequence[bytes], index: int) -> list[bytes]:
     """Return the trie nodes from `roots.ordered_root(items)` to one item."""
+    # Unlike the state trie, a list's trie does not hash its keys (`secure`).
     trie = trie_of_mapping({_key(position): item for position, item in enumerate(items)}, secure=False)
     return trie.prove(_key(index))
 
@@ -114,6 +115,8 @@ class ProvenState:
 
         In that form, an account with storage has the placeholder `HAS_STORAGE` instead of its storage root.
         """
+        # A code key is one prefix byte and the code's hash, so the code proves itself. A slot is in the storage trie
+        # whose root its account's record holds. Every other key is in the state trie.
         if is_code(key):
             if key[1:] not in self._parts:
                 raise InvalidProof("proof-incomplete", f"it lacks the code 0x{key[1:].hex()}")

@@ -17,7 +17,10 @@ from raclette.store.contract import Batch, Store, Table
 def prune_step(
     archive: Archive, kept: Kept, target: int, anchors: Container[int], windows: Retention = RETENTION
 ) -> Kept:
-    """Delete some blocks below number `target` in one batch, and return the new lower bounds. Raises StoreDamaged."""
+    """Delete some blocks below number `target` in one batch, and return the new lower bounds. Raises StoreDamaged.
+
+    `kept` has the present bounds, `anchors` the anchors' block numbers, and `windows` the limits of one step.
+    """
     batch, first_block, transactions, size = Batch(), max(kept.block, 1), 0, 0
     end = min(target, first_block + windows.step_blocks)
     while first_block < end and transactions < windows.step_transactions and size < windows.step_bytes:
@@ -45,9 +48,10 @@ def sweep_mentions(store: Store, start: bytes, first: int, count: int) -> bytes 
     whose recovery costs far more than a scan. The rows from kind `HAS_HAD` on record who has held a token; they belong
     to no block, and stay.
     """
+    # `MARK` is the prefix of all rows of the index, and `ROW[kind]` that of one kind.
     rows = [row for row, _ in islice(store.scan(Table.INDEX, max(start, MARK), ROW[HAS_HAD]), count)]
     # A row's key ends with its `Place`, which sorts by block number.
-    batch, lowest = Batch(), Place(first, 0).encode()
+    batch, lowest = Batch(), Place(number=first, position=0).encode()
     batch.delete_all(Table.INDEX, (row for row in rows if row[-PLACE_BYTES:] < lowest))
     if batch.operations:
         store.write(batch)

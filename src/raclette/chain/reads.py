@@ -34,8 +34,8 @@ from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Store, Table
 
-# Exceeds a governor contract's voting period of 50,400 blocks, which a test may mine and revert. That many empty blocks
-# take some 50 MB.
+# The most deleted blocks that are remembered. A contract test may mine and then revert a governance vote's whole
+# period, typically 50,400 blocks. That many empty blocks take some 50 MB.
 DELETED_BLOCKS_MAX = 65_536
 
 
@@ -89,9 +89,11 @@ class ChainReads:
             self._tree.add(TreeNode(header, reward))
         # Hashes of the head's branch above the base, lowest first.
         self._line = self._read_line()
+        # Finds a block's state as a layer or a trie, and rebuilds it if it is not in memory.
         self._versions = Versions(self._archive, self._tree, self._base, executor, limits)
         # Locally built blocks by `Header.prehash`, which mining does not change.
         self._built: dict[bytes, Outcome] = {}
+        # Caches the receipts and decoded transactions of the latest settled blocks.
         self._recent = RecentBlocks(limits.bodies_kept)
         executor.hash_before = self.hash_before
 
@@ -164,7 +166,8 @@ class ChainReads:
         store = self._archive.store
         headers, certificates = (store.get_many(table, hashes) for table in (Table.HEADERS, Table.CERTIFICATES))
         for block_hash, encoded, certificate in zip(hashes, headers, certificates, strict=True):
-            # A header with another hash is from a forked chain or damaged; decoding tells which.
+            # A hash mismatch means damage, or the first block of a fork of another chain, which keeps its original
+            # hash. `_need_header` raises StoreDamaged for the former and accepts the latter.
             hash_matches = encoded is not None and keccak256(encoded) == block_hash
             header = encoded if hash_matches and encoded else self._need_header(block_hash).encoded
             yield EncodedHeader(block_hash, header), certificate or b""
@@ -274,7 +277,8 @@ class ChainReads:
             raise Pruned(f"block {header.number}", self.first)
         receipts = self._archive.receipts(block_hash)
         if receipts is None and node is not None:
-            # Never adopted, and its state forgotten: execute it again.
+            # The block was never canonical, so its receipts are not stored, and they have left memory. Asking for its
+            # cleared layer executes it again, which sets `node.executed`.
             node.layer = None
             self._versions.layer(header)
             if node.executed is not None:
@@ -372,6 +376,7 @@ class ChainReads:
         return self._versions.layer(header)
 
     def _trie(self, header: Header) -> StateTrie | None:
+        """Return the state trie after a known block, for Merkle proofs; None if it is unavailable."""
         if (built := self._not_entered(header)) is not None:
             layer = self._layer(header)
             return built.trie or (None if layer is None else self._versions.over_base(header, layer))
@@ -388,6 +393,7 @@ class ChainReads:
         return None if header.hash in self._tree or self._is_settled(header) else self._built_as(header.hash)
 
     def _built_as(self, block_hash: bytes) -> Outcome | None:
+        """Return the execution result of the locally built block with this hash, or None."""
         for outcome in self._built.values():
             if outcome.block.header.hash == block_hash:
                 return outcome
@@ -406,7 +412,7 @@ class ChainReads:
         (side branches only if `sides`). `reward_of` returns a block's reward, if the protocol is available.
         """
         yield from verify_chain(self._archive, self.genesis, self.head, self._base, reward_of, self.retention, plan)
-        plan.progress("the latest blocks", 0, None)
+        plan.progress("the latest blocks", 0, None)  # stage, blocks done, total (unknown)
         yield from self._versions.verify(lambda header: sides or self.is_canonical(header))
 
     def range_verifier(self, plan: CheckPlan) -> VerifyRange:

@@ -94,6 +94,7 @@ ENCODED_REMEMBERED = 4_096
 
 def _encoded(succeeded: bool, cumulative_gas: int, kind: int, logs: bytes = _NO_LOGS) -> bytes:
     """Encode a receipt; `logs` is the encoded bloom filter and log list."""
+    # 0x01 and 0x80 are the RLP of the statuses 1 and 0.
     body = rlp.wrap_list((b"\x01" if succeeded else b"\x80", rlp.encode_bytes(int_to_bytes(cumulative_gas)), logs))
     return bytes((kind,)) + body if kind else body
 
@@ -104,8 +105,8 @@ _known_encoded = lru_cache(ENCODED_REMEMBERED)(_encoded)
 class Receipt(NamedTuple):
     """A transaction's result. `cumulative_gas` includes this transaction; `type` is 0 for legacy ones.
 
-    `moves` are recorded during local execution, because tracing later costs 100 times more and needs the old state. No
-    root commits to them, so a receipt from elsewhere has none.
+    `moves` are recorded while this node executes the transaction, because tracing it later costs 100 times more and
+    needs the old state. They are not part of the consensus encoding, so a receipt that is decoded from it has none.
     """
 
     succeeded: bool
@@ -125,7 +126,7 @@ class Receipt(NamedTuple):
     def decode(cls, data: bytes) -> "Receipt":
         """Decode the consensus encoding. Raises DecodeError."""
         kind = data[0] if data and data[0] < 0x80 else 0
-        items = rlp.decode_list(data[1:] if kind else data, 4)
+        items = rlp.decode_list(data[1:] if kind else data, 4)  # status, cumulative gas, bloom, logs
         status = as_bytes(items[0])
         if status not in (b"", b"\x01"):
             raise DecodeError("receipt-status", status.hex())

@@ -24,7 +24,7 @@ class Split(NamedTuple):
 
 # In the ledger's smallest unit. An integer goes to the beneficiary alone.
 Reward: TypeAlias = int | Split
-# First byte of a stored `Split`; no integer begins with it.
+# First byte of a stored `Split`. A plain reward is stored without leading zeros, so it never begins with this byte.
 _SPLIT = b"\0"
 
 

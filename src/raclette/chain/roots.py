@@ -45,15 +45,15 @@ def _root_of(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
     refs = [EMPTY_REF] * WIDTH
     # The root's children 0 to 7 hold the indexes 1 to 127. Child 8 holds index 0 and those from 128 on.
     for start in range(0, min(count, 128), 16):
-        refs[start >> 4] = _subtree_ref(items, max(1, start), min(count, start + 16), 1, leaves)
-    refs[8] = ref_of(_leaf(items[0], 0, 1)) if count <= 128 else _long_keys(items, leaves)
+        refs[start >> 4] = _subtree_ref(items, max(1, start), min(count, start + 16), digits=1, leaves=leaves)
+    refs[8] = ref_of(_leaf(items[0], rest=0, digits=1)) if count <= 128 else _long_keys(items, leaves)
     return keccak256(wrap_list(refs))
 
 
 def _long_keys(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
     """Return the ref for the keys that start with nibble 8: index 0 and the multi-byte keys."""
     refs = [EMPTY_REF] * WIDTH
-    refs[0] = ref_of(_leaf(items[0], 0, 0))
+    refs[0] = ref_of(_leaf(items[0], rest=0, digits=0))
     start, index_bytes = 128, 1
     while start < len(items):
         end = 1 << 8 * index_bytes
@@ -71,6 +71,7 @@ def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, digits: int, le
         below -= 1
     refs = [EMPTY_REF] * WIDTH
     if below:
+        # Each child of the branch covers one aligned run of `step` indexes.
         step = 1 << 4 * below
         while start < end:
             stop = min(end, (start | step - 1) + 1)
@@ -91,8 +92,9 @@ def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, digits: int, le
 def _pathless_leaf(item: bytes) -> bytes:
     """Return the ref of a leaf whose remaining path is empty, the common case."""
     size = len(item)
+    # Take the general path if the leaf may be too short to be hashed, or the item is too long for the table below.
     if not EMBED_BELOW <= size < PREFIXES:
-        return ref_of(_leaf(item, 0, 0))
+        return ref_of(_leaf(item, rest=0, digits=0))
     # The same result from a table of RLP prefixes. 0x20 is a leaf's empty path, and 0xa0 the RLP prefix of a hash.
     prefix = STRING_PREFIXES[size]
     return b"\xa0" + keccak256(list_prefix(1 + len(prefix) + size) + b"\x20" + prefix + item)

@@ -23,7 +23,7 @@ from raclette.store.contract import Reader, Table
 # State values by key. None means that the key is deleted or absent.
 Changes: TypeAlias = dict[bytes, bytes | None]
 
-# Entries of the flat state kept in memory, about 250 bytes each; then the cache starts over.
+# The most cached entries of the flat state, at about 250 bytes each. A full cache is emptied.
 CACHED_ENTRIES_MAX = 100_000
 
 
@@ -171,7 +171,8 @@ class StateLayer:
     def settle(self, base_number: int, before: Changes, merged: Merged) -> None:
         """Drop the segments that the base, now the ancestor `base_number`, has absorbed.
 
-        A layer with values underneath keeps them and uses `put_under`, since they may be in no segment.
+        A layer that already holds values of former bases drops nothing, since a dropped segment could uncover an
+        outdated value among them. It adds `before` to them, as `put_under` describes.
         """
         if self._under:
             self.put_under(before, merged)
@@ -236,6 +237,7 @@ class StateJournal:
         return len(self._journal)
 
     def revert(self, mark: int) -> None:
+        # If indexed writes are reverted, discard the indexes. The next search rebuilds them.
         if mark < self._indexed:
             self._indexes, self._indexed = Indexes(), 0
         for key, before in reversed(self._journal[mark:]):

@@ -54,6 +54,7 @@ class PastState:
         """Read from `frozen`, a store snapshot taken while `base` was the base."""
         archive = self._archive = Archive(cast(Store, frozen))
         self._base, self._header = Base(archive, base, executor, limits), header
+        # `Versions` rebuilds states and tries. Its tree of blocks above the base is empty, since none is needed here.
         self._versions = Versions(archive, BlockTree(), self._base, executor, limits)
 
     def state(self) -> StateReader | None:

@@ -61,8 +61,9 @@ class Versions:
     def _follow(self, node: TreeNode) -> bool:
         """Build the node's trie block by block; return False if that is not possible.
 
-        A trie built from the base in one step leaves unloaded the nodes that one block changes and a later one
-        restores; those are overwritten on disk when the base reaches the first block.
+        This is safer than applying all changes to the base's trie at once. Suppose that one block changes a trie node
+        and a later block restores it. A trie built in one step sees no change, and relies on the copy on disk. But that
+        copy is overwritten when the base advances to the first of the two blocks.
         """
         path: list[TreeNode] = []
         cursor: TreeNode | None = node
@@ -78,6 +79,8 @@ class Versions:
 
     def proof_trie(self, header: Header) -> StateTrie | None:
         """Return the trie like `trie`, or None if that would read too much history."""
+        # `old` is None unless the block is too old for undo records. Its state then comes from the per-key history
+        # (`history`), all of which `old_layer` must scan.
         if header.hash in self._tree or self._base.old(header) is None:
             return self.trie(header)
         cached = self._past.get(header.hash)
@@ -130,7 +133,7 @@ class Versions:
         `settled` holds the hashes of the new base's descendants if it advanced along the tree, and is otherwise empty.
         """
         self._past.clear()
-        merged: Merged = {}
+        merged: Merged = {}  # a memo that lets the layers share their copies of the overwritten values
         for node in self._tree:
             if node.layer is None:
                 continue
@@ -139,6 +142,7 @@ class Versions:
                 if node.trie is not None:
                     node.trie.settled(self._base.trie)  # drops the storage tries that it shares with the base
             else:
+                # The layer keeps the overwritten values beneath its own, so that its reads give the same results.
                 node.layer.put_under(before, merged)
                 # The trie's unloaded nodes were those of the old base. It is rebuilt from the new base on demand.
                 node.trie = None
@@ -149,9 +153,10 @@ class Versions:
         parent_node = self._tree.get(node.header.parent_hash)
         parent = self._base.layer() if parent_node is None else parent_node.layer
         if layer.underneath and parent is not None and node.changes is not None:
-            # The base came from another branch. Rebuild the layer, or all descendants would keep that branch's values.
+            # The layer holds values of former bases (`underneath` counts them), from when the base was on another
+            # branch. Rebuild it without them, or all its descendants would inherit them.
             return parent.child(node.header.number, node.changes)
-        layer.settle(self._base.number, before, merged)
+        layer.settle(self._base.number, before, merged)  # drops the changes that the base now includes
         return layer
 
     def drop_side_layers(self, line: set[bytes]) -> None:

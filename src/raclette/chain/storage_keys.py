@@ -18,8 +18,8 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 from raclette.primitives.rlp import as_bytes, decode_list
 
-# Key prefixes, far from the small numbers with which other keys begin. Length alone would not tell keys apart: a
-# ballot's key in the ledger `poll` is as long as a slot's.
+# Key prefixes, far from the small numbers with which ledgers begin their own keys. Length alone would not identify a
+# slot: the voting ledger `poll`, for example, has keys of the same length.
 _SLOT, _CODE = 0xEA, 0xEB
 SLOT_KEY_BYTES = 1 + ADDRESS_BYTES + HASH_BYTES
 CODE_KEY_BYTES = 1 + HASH_BYTES
@@ -60,6 +60,7 @@ def is_account(record: bytes) -> bool:
         sizes = [len(as_bytes(field)) for field in decode_list(record, 4)]
     except DecodeError:
         return False
+    # The fields are nonce, balance, storage root and code hash.
     return sizes[0] <= 8 and sizes[1] <= HASH_BYTES and sizes[2:] == [HASH_BYTES, HASH_BYTES]
 
 

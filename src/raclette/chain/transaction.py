@@ -148,7 +148,8 @@ AHEAD_MAX = 1_024
 def recover_ahead(raws: Iterable[bytes]) -> None:
     """Recover the senders of those `raws` that the compiled decoder reads, for `decode_authored`. Never raises.
 
-    A recovery evicts the interpreter's code and data from the processor's caches, so recoveries in a row save time.
+    Each signature recovery evicts the interpreter's code and data from the processor's caches. Doing all recoveries in
+    a row is therefore faster than alternating between recovering and decoding.
     """
     if len(_ahead) > AHEAD_MAX:
         _ahead.clear()
@@ -196,6 +197,7 @@ def decode_authored(
     if (kind == LEGACY and first == 0) or kind not in types:
         raise Refused("type-not-supported", "transaction type not supported")
     start = 1 if kind else 0
+    # `header_at` reads an RLP prefix; `body` and `end` are the offsets of the item's payload.
     is_list, body, end = header_at(raw, start, size)
     if not is_list or end != size:
         raise DecodeError("rlp-trailing", f"{size - end} spare bytes" if is_list else "a string, not a list")
@@ -213,6 +215,7 @@ def _interpret_transfer(raw: bytes, transfer: bytes, sender: bytes | None, chain
     _require_chain(chain, chain_id)
     _check_signature(r, s, parity, s_max)
     _check_nonce(nonce)
+    # In the order of `EthereumTransaction`. A transfer has no access list, authorizations, blobs or blob fee.
     fields = (
         DYNAMIC_FEE, chain_id, nonce, _number(tip), _number(fee), gas, to, _number(value), raw[start:end], (),
         parity, _number(r), _number(s), (), (), 0,
@@ -240,7 +243,8 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
         if index == count - 3:  # the last three fields are v, r and s
             unsigned_end = position
         prefix = raw[position]
-        # Fast path for canonically encoded short strings.
+        # Fast path for short RLP strings. A byte below 0x80 encodes itself, and must not have the prefix 0x81. Other
+        # strings of up to 55 bytes have the prefix 0x80 + length.
         if index not in lists:
             if prefix < 0x80:
                 fields.append(raw[position : position + 1])
@@ -335,7 +339,7 @@ def _require_chain(have: int, want: int) -> None:
 
 @lru_cache(maxsize=64)
 def _chain_suffix(chain_id: int) -> bytes:
-    """Return the EIP-155 fields that replace the signature for signing."""
+    """Return the RLP of the EIP-155 fields that replace the signature for signing: chain id, 0 and 0."""
     return rlp.encode_bytes(int_to_bytes(chain_id)) + b"\x80\x80"
 
 

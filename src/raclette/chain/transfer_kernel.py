@@ -42,6 +42,7 @@ def read_transfer(text: u64, size: u64, to: u64) -> u64:
         return 0
     if length < 56 or (fields_start == _HEAD_MAX and length < 256) or fields_start + length != size:
         return 0
+    # Zero the result, which pads the numbers. The last argument of `_number` is the field's width in bytes.
     fill(to, 0, ANSWER_BYTES)
     at = _number(text, fields_start, size, to + _CHAIN, 8)
     at = _number(text, at, size, to + _NONCE, 8)
@@ -89,6 +90,7 @@ def _string(text: u64, at: u64, end: u64) -> tuple[u64, u64]:
         if length < 56 or (prefix == 0xB9 and length < 256):
             return 0, 0
         at += prefix - 0xB7
+    # A single byte below 0x80 must be encoded as itself, without a prefix.
     if at + length > end or (length == 1 and load8(text + at) < 0x80):
         return 0, 0
     return at, at + length
@@ -111,6 +113,8 @@ def _store16(to: u64, number: u64) -> None:
 
 def _hash_unsigned(fields: u64, size: u64, to: u64) -> None:
     """Write the signing hash of the type and these fields."""
+    # `scratch` reserves that many bytes of temporary memory. The signed text is the type byte, an RLP list prefix and
+    # the fields; `put_prefix` returns the address after the prefix.
     signed = scratch(TEXT_BYTES_MAX + _HEAD_MAX)
     store8(signed, _TYPE)
     start = put_prefix(signed + 1, size, LIST)

@@ -39,12 +39,17 @@ def verify_chain(
     windows: Retention = RETENTION,
     plan: CheckPlan = DEFAULT_PLAN,
 ) -> Iterator[str]:
-    """Yield the problems of the canonical blocks, the index, the base state and all retained older states."""
+    """Yield the problems of the canonical blocks, the index, the base state and all retained older states.
+
+    `reward_of` gives the reward that the protocol pays for a block; None skips that comparison. `windows` says how much
+    pruning must keep. `plan` has the caller's hooks, such as `progress(stage, done, total or None)`.
+    """
+    # `kept.block` and `kept.header` are the lowest numbers whose bodies and headers have not been pruned.
     kept, headers_below = read_kept(archive.store), windows.headers_below
     if kept.block > base.number or kept.header > max(0, kept.block - headers_below):
         yield problem(Table.META, FIRST_BLOCK_KEY, f"above the state's block, or without {headers_below} headers below")
     is_linked = yield from BlockCheck(archive, genesis, head, base, plan).verify()
-    if is_linked:
+    if is_linked:  # the head's branch has no missing header
         plan.progress("the state", 0, None)
         yield from _verify_base(archive, genesis, base, reward_of, plan)
 
@@ -98,6 +103,8 @@ def _verify_past(
     archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None, plan: CheckPlan
 ) -> Iterator[str]:
     """Check that undo records and history rows lead to each parent's state; stop at the first mismatch."""
+    # Undo records exist from block `base.undo_from` on, and history rows from `history_from` on (None: no history).
+    # Both are walked from the base downwards; the history skips blocks that changed nothing.
     header, trie, history_from = base.header, base.trie, base.history.first
     history = iter(()) if history_from is None else changes_by_block(archive.store, history_from)
     number, changes = next(history, _NO_MORE)
@@ -123,7 +130,7 @@ def _verify_past(
             else:
                 overwritten = rows
             parent = archive.need_header(header.parent_hash)
-            trie = base.undone(trie, overwritten)
+            trie = base.undone(trie, overwritten)  # should now be the parent's trie
         except StoreDamaged as damage:
             yield damage.what
             return

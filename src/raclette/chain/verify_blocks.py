@@ -1,8 +1,9 @@
 """Consistency check of the stored blocks, in ranges that separate processes can verify.
 
-A range begins at the canonical row of its highest block and follows the parent hashes down. Each block confirms the
-canonical row of its parent, so a range confirms the beginning of the next. No hashes are collected: the ranges count
-their rows, and a table is searched for stray rows only if it has more.
+A range begins at the canonical row of its highest block and follows the parent hashes down. Each block's parent hash is
+compared with the canonical row below it, so each range confirms the starting point of the next. The ranges do not
+collect hashes, but only count the rows that they read. A table is searched for stray rows only if its size differs from
+that count.
 
 A *canonical row* maps a number to the hash of the block on the head's branch. The *base* is the block whose state is on
 disk; the *tree* lists the blocks above it and all *side* blocks, which are off the head's branch. A pruned store has
@@ -101,7 +102,7 @@ class BlockCheck:
                 rows += report.rows
                 plan.progress("blocks", rows[Table.HEADERS], head.number + 1 - self._lowest)
         plan.progress("the index", 0, None)
-        if self._kept.header:
+        if self._kept.header:  # headers are pruned, so the ranges covered neither block 0 nor the anchors
             yield from self._verify_blocks([self._genesis], rows)
             yield from self._verify_anchors(rows)
         if not self._is_of_branch(Table.BODIES, self._store.get(Table.META, FINALIZED_KEY) or b""):
@@ -146,7 +147,7 @@ class BlockCheck:
     def _verify_blocks(self, headers: list[Header], rows: Counter[Table]) -> Iterator[str]:
         """Check what is kept of canonical blocks, and count their readable rows.
 
-        One loop for each kind of work takes a seventh less time than all work for one block after another.
+        All bodies are checked first, then all headers: that takes a seventh less time than alternating between them.
         """
         rows[Table.HEADERS] += len(headers)
         for header in headers:
@@ -174,6 +175,7 @@ class BlockCheck:
                 yield problem(Table.RECEIPTS, header.hash, "missing")
             elif ordered_root([receipt.encode() for receipt in receipts], repeat=True) != header.receipts_root:
                 yield problem(Table.RECEIPTS, header.hash, "not the receipts that the header names")
+            # These blocks must have an undo record, with the state values that they overwrote. Reading it is the check.
             if base.undo_from <= header.number <= base.number:
                 base.need_undo(header)
         except StoreDamaged as damage:

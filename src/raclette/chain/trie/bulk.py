@@ -48,6 +48,7 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
         if len(key) == ADDRESS_BYTES and lacks_root(value):
             rootless[key] = value
         elif len(key) != ADDRESS_BYTES and is_slot(key):
+            # A slot's key is one prefix byte, the account's address and the slot's number.
             slot = keccak256(key[1 + ADDRESS_BYTES :])
             slot_rows.setdefault(key[1 : 1 + ADDRESS_BYTES], []).append(slot + encode_bytes(value))
         else:
@@ -108,14 +109,15 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
             payload = b"".join(refs)
             encoded = list_prefix(len(payload)) + payload
             ref = ref_of(encoded)
-            if len(ref) == 33 or not depth:
+            if len(ref) == 33 or not depth:  # hashed, or the root
                 nodes.insert(0, (path, encoded))
             if depth > start:
-                extension = Extension(path[start:], None, ref)
+                extension = Extension(path[start:], child=None, child_ref=ref)
                 ref = extension.ref
                 if len(ref) == 33 or not start:
                     nodes.insert(0, (path[:start], extension.encode()))
             if start:
+                # Put the ref into the parent's slot, and pass the stored nodes on to the parent.
                 branches[-1][2][path[start - 1]] = ref
                 branches[-1][3].extend(nodes)
         shared_prev = shared

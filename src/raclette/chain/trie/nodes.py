@@ -78,6 +78,7 @@ def encode_branch(refs: Iterable[bytes]) -> bytes:
 
 def refs_in(branch: bytes) -> list[bytes]:
     """Split an RLP list, such as a branch, into its encoded items. Raises DecodeError."""
+    # `header_at` reads an RLP prefix: whether the item is a list, and where its payload starts and ends.
     is_list, position, end = header_at(branch, 0, len(branch))
     if not is_list or end != len(branch):
         raise DecodeError("trie-node", "not one list")
@@ -111,6 +112,7 @@ class Leaf:
     @property
     def ref(self) -> bytes:
         """The node's reference in its parent."""
+        # A leaf with an empty path is a branch's own value, which the branch holds directly.
         return ref_of(encode_leaf(self.path, self.value)) if self.path else encode_bytes(self.value)
 
     def encode(self) -> bytes:
@@ -189,7 +191,7 @@ def decode_node(data: bytes) -> Node:
     _check_child(refs[1])
     if refs[1] == EMPTY_REF:
         raise DecodeError("trie-node", "an extension to nothing")
-    return Extension(path, None, refs[1])
+    return Extension(path, child=None, child_ref=refs[1])
 
 
 def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:

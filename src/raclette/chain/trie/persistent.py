@@ -100,7 +100,7 @@ class Trie:
         if not changes:
             return self
         changes.sort()
-        return Trie(_update(self.root, changes, 0, len(changes), 0, self.source), self.source)
+        return Trie(_update(self.root, changes, 0, len(changes), depth=0, source=self.source), self.source)
 
     def _walk(self, path: bytes) -> tuple[list[Node], int]:
         """Return the nodes along `path` and the number of nibbles that they cover, excluding a leaf's own path."""
@@ -151,6 +151,7 @@ def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> 
     if high - low == 1:
         return folded(Leaf(first[depth:], items[low][1]))
     last = items[high - 1][0]
+    # Find the first nibble at which the items differ. They are sorted, so comparing the first and last suffices.
     split = depth
     while first[split] == last[split]:
         split += 1
@@ -337,7 +338,7 @@ def root_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> b
 def trie_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> Trie:
     """Build an in-memory trie of these pairs, without empty values."""
     items = sorted((path_of(keccak256(key) if secure else key), value) for key, value in mapping.items() if value)
-    return Trie(build(items, 0, len(items), 0) if items else None)
+    return Trie(build(items, 0, len(items), depth=0) if items else None)
 
 
 __all__ = ["NoSource", "NodeSource", "Trie", "build", "child_of", "kid_of", "root_of_mapping", "trie_of_mapping"]

@@ -37,7 +37,7 @@ class StateTrie(Trie):
         changed = self.storages.get(path)
         if changed is not None:
             return changed
-        root = root_in(self.get_path(path))
+        root = root_in(self.get_path(path))  # the storage root in the account's record
         return Trie() if root == EMPTY_ROOT else _storage_of(self.source, path, root)
 
     def update_paths(self, changes: list[Change]) -> "StateTrie":
@@ -93,11 +93,12 @@ def updated(trie: StateTrie, changes: Changes, paths: Paths) -> StateTrie:
     rootless: list[tuple[bytes, bytes]] = []
     for key, value in changes.items():
         if len(key) == ADDRESS_BYTES:
-            if value is None or not lacks_root(value):
+            if value is None or not lacks_root(value):  # deleted, or without the placeholder
                 writes.append((paths.of(key), value))
             else:
                 rootless.append((paths.of(key), value))
         elif is_slot(key):
+            # A slot's key is one prefix byte, the account's address and the slot's number.
             owner, slot = key[1 : 1 + ADDRESS_BYTES], key[1 + ADDRESS_BYTES :]
             slots.setdefault(paths.of(owner), []).append((paths.of(slot), value))
         elif not is_code(key):

@@ -153,7 +153,7 @@ def _is_branch(node: u64) -> bool:
 
 
 def _is_leaf(node: u64) -> bool:
-    """Return whether a two-item node is a leaf."""
+    """Return whether a two-item node is a leaf, which the bit 0x20 in the first byte of its path says."""
     return load8(_text(_inside(node))) & 0x20 != 0
 
 
@@ -204,6 +204,7 @@ def _match(node: u64, path: u64, nibbles: u64) -> u64:
     """Return the number of nibbles that an extension covers; 0 if the path diverges."""
     item = _inside(node)
     start = _text(item)
+    # In hex-prefix form, the bit 0x10 of the first byte says that its low half is already the first nibble.
     odd = load8(start) >> 4 & 1
     covered = 2 * (_after(item) - start - 1) + odd
     if covered >= nibbles:
@@ -228,7 +229,7 @@ def put_value(
     If the byte at `more` is 1, the hashes along the path are zeroed for `settle` to compute.
     """
     # Descend to the leaf. For each level, record the offsets of the child's hash and of the child itself.
-    hash_offsets = scratch(8 * DEPTH_MAX)
+    hash_offsets = scratch(8 * DEPTH_MAX)  # temporary memory for one 8-byte offset per level
     kid_offsets = scratch(8 * DEPTH_MAX)
     depth: u64 = 0
     node = subtree
@@ -246,6 +247,7 @@ def put_value(
         else:
             steps = _match(node, path, nibbles)
             item = _after(item)
+        # Give up if the path leaves an extension, the child is absent or embedded, or the leaf is too deep.
         if steps == 0 or load8(item) != HASH or depth == DEPTH_MAX:
             return 0
         store64(hash_offsets + 8 * depth, item + 1 - subtree)

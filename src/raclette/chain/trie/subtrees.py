@@ -39,7 +39,7 @@ SUBTREE_BYTES_MAX = 2_048
 
 def first_of(subtree: bytes) -> bytes:
     """Return the encoding of the top node."""
-    return subtree[: after(subtree, 0)]
+    return subtree[: after(subtree, 0)]  # `after` gives the end of the RLP item at an offset
 
 
 def kind_of(subtree: bytes) -> bytes:
@@ -48,6 +48,7 @@ def kind_of(subtree: bytes) -> bytes:
     if len(items) == WIDTH:
         return BRANCH
     path = items[0]
+    # The bit 0x20 of the first byte after the path's RLP prefix marks a leaf.
     return LEAF if path[header_at(path, 0, len(path))[1]] & 0x20 else EXTENSION
 
 
@@ -169,6 +170,7 @@ def ref_to(kept: Kept) -> bytes:
 def loaded(data: bytes) -> Kept:
     """Decode a stored node whose hash has been verified, leaving its children unloaded. Raises DecodeError."""
     kind = work.kind_of(data)
+    # A leaf's encoding is already a packed subtree. A branch without a value of its own needs no decoding.
     if kind == LEAF:
         return data
     if kind == BRANCH and work.ref_at(data, STEPS[TERMINATOR]) == EMPTY_REF:

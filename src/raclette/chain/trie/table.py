@@ -77,7 +77,7 @@ class TrieTable:
     def open(self, root_hash: bytes, empty_root: bytes) -> StateTrie:
         """Open the base trie, whose root must be `root_hash`. Raises StoreDamaged."""
         if root_hash == empty_root:
-            return StateTrie(None, self)
+            return StateTrie(root=None, source=self)
         return StateTrie(self.load(b"", b"\xa0" + root_hash), self)
 
     def storage(self, path: bytes, root: bytes) -> Trie:
@@ -97,6 +97,7 @@ class TrieTable:
     def write(self, batch: Batch, old: StateTrie, new: StateTrie) -> None:
         """Add to `batch` what turns the stored `old` into `new`."""
         writes = difference(old, new)
+        # `storages` has the contracts' storage tries that differ from the base's, by the path of their account.
         for owner, storage in new.storages.items():
             writes += [(owner + path, encoded) for path, encoded in difference(old.storage(owner), storage)]
         for path, encoded in writes:
@@ -178,6 +179,7 @@ class _Difference:
             if records:
                 self._add(path, records)
                 return
+        # Write the new version's row at this path. If only the old version has a row here, delete it.
         if new.stored and after is not None and new.inside == 0:
             self._writes.append((path, subtrees.work.first_of(after) if isinstance(after, bytes) else after.encode()))
         elif old.stored and old.inside == 0:
