@@ -102,7 +102,11 @@ class ChainView(Protocol):
         """Return whether a block on `parent` would contain a transaction, or is due without one."""
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Return the best pending transactions unexecuted, except hashes in `without` and senders failing `of`."""
+        """Return the best pending transactions unexecuted, except hashes in `without` and senders failing `of`.
+
+        The transactions are raw bytes, at most one block's worth. `of` gets a sender's address and returns whether to
+        include that sender's transactions.
+        """
 
     def pending_from(self, account: bytes) -> bool:
         """Return whether `account` has a pending transaction that is executable on the head."""
@@ -187,7 +191,7 @@ class HealthReport(NamedTuple):
     # The seats that a block needs, and the seats by node id (None: one for each validator).
     quorum: int = 0
     seats: Mapping[bytes, int] | None = None
-    # Whether seats are drawn, so that a working validator may cast no vote for many blocks.
+    # Whether committees are drawn at random, so that a working validator may cast no vote for many blocks.
     draws: bool = False
     # The number of leaders abandoned for lack of progress, and the height at which that count began (None: at the start
     # of the term).
@@ -198,10 +202,10 @@ class HealthReport(NamedTuple):
     # Where mining elects the committee: whether too few blocks are mined, and whether they contradict a final block.
     mines_slowly: bool = False
     is_forked: bool = False
-    # If the engine needs a block that the node has not asked for: the wall-clock time (ns) that made it due, or 0 if
-    # it is due whatever the clock says.
+    # Set if the engine expects a block for its own reasons, not because the node asked for one. It is the wall-clock
+    # time (ns) at which that block became due, or 0 if the block is due whatever the clock says.
     due_since: int | None = None
-    # Nanoseconds that a due block may take on a working chain, beyond the node's own allowance. None: no limit.
+    # Nanoseconds that the health checks add to their own time limit before they call a due block late. None: no limit.
     patience: int | None = 0
 
 
@@ -212,7 +216,7 @@ class OptionalMembers(NamedTuple):
     ballot: Callable[[Message], VoteInfo | None] | None = None
     # Returns a block that the engine's messages carry but the chain does not store, for peers that ask for its body.
     carried: Callable[[bytes], Block | None] | None = None
-    # Checks a header's work without its parent. Raises InvalidHeader.
+    # Checks the proof of work of a header whose parent is unknown. Raises InvalidHeader.
     check_orphan: Callable[[Header], None] | None = None
     # Whether the node should wait briefly to gather transactions into larger blocks (`node.consensus.block_batching`).
     gathers: bool = False
@@ -223,7 +227,8 @@ class OptionalMembers(NamedTuple):
     mines_on_request: bool = False
     # Reads and checks the engine's archive, for `raclette db check`. Raises StoreDamaged.
     check_archive: Callable[[], None] | None = None
-    # Whether a block ends the term of the validators, so that sync can check later ones only after importing it.
+    # Returns whether a block is the last of its term. Sync must import such a block before it can check later
+    # certificates, since those are signed by the next validator set.
     ends_term: Callable[[Header], bool] | None = None
     # False if the engine never emits `Finalize`; a node that prunes then finalises deep blocks itself.
     finalises: bool = True
@@ -235,9 +240,10 @@ class OptionalMembers(NamedTuple):
     # Extracts votes and locks from the engine's records and signed messages, so that the node can stop it from
     # contradicting itself. None: the node checks only the blocks that the engine adopts and finalises.
     promise_reader: PromiseReader | None = None
-    # For engines whose `check_certificate` cannot tell who may sign. Takes a header, its verified certificate, and a
-    # local final block; the header is a sibling of that block or descends from one. Returns whether the signers were
-    # entitled to decide there (FORK-4).
+    # Decides whether a block that conflicts with the local final chain proves a fork (FORK-4). An engine needs it if
+    # its `check_certificate` cannot tell who may sign. It takes the conflicting header, that header's verified
+    # certificate, and a local final block; the header is a sibling of that block or descends from one. It returns
+    # whether the signers were entitled to decide at the height where the two branches part.
     certifies_rival: Callable[[Header, bytes, Header], bool] | None = None
     # The stake or seats of each of `validators`, if they differ and the protocol has no terms (FORK-8).
     voting_power: Callable[[], Mapping[bytes, int]] | None = None
@@ -249,14 +255,16 @@ class OptionalMembers(NamedTuple):
     # node's id. Returns whether the message has a vote by that key which the records rule out. A synced block comes as
     # `protocols.certified.Synced`.
     shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
-    # The validators that this node would abandon as leaders if they lacked a transaction that it has (REP-11). None:
-    # the node relays everything to all peers, however many validators there are.
+    # Returns the leaders from which this node expects the next blocks. Among many validators, a node relays
+    # transactions only to some peers. It always includes these leaders, since it would otherwise time out on a leader
+    # that merely lacks its pending transaction (REP-11). None: the node relays everything to all peers.
     awaited_leaders: Callable[[], tuple[bytes, ...]] | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:
     """Return the engine's optional members as they are now: a restart or a wrapper may replace them."""
     defaults = OptionalMembers._field_defaults
+    # For each field: getattr(engine, name, default).
     return OptionalMembers._make(map(getattr, repeat(engine), defaults, defaults.values()))
 
 
@@ -295,7 +303,8 @@ class SealCheck(Protocol):
         """Return whether the header's hash is at most `target`. Pure and thread-safe."""
 
 
-# Most headers that link a block's certificate to the descendant that was voted for. Peers refuse a longer one.
+# A block may become final through votes for a descendant. Its certificate then includes the headers up to that
+# descendant. Peers refuse a certificate with more headers than this.
 DESCENDANTS_MAX = 256
 
 

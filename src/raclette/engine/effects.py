@@ -12,7 +12,8 @@ from raclette.engine.message import Message
 
 # Key prefix of records that may grow with the chain: a node does not load them at the start (`EngineSetup.archive`).
 ARCHIVE = b"~archive/"
-# Key prefix of the records of validator changes (`protocols.terms`), which earlier releases must not open.
+# Key prefix of the records of validator changes (`protocols.terms`). Releases that do not know such changes must not
+# open a store that has these records.
 TERMS = b"~terms/"
 
 

@@ -100,6 +100,7 @@ class LightChain:
         return bool(self._candidates(parent, 1))
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
+        # `of` selects senders by address, and `without` holds the hashes of transactions to skip.
         chosen = (item for item in self.pool if of(light_sender(item)) and keccak256(item) not in without)
         return tuple(islice(chosen, LIGHT_BLOCK_TRANSACTIONS))
 
@@ -112,6 +113,7 @@ class LightChain:
     def build(self, parent: Header, draft: Draft) -> Block:
         if parent.hash not in self._blocks:
             raise Misuse(f"building on unknown block {parent.number}")
+        # The draft holds the engine's choices. It lists transactions only if consensus has already ordered them.
         if draft.transactions is None:
             transactions = tuple(self._candidates(parent, draft.transactions_max or LIGHT_BLOCK_TRANSACTIONS))
         else:
@@ -225,12 +227,14 @@ class LightChain:
             ancestor = self._blocks.get(ancestor.parent_hash)
         fork = ancestor.number if ancestor is not None else 0
         included = self.included
+        # The default, `fork + 1`, makes the comparison false for a transaction that is not on the head's branch.
         return lambda transaction: transaction in side_branch or included.get(transaction, fork + 1) <= fork
 
     def _candidates(self, parent: Header, count: int) -> list[bytes]:
         """Return up to `count` transactions for a block on `parent`, from the mempool and higher adopted blocks."""
         if not self.pool and parent.number >= self.head.number:
             return []
+        # A block on `parent` would replace the adopted blocks above that height, so it may reuse their transactions.
         reverted = (
             [item for item, number in self.included.items() if number > parent.number]
             if (parent.number < self.head.number)

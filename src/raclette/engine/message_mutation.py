@@ -44,8 +44,11 @@ def relabelled(
 ) -> list[Message]:
     """Return validly signed mutants of `author`'s message.
 
-    `hashes` are blocks that they may name, `chain` has a proposal's ancestors, and `far` adds the numbers of `FAR`.
+    A field that holds one of the block `hashes` is replaced with another of them. `chain` supplies a proposed block's
+    ancestors, so that a mutant can propose it on another parent. With `far`, integer fields also get the extreme values
+    of `FAR`.
     """
+    # A closed message is an undecoded envelope, addressed to a nested engine that is not running.
     if is_closed(message) or author not in [claim.author for claim in message.claims()]:
         return []
     mutants: list[Message] = []
@@ -58,6 +61,7 @@ def relabelled(
         if mutant is None:
             continue
         if carries_block(mutant) and carries_block(message):
+            # The wire format omits block bodies, so attach the body that belongs to the mutant's header.
             body = block if block is not None else message.block
             if body is None or body.header != mutant.header:
                 continue
@@ -93,6 +97,7 @@ def _other_blocks(payload: bytes, message: Message, chain: LightChain | None) ->
         return
     header, transactions = message.header, message.block.transactions
     for other in _other_headers(header, transactions, chain):
+        # The header is replaced in the raw bytes, so another length would break the enclosing RLP prefixes.
         if len(other.encoded) == len(header.encoded):
             yield payload.replace(header.encoded, other.encoded), Block(other, transactions)
 
@@ -118,7 +123,7 @@ def _corrupt_extras(extra: bytes) -> Iterator[bytes]:
     if not isinstance(items, list):
         yield from [flipped(extra)] if extra else []
         return
-    for put, item in _nested_items(items, 1):
+    for put, item in _nested_items(items, depth=1):
         if isinstance(item, bytes) and item:
             put(flipped(item))
             yield rlp.encode(items)

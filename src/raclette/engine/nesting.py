@@ -3,18 +3,20 @@
 An *engine* is a consensus protocol's state machine. A *frame* is the outer engine as the inner one sees it, and a
 *mark* is the data that the outer engine puts into each block's header.
 
-The outer engine elects a committee (by proof of work, say) and starts a new inner engine for each period, with its own
-`ChainView`: chain id, first block, pending transactions. Votes and certificates do not carry over; proposals in flight
-are made again. Reconfiguring the inner engine instead would need a separate design and proof for each BFT protocol. A
-member that wins several seats casts one weighted vote: separate identities would multiply its messages and signatures.
+The outer engine elects a committee (by proof of work, say) and starts a new inner engine for each committee's period.
+Each inner engine gets its own view of the chain (`ChainView`), with its own chain id, first block and pending
+transactions. Votes and certificates do not carry over to the next period, and undecided blocks must be proposed again.
+Reconfiguring a running engine instead would need a separate design and proof for each BFT protocol. A member that wins
+several seats casts one weighted vote: separate identities would multiply its messages and signatures.
 
 The mark is in `mix_hash` and nonce: every header has them, BFT chains leave them at zero, and every vote covers them. A
 syncing node could not verify a mark that is only in messages, and a new header field would burden all chains.
 
 The frames of honest nodes may disagree for a while. A frame that cannot judge a block yet raises `NotYet`. The inner
-engine then keeps the proposal and asks again at the next event while its timer runs, so an undecidable mark costs one
-view. The outer engine must send an event (such as `Pending`) when its knowledge changes, and all nodes must eventually
-judge a wanted block alike. Rejections must be the same everywhere.
+engine then keeps the proposal and asks again at each event until the leader times out, so a mark that stays undecidable
+wastes one leader's turn. When the outer engine learns something new, it must send the inner one an event (such as
+`Pending`) to trigger that retry. All nodes must eventually agree on a block that `wanted` asked for, and a definite
+rejection must be the same at every node.
 """
 
 from typing import NamedTuple, Protocol

@@ -31,6 +31,7 @@ def _values_of(schema: Mapping[str, Any]) -> tuple[Any, ...]:
     if schema.get("type") != "integer":
         return ()
     default = schema.get("default", 0)
+    # Where the schema sets no limit, 0 and 2**32 stand in, widened if necessary to include the default.
     low, high = schema.get("minimum", min(0, default)), schema.get("maximum", max(1 << 32, default))
     values = (low, low + 1, low + 2, *ODD, default - 1, default, default + 1, high // 2, high - 1, high)
     return tuple(sorted({value for value in values if low <= value <= high}))

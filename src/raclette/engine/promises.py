@@ -20,7 +20,8 @@ from raclette.primitives.rlp import header_at
 class VotePromise:
     """The only `value` that the node signs in a `slot`, such as a block hash for a view and height.
 
-    With `unless_final`, a message needs no record if its value is the hash of the last final block.
+    Normally the node may send a vote only after it has stored the same promise in a record. `unless_final` waives that
+    rule for a vote whose value is the hash of the last final block.
     """
 
     kind: str
