@@ -65,6 +65,7 @@ class Protocol:
             # Build one from loose attributes; those of the module override those of the engine's class.
             keys = ("description", "seals", "enrolls", "liars")
             traits = {key: getattr(at, key) for at in (module.make_engine, module) for key in keys if hasattr(at, key)}
+            # `exam` holds the protocol parameters for one run of the exam, or a list of them for several runs.
             exam = getattr(module, "exam", {})
             declared = Declaration(**traits, exam=[exam] if isinstance(exam, Mapping) else exam)
         summary = (module.__doc__ or "").strip().partition("\n")[0].rstrip(".")
@@ -77,7 +78,7 @@ class Protocol:
 
     @property
     def seals(self) -> bool:
-        """Whether blocks carry proof of work."""
+        """Whether blocks carry proof of work (a *seal*)."""
         return self.declared.seals
 
     @property
@@ -96,6 +97,7 @@ class Protocol:
         return self.declared.liars or self._liars_by_parameters
 
     def _liars_by_parameters(self, nodes: int) -> int:
+        """Return 0 if the protocol tolerates only crashes; else its own fault bound, or by default f of 3f + 1."""
         if not self.parameters.bears_liars:
             return 0
         faults_and_quorum = self.parameters.faults_and_quorum(nodes)
@@ -106,6 +108,7 @@ class Protocol:
         """The committee size that tools start from: four, or more if the protocol needs that to tolerate a fault."""
         for nodes in TOOL_SIZES:
             faults_and_quorum = self.parameters.faults_and_quorum(nodes)
+            # The pair is (tolerated faults, quorum). None means the standard thresholds, for which four nodes suffice.
             if faults_and_quorum is None or faults_and_quorum[0] > 0:
                 return nodes
         return TOOL_SIZES[0]
@@ -161,6 +164,7 @@ class Protocol:
 
 
 def _built_in() -> list[str]:
+    """Return the names of the protocol packages in this folder, those of `_LISTED_FIRST` first."""
     packages = extensions.packages_beside(__file__, _LISTED_FIRST)
     return [name for name in packages if name not in ("kit", "mining", "terms")]
 
@@ -215,7 +219,7 @@ def _find_own(name: str) -> Protocol | None:
 
 
 def declaration_of(name: str) -> Declaration:
-    """Return a protocol's declaration, or the defaults for an unknown name, as a stored result may have.
+    """Return a protocol's declaration; the defaults if the name is unknown, as one from a saved result may be.
 
     Raises ConfigError for a user's own protocol that cannot be used.
     """

@@ -23,6 +23,7 @@ ProofT = TypeVar("ProofT")
 
 def build_block(core: CommitteeCore, parent: Header, extra_data: bytes) -> Block:
     """Build a block on `parent`, dated no earlier than it and marked by the enclosing engine."""
+    # `core.now` is the event's time, which never goes back; `core.clock` is the wall clock. Both are in nanoseconds.
     mark = core.frame.mark(parent, core.now)
     draft = Draft(
         timestamp=max(parent.timestamp, core.clock // SECOND),
@@ -38,7 +39,7 @@ def import_block(chain: ChainView, block: Block) -> bool:
     """Execute a block, so that the chain holds it if it is valid, and return whether it is."""
     try:
         chain.check(block)
-    except PeerFault:
+    except PeerFault:  # the block is invalid, or its parent is unknown
         return False
     return True
 
@@ -66,6 +67,7 @@ def import_synced(
 
     A block without a certificate is imported only while a request is open, and at most `unfinal_max` above the last
     final block, so that a peer cannot fill memory.
+    `decode` turns a certificate into the protocol's own form of proof, which `finalize` then receives.
     """
     header = block.header
     if certificate:

@@ -31,6 +31,7 @@ class Decided:
     certificate: bytes
     proof: tuple[Claim, ...]
     block: Block | None = None
+    # A message that carries a block counts as a proposal unless it says otherwise (`engine.message.proposes`).
     proposes: ClassVar[bool] = False
 
     def claims(self) -> tuple[Claim, ...]:
@@ -83,6 +84,7 @@ class Codec(Protocol):
 class DecidingEngine:
     """Stateless part of the engine interface, for protocols that finalise blocks one after another."""
 
+    # Tells the node that a received block is proven by its certificate, not by its header alone.
     needs_certificate = True
 
     def __init__(self, codec: Codec) -> None:
@@ -137,9 +139,10 @@ def check_follows(header: Header, parent: Header) -> None:
 def check_clock(header: Header, parent: Header, now: int, drift_s: int) -> None:
     """Raise NotYet for a block more than `drift_s` seconds ahead of `now` (ns). Call after all other checks.
 
-    A block that repeats its parent's timestamp is never early, so a chain built with clocks that ran ahead continues
-    once they are corrected. Its timestamps then stand still until real time catches up. Ledgers rely on time never
-    decreasing, and a wider limit would only help Byzantine leaders.
+    `NotYet` means that the block may become valid later, so nobody is blamed. A block that repeats its parent's
+    timestamp is never early. This lets a chain continue after its validators' clocks ran ahead and were corrected: its
+    timestamps stand still until real time catches up. They cannot go back instead, since ledgers rely on time never
+    decreasing, and a larger `drift_s` would let Byzantine leaders date blocks further ahead.
     """
     latest = now // SECOND + drift_s
     if header.timestamp > latest and header.timestamp != parent.timestamp:

@@ -38,7 +38,8 @@ from raclette.protocols.parameters import ProtocolParameters
 # Votes, and proofs with several certificates, grow quadratically with the committee. More validators would exceed the
 # size limit of a network frame.
 VALIDATORS_MAX = 128
-# Total seats. Byzantine leaders may hold a third of a rotation in a row; with more seats that could last for days.
+# The limit on a committee's total seats. Each seat leads once per rotation, so Byzantine leaders may waste a third of a
+# rotation in a row. With more seats, their timeouts could add up to days.
 SEATS_MAX = 1_024
 # Smallest committee that tolerates one Byzantine validator: n = 3f + 1.
 BFT_MIN = 4
@@ -238,7 +239,7 @@ class CommitteeParameters(ProtocolParameters):
 
     validators: ValidatorList
     weights: WeightList = Field([])
-    # Without it, a crashed replica with 32 seats costs 32 consecutive, growing timeouts.
+    # Without `alternate`, a crashed replica with 32 seats costs 32 consecutive, growing timeouts.
     alternate: bool = Field(
         False,
         description="Leaders take turns evenly; false: each leads for as many turns in a row as it has seats. "
@@ -251,6 +252,7 @@ class CommitteeParameters(ProtocolParameters):
     @field_validator("weights")
     @classmethod
     def _fits(cls, weights: list[int], info: ValidationInfo) -> list[int]:
+        """Check that there is one weight for each validator, or none, and at most `SEATS_MAX` seats in all."""
         validators = info.data.get("validators", weights)
         if weights and len(weights) != len(validators):
             raise ValueError(f"{len(weights)} weights for {len(validators)} validators; accepted: one each, or none")
@@ -286,17 +288,19 @@ class CommitteeParameters(ProtocolParameters):
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
         """Return the halt probability with the `offline` heaviest validators down: 1 or 0. Stakes are ignored."""
-        return Fraction(offline > self.committee(0).may_be_offline)
+        # The chain id does not affect quorum sizes.
+        return Fraction(offline > self.committee(chain_id=0).may_be_offline)
 
     def cautions(self) -> Iterator[str]:
         """Warn of too few validators, of one with too many seats, and of one that leads many turns in a row."""
         weights = self.weights or [1] * len(self.validators)
         if (thresholds := self.faults_and_quorum(sum(weights))) is not None:
+            # The protocol has its own thresholds: (tolerated faulty seats, quorum).
             if max(weights) > thresholds[0]:
                 cause = f"weights {max(weights)}" if max(weights) > 1 else f"validators {len(weights)}"
                 tolerated = f"this protocol tolerates {thresholds[0]} faulty of {sum(weights)} seats"
                 yield f"{cause}: one faulty validator can split or stop the chain; {tolerated}"
-        elif self.bears_liars:
+        elif self.bears_liars:  # the protocol tolerates Byzantine faults, not only crashes
             yield from cautions_of(weights)
         elif 2 * max(weights) >= sum(weights):
             yield f"validators {len(weights)}: one crash may stop the chain; three with one seat each tolerate one"
@@ -329,6 +333,7 @@ def encode_signed(before: bytes, votes: Votes, after: bytes = b"") -> bytes:
     """Return the RLP list of `before`, the votes and `after` (both already encoded), with few copies."""
     signers, signatures = encode_votes(votes)
     size = len(signatures)
+    # 0x80 selects the RLP prefix of a string, here that of the concatenated signatures.
     head = before + encode_bytes(signers) + encode_length(size, 0x80)
     return b"".join((list_prefix(len(head) + size + len(after)), head, signatures, after))
 

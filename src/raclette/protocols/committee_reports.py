@@ -16,6 +16,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger, StateReader
 from raclette.chain.validator_registry import Member, read_roll
 
+# A day's committee waits for its turn, orders blocks now, has ended its day itself, or did not hand over in time.
 DayState = Literal["elected", "in charge", "handed over", "closed by force"]
 
 

@@ -21,7 +21,8 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.committee import Committee
 from raclette.protocols.records import BODY
 
-# Outstanding block requests: the block to build on, the decided block, and one spare for each.
+# The most block requests that may be open at once. An engine typically lacks two blocks: the parent of the next
+# proposal, and a block that a quorum has decided. The limit leaves one spare request for each.
 WANTED_MAX = 4
 
 
@@ -63,11 +64,13 @@ class FinalisingCore(EngineCore):
 
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup)
+        # The account that is paid for the blocks that this node proposes.
         self.beneficiary = setup.beneficiary
         self.final = setup.chain.finalized
         # Open block requests, oldest first: block hash -> the peer that was asked last.
         self.wanted: dict[bytes, bytes] = {}
-        # Block hash -> the latest round that a requested block can have. A request without an entry does not expire.
+        # Block hash -> the round with whose finality the request expires (`want_until`). A request without an entry
+        # does not expire.
         self._wanted_until: dict[bytes, int] = {}
         # hash -> position (height or round) of each unfinalised block whose body is in the records.
         self.bodies: dict[bytes, int] = {}
@@ -79,7 +82,10 @@ class FinalisingCore(EngineCore):
         self._effects.append(Broadcast(message))
 
     def persist(self, key: bytes, value: bytes) -> None:
-        """Write a record and flush pending deletions. Call before sending the message that depends on it."""
+        """Write a record, after deleting those that were passed to `forget`.
+
+        Call this before sending a message that depends on the record: the node makes the write durable first.
+        """
         for old in self._forgotten:
             self._effects.append(Persist(old, None))
         self._forgotten.clear()
@@ -90,7 +96,10 @@ class FinalisingCore(EngineCore):
         self._forgotten.append(key)
 
     def persist_body(self, block: Block, place: int) -> None:
-        """Store a block body unless it is stored already. `place` is its height or round, for `forget_bodies`."""
+        """Store a block body unless it is stored already. `place` is its height or round, for `forget_bodies`.
+
+        The chain guarantees to keep only final blocks, so the engine stores those that it needs after a crash.
+        """
         block_hash = block.header.hash
         if block_hash not in self.bodies:
             self.bodies[block_hash] = place
@@ -120,9 +129,14 @@ class FinalisingCore(EngineCore):
         self.emit(Fetch(peer, block_hash))
 
     def want_until(self, block_hash: bytes, peer: bytes, round: int) -> None:
-        """Request a block that a message of `round` names. The request ends when that round is final."""
+        """Request a block that a message of `round` refers to; `end_requests` drops the request after that round.
+
+        The block cannot be from a later round. Once `round` is final, the block is therefore either final too or on an
+        abandoned branch, which peers may no longer have.
+        """
+        # Work on a copy without the closed requests, since `want` below removes this block's expiry.
         expiries = {block: last for block, last in self._wanted_until.items() if block in self.wanted}
-        # An open request without an expiry must not get one.
+        # If `want` opened the request, its caller needs the block whatever the round, so no expiry is added.
         if block_hash in expiries or block_hash not in self.wanted:
             expiries[block_hash] = max(round, expiries.get(block_hash, 0))
         self.want(block_hash, peer)
@@ -131,7 +145,8 @@ class FinalisingCore(EngineCore):
     def end_requests(self, final_round: int, decided: Container[bytes] = ()) -> None:
         """Drop the requests that expire by `final_round`, since their blocks are final or abandoned.
 
-        Requests for the hashes in `decided` stay open, and no longer expire.
+        `decided` holds the hashes of blocks that a quorum has decided but that this node still lacks. Their requests
+        stay open, and no longer expire.
         """
         for block_hash in [block for block, last in self._wanted_until.items() if last <= final_round]:
             del self._wanted_until[block_hash]
@@ -140,10 +155,11 @@ class FinalisingCore(EngineCore):
 
 
 class CommitteeCore(FinalisingCore):
-    """Core of an engine whose committee is fixed: by genesis, or by the record of its term.
+    """Core of an engine whose committee stays the same for as long as the engine runs.
 
-    `me` is this replica's number, or None for an observer, which only follows certificates. Voting begins above block
-    number `start`. `frame` is the enclosing engine.
+    A *replica* is a member of the committee, and its number is its index in `committee.ids`, the list of node ids. `me`
+    is this replica's number, or None on an observer, which does not vote and only imports blocks that a quorum has
+    signed. `start` is the number of the engine's first block; only later blocks are voted on.
     """
 
     def __init__(self, setup: EngineSetup, committee: Committee) -> None:
@@ -152,13 +168,20 @@ class CommitteeCore(FinalisingCore):
         number = committee.numbers.get(self.node_id)
         self.me: int | None = number if setup.active else None
         self.start = setup.chain.genesis.number
+        # The enclosing engine's rules for blocks, or default rules if no engine encloses this one.
         self.frame = setup.frame
+        # If a block becomes final through votes for a descendant, its proof includes the headers up to that descendant.
+        # A block that would need more headers than this gets no proof of its own.
         self.descendants_max = setup.descendants_max
         # The round-robin counter of `next_asked`.
         self._asked = 0
 
     def is_worth(self, block: Block) -> bool:
-        """Return whether this block, empty or not, may be proposed now."""
+        """Return whether this block, empty or not, may be proposed now.
+
+        By default, `frame.worth` allows only blocks with transactions. An enclosing engine may also allow empty ones,
+        and raises `NotYet` if it is too early for the block.
+        """
         try:
             return self.frame.worth(block)
         except NotYet:
@@ -183,14 +206,15 @@ class CommitteeCore(FinalisingCore):
             self.emit(Fetch(peer, block_hash))
 
     def overtaken_by(self) -> Header | None:
-        """Return the chain's last final block if the enclosing engine finalised it, else None.
+        """Return the chain's last final block if the enclosing engine finalised it without this one, else None.
 
-        It lies above `final`, or on another branch if more than f seats are Byzantine; the chain then drops the branch
-        of `final`.
+        The caller must then continue from that block. It normally lies above `self.final`. If more seats are Byzantine
+        than the protocol tolerates, it may be on another branch, and the chain has then dropped `self.final`.
         """
         final = self.chain.finalized
         if final.hash == self.final.hash:
             return None
+        # The chain may also merely lag behind `self.final`, until the node has carried out this engine's effects.
         is_overtaken = final.number >= self.final.number or self.chain.header(self.final.hash) is None
         return final if is_overtaken else None
 
@@ -209,7 +233,8 @@ class CommitteeCore(FinalisingCore):
     def persist_branch(self, top: Header, place: Callable[[Header], int]) -> None:
         """Store all unfinalised blocks up to `top`, including fetched ones. `place` gives a block's height or round.
 
-        A vote also covers the ancestors: after all replicas crash, any single voter must be able to supply the branch.
+        Call this before voting for `top`. A vote also supports the block's ancestors, so if all replicas crash, any
+        single voter must be able to supply the whole branch from its disk.
         """
         for ancestor in self.path_from_final(top) or ():
             block = None if ancestor.hash in self.bodies else self.chain.block(ancestor.hash)

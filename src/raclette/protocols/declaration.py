@@ -27,6 +27,7 @@ if TYPE_CHECKING:  # a validator with a fixed committee does not load it
 
 # Protocol parameters, or an engine's status, by name.
 Values: TypeAlias = Mapping[str, Any]
+# The type of `FaultTolerance.check`, whose arguments are described there.
 Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
 
 
@@ -120,6 +121,7 @@ class Declaration:
     liars: Callable[[int], int] | None = None
     claim: FaultTolerance | None = None
 
+    # Settings for tools. `lab explore` is the model checker, and `lab compare` simulates protocols side by side.
     exam: Sequence[Values] = field(default_factory=lambda: [{}])
     explore: Values = field(default_factory=dict)
     no_timeouts: Values = field(default_factory=dict)
@@ -127,6 +129,7 @@ class Declaration:
     leader_timeout: tuple[str, int] | None = None
     effort: tuple[float, int] = (1.0, 2)
 
+    # Texts and functions with which the explorer and commands show who proposed and signed a block.
     explanation: str = ""
     signing: str = "A block is final when a quorum has signed it; nodes do not wait for more signatures."
     proposer: Callable[[Header, Sequence[bytes]], bytes] = lambda header, known: b""

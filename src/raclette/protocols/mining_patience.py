@@ -6,7 +6,8 @@ Only the node's health checks use it. All durations are in nanoseconds.
 from raclette.engine.contract import ChainView, HealthReport
 from raclette.primitives.units import HOUR, SECOND
 
-# The patience as a multiple of the median block time. Block times are exponential, so one in 2**30 is longer.
+# The patience as a multiple of the median block time. Block times are exponentially distributed, so only one block in
+# 2**30 takes longer than this by chance.
 BLOCK_TIMES = 30
 # Recent blocks that are measured, and how many make their median reliable.
 SAMPLES, SAMPLES_MIN = 32, 8
@@ -25,7 +26,7 @@ def mining_report(
     """
     times: list[int] = []
     header = chain.head
-    # The time of genesis says nothing about mining.
+    # Block 1 is not measured: the time since the genesis timestamp says nothing about the miners' speed.
     while len(times) < SAMPLES and header.number > 1 and (parent := chain.header(header.parent_hash)) is not None:
         elapsed = (header.timestamp - parent.timestamp) * SECOND
         times.append(elapsed if difficulty is None else elapsed * difficulty // header.difficulty)

@@ -32,6 +32,7 @@ class Tolerance(NamedTuple):
     @property
     def warning(self) -> str | None:
         """Warning text if the chain tolerates fewer offline nodes than other parameters would, else None."""
+        # The fewest offline nodes that a well-configured chain of this size should tolerate.
         expected = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
         if self.nodes == 1 or self.halts_after_s is None or self.offline >= expected:
             return None
@@ -54,14 +55,16 @@ def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:
 def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Tolerance | None:
     """Return the tolerance under these parameters, with one node per stake; None if unknown."""
     for offline in range(1, len(stakes)):
+        # The probability of a halt at each block while the `offline` largest stakers are down.
         chance = parameters.outage(stakes, offline)
         if chance is None:
             return None
         if chance > NEGLIGIBLE:
+            # The mean number of blocks until the halt; each takes `block_ms` milliseconds.
             blocks = 0 if chance == 1 else 1 / chance
             seconds = round(blocks * parameters.block_ms / MS_PER_S)
             return Tolerance(len(stakes), offline - 1, seconds, parameters.faults_and_quorum(len(stakes)) is not None)
-    return Tolerance(len(stakes), max(0, len(stakes) - 1), None)
+    return Tolerance(nodes=len(stakes), offline=max(0, len(stakes) - 1), halts_after_s=None)
 
 
 def _stakes(alloc: Mapping[str, Mapping[str, object]]) -> list[int]:

@@ -19,7 +19,8 @@ from raclette.primitives.units import MILLISECOND
 PATH = "config.protocol"
 # Empty blocks more often than this fill disks: each is a kilobyte at every node.
 IDLE_INTERVAL_LEAST_MS = 200
-# A timeout below this, and below a tenth of its default, was probably meant as seconds, as other clients count them.
+# A timeout below this, and below a tenth of its default, gets a caution. The user probably meant seconds, which is the
+# unit in other blockchain clients.
 TIMEOUT_LEAST_MS = 100
 # The shortest retransmission interval, in ns (REP-9). Faster repetition would leave a slow machine no time for the
 # messages that make progress.
@@ -41,14 +42,15 @@ class ProtocolParameters(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True, strict=True)
     # Recommended values by parameter name, which a new genesis file states explicitly.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({})
-    # Timeouts that a new genesis gets like `fresh`, unless the library for small programs makes it (`library.genesis`).
+    # Recommended timeouts for real networks. A new genesis file gets them as well as `fresh`, except one that the
+    # Python library for small programs creates (`library.genesis`).
     deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({})
     # Whether the protocol tolerates Byzantine nodes. If it tolerates only crashes, simulations use no Byzantine nodes.
     bears_liars: ClassVar[bool] = True
     # The names of the parameters that are timeouts (ms) for a leader or a round.
     timeout_names: ClassVar[tuple[str, ...]] = ()
 
-    # Common to all protocols: see `node.consensus.idle`.
+    # Every protocol has this parameter, since the node implements it (`node.consensus.idle`).
     idle_interval_ms: int = Field(
         0,
         ge=0,

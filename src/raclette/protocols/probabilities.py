@@ -44,6 +44,7 @@ def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
             * honest**up * attacker ** (up - level) * total ** (2 * (blocks - up))
             for up in range(level, blocks + 1)
         )  # fmt: skip
+        # The probability that the attacker starts with `kept` withheld blocks.
         kept_chance = 1 - ratio**2 if kept == 0 else (1 - ratio) * ratio ** (kept + 1)
         failure += kept_chance * Fraction(reached, total ** (2 * blocks - level))
     return 1 - failure

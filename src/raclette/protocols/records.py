@@ -12,7 +12,8 @@ from raclette.engine.effects import Persist
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.spelling import quoted
 
-# Key prefix of a block body, followed by its hash. The chain itself only guarantees to keep final blocks.
+# Key prefix of the record that holds a block, followed by the block's hash. Engines store unfinalised blocks in this
+# way, because the chain itself only guarantees to keep final ones.
 BODY = b"body/"
 
 
@@ -38,6 +39,8 @@ class Archive:
 
     def __init__(self, setup: EngineSetup | None = None) -> None:
         """Open the archive of this setup, or an empty one."""
+        # A host either supplies a function that reads one record (`_read`), or has loaded the archive together with the
+        # ordinary records (`_loaded`).
         self._read = setup.archive if setup is not None else None
         self._loaded = setup.records if setup is not None and self._read is None else {}
         # Writes that take precedence over the host's values; None is a deletion.

@@ -28,7 +28,8 @@ STALLED_TICKS_MAX = 8
 class StatusBackoff:
     """Schedule of a replica's status messages, in ticks of its retransmission timer.
 
-    An idle replica sends one every `idle_ticks`, which bounds how soon it notices a restart or a partition.
+    A replica that is not stalled still sends one every `idle_ticks`. That bounds how long it stays unaware of blocks
+    that it missed during a restart or a partition.
     """
 
     def __init__(self, idle_ticks: int) -> None:
@@ -49,7 +50,7 @@ class StatusBackoff:
             self._sent = 0
         if self._ticks < (self.pause if stalled else self._idle_ticks):
             return False
-        self._sent += stalled
+        self._sent += stalled  # only statuses during a stall lengthen the pause
         self._ticks = 0
         return True
 
@@ -70,9 +71,10 @@ class Helping(ABC, Generic[StatusT]):
     def on_status(self, peer: bytes, status: StatusT) -> None:
         """Answer a replica's status, subject to the rate limit."""
         core = self.core
-        sender = core.committee.numbers.get(peer)
+        sender = core.committee.numbers.get(peer)  # None if the peer is not a validator
         if core.me is None or sender is None or sender == core.me:
             return
+        # The default lets a replica's first status pass, even at time 0.
         if core.now - self._helped.get(sender, -self.period) < self.period // 2:
             return
         self._helped[sender] = core.now

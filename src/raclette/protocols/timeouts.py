@@ -1,8 +1,9 @@
 """Adaptive timeouts for a leader's turn (view, iteration or round).
 
-A turn fails if it is too short or its leader is down. The timeout grows until blocks become final, and shrinks only if
-they would also have become final within the shorter one. Two rules hold for every protocol that uses it: f faulty
-replicas cannot supply the evidence of a slow network, and growth never depends on such evidence alone.
+A turn fails if its timeout is too short or its leader is down. The timeout grows until blocks become final, and
+normally shrinks only if they would also have become final within the shorter one. Two rules hold for every protocol
+that uses it. The f replicas that may be faulty cannot by themselves make the network look slow. And if turns keep
+failing, the timeout eventually grows even without evidence of a slow network.
 
 The *cap* is the configured maximum of the timeout. The *ceiling* is the maximum in force: it starts at the cap and
 rises on a slow network. A leader *loses* a turn that fails although the leader is alive, which is evidence of delay.
@@ -11,15 +12,16 @@ Leaders are replica numbers, and count towards f+1 with their voting weight.
 
 from raclette.protocols.committee import Committee
 
-# No timeout grows beyond four minutes, unless its cap is higher: enough for hops of 20 s in every protocol. After an
-# outage, an absent leader may cost one such turn.
+# No timeout grows beyond four minutes, unless its cap is higher. That is enough for every protocol if each message
+# takes 20 s. The price is that after an outage, replicas may wait this long for a leader that is still down.
 LONGEST_MS = 240_000
 # Most doublings that are applied. It only bounds the shift: the result is far above any cap.
 DOUBLINGS_MAX = 32
-# The timeout is halved if blocks used at most this percentage of it, which leaves a quarter of the half in reserve.
+# The timeout is halved if turns took at most this percentage of it. Such turns take at most three quarters of the
+# halved timeout, which leaves a margin.
 USED_MAX = 37
-# After this many slow final blocks in a row the timeout is halved anyway. Otherwise a slow Byzantine leader could keep
-# it as long as an outage made it.
+# After this many slow final blocks in a row the timeout is halved anyway. Otherwise, once an outage has lengthened the
+# timeout, a Byzantine leader could keep it long by always proposing late.
 SLOW_MAX = 16
 # After STALLED_MAX * (f+1) turns at the ceiling without a final block, the ceiling doubles without evidence: a slow
 # network may prevent the very messages whose lateness would show it.
@@ -61,7 +63,10 @@ class Patience:
         return min(self.ceiling_ms, self._base_ms << min(self.doublings + more, DOUBLINGS_MAX))
 
     def lengthen(self, turn: int) -> None:
-        """Double the timeout from `turn` on, unless it is at the ceiling: long outages add no further doublings."""
+        """Double the timeout from `turn` on. At the ceiling, count the failed turn towards `STALLED_MAX` instead.
+
+        `doublings` does not grow at the ceiling, so a long outage leaves no surplus doublings to undo afterwards.
+        """
         if self.ms == self.ceiling_ms:
             self._stalled += 1
             if self._stalled >= STALLED_MAX * (self._committee.faults + 1):
@@ -75,6 +80,7 @@ class Patience:
         if turn < self.since or self.ms < self.ceiling_ms:
             return
         self._lost.add(leader)
+        # `weigh` sums the leaders' voting weights, and `faults` is f.
         if self._committee.weigh(self._lost) > self._committee.faults:
             self._raise_ceiling()
 

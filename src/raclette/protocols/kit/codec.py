@@ -29,7 +29,8 @@ from raclette.protocols.wire import expect, frame, read
 WordT = TypeVar("WordT", bound=Word)
 # The maximum size in bytes and the decoder of one kind of message.
 Reader: TypeAlias = tuple[int, Callable[[list[Item]], Message]]
-# Limit on the items of a tuple in a stored record. It is far above the number of rounds between two final blocks.
+# Limit on the items of a tuple in a stored note. Such a tuple may grow with each round until a block is final, so the
+# limit is far above the number of rounds between two final blocks.
 RECORD_ITEMS_MAX = 1 << 24
 
 
@@ -41,9 +42,13 @@ class Codec(Immutable):
 
     def __init__(self, name: str, committee: Committee, messages: Sequence[type], proof: Any, proves: Proves) -> None:
         self.committee = committee
+        # `forms.of(type)` gives the form of a field type, and `forms.fields(cls)` that of a message without its
+        # signature. A form's `write` turns a value into RLP items, and its `read` does the reverse.
         self.forms = Forms(committee, self.digest)
+        # Encodes and decodes the certificates that the chain stores with final blocks.
         self.finality = Finality(self.forms.of(proof), proves)
-        # Records are trusted and may hold tuples that are too long for a message.
+        # A record is a note that this replica stored on its own disk. It is trusted, so it may hold tuples that are too
+        # long for a message.
         self._record_forms = Forms(committee, self.digest, RECORD_ITEMS_MAX)
         self._name = name
         # Message class -> kind byte, and kind byte -> reader.
@@ -71,6 +76,7 @@ class Codec(Immutable):
             return frame(number, [message.header.encoded, message.certificate])
         fields = self.forms.fields(type(message)).write(message)
         if isinstance(message, Word):
+            # On the wire, the author is its index in the committee instead of its node id.
             sender = self.committee.numbers[message.claim.author]
             return frame(number, [fields, int_to_bytes(sender), message.claim.signature])
         return frame(number, [fields])
@@ -111,6 +117,7 @@ class Codec(Immutable):
         return self.finality.claims(header, certificate)
 
     def _reader(self, kind: type[Any]) -> Reader:
+        """Return the size limit and the decoder of a message class."""
         if issubclass(kind, Decided):
             return HEADER_BYTES_MAX + self.finality.size_max, partial(self._decided, kind)
         form = self.forms.fields(kind)
@@ -124,4 +131,5 @@ class Codec(Immutable):
 
 
 def _note(form: Form, items: list[Item]) -> Message:
+    """Decode a note, whose payload has exactly one item: the list of its fields."""
     return form.read(*expect(items, 1))  # type: ignore[no-any-return]

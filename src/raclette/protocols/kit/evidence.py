@@ -27,7 +27,7 @@ def check_evidence(engine: "Speaker", evidence: bytes) -> tuple[Claim, Claim]:
 
     Raises DecodeError if the messages show no equivocation.
     """
-    first, second = (engine.codec.decode(as_bytes(item)) for item in rlp.decode_list(evidence, 2))
+    first, second = (engine.codec.decode(as_bytes(item)) for item in rlp.decode_list(evidence, count=2))
     if not isinstance(first, Word) or not isinstance(second, Word) or first.sender != second.sender:
         raise DecodeError("evidence", "is not two words of one author")
     if first.round > second.round or not engine.contradicts(first, second):

@@ -24,10 +24,10 @@ from raclette.protocols.committee import Committee, decode_sender, decode_votes,
 from raclette.protocols.kit.words import BlockWord, Hash, Note, Quorum, Word, told
 from raclette.protocols.wire import expect, u64
 
-# Limits of plain `bytes` and tuples. A message may need one certificate per replica.
+# Limits of `bytes` and tuples that declare none. A tuple has room for one item per replica of the largest committee.
 BYTES_MAX = 1_024
 ITEMS_MAX = 128
-# A header with 40 bytes of extra data has about 630; the rest is room for large integers.
+# A kit header, whose extra data has 40 bytes, encodes to about 630 bytes. The rest is room for large integers.
 HEADER_BYTES_MAX = 1_024
 # Maximum RLP prefix of an item.
 PREFIX = 5
@@ -62,8 +62,8 @@ class Forms:
         # The message classes whose forms are being built, to detect one that contains itself.
         self._enclosing: list[type] = []
         self._known: dict[Any, Form] = {
-            int: Form(_u64_bytes, u64, 8 + PREFIX),
-            bool: Form(lambda value: int_to_bytes(int(value)), _bool, 1),
+            int: Form(_u64_bytes, u64, size_max=8 + PREFIX),
+            bool: Form(lambda value: int_to_bytes(int(value)), _bool, size_max=1),
             bytes: Form(_bounded_bytes, _bounded, BYTES_MAX + PREFIX),
             Header: Form(_header_bytes, _header, HEADER_BYTES_MAX + PREFIX),
         }
@@ -93,6 +93,7 @@ class Forms:
             return Form(int_to_bytes, lambda item: _member(kind, item), 8 + PREFIX)
         if isinstance(kind, type) and issubclass(kind, Note):
             return self.fields(kind)
+        # A `BlockWord` cannot be a field: it carries a block, whose body travels outside the encoding.
         if isinstance(kind, type) and issubclass(kind, Word) and not issubclass(kind, BlockWord):
             return _within_size(self.signed(kind))
         # The error quotes the list of types from this module's docstring.
@@ -127,6 +128,7 @@ class Forms:
             fields, sender, signature = expect(as_list(item), 3)
             word: Word = unsigned.read(fields)
             author = committee.ids[decode_sender(committee, sender)]
+            # A claim is a signature that has not been verified yet. The node verifies it after decoding.
             return replace(word, claim=Claim(author, self._digest(word), as_bytes(signature, SIGNATURE_BYTES)))
 
         return Form(write, read, unsigned.size_max + AUTHOR_BYTES + PREFIX, unsigned.depth + 1)
@@ -269,7 +271,9 @@ def _tuple(form: Form, items_max: int) -> Form:
 def _within_size(form: Form) -> Form:
     """Return `form` with a size check on decoding, for a word inside another message.
 
-    Such a word could exceed its own limit, as with a long header, and a replica that forwarded it would be blamed.
+    The outer message's limit bounds only the total size, so one word in it could be too large, for example through a
+    long header. If an honest replica then forwarded that word, its peers could reject the message and blame that
+    replica.
     """
 
     def read(item: Item) -> Any:
@@ -281,6 +285,8 @@ def _within_size(form: Form) -> Form:
 
 
 def _optional(form: Form) -> Form:
+    """Return the form of `X | None` from that of X: a list with one item, or an empty list for None."""
+
     def read(item: Item) -> Any:
         items = as_list(item)
         return form.read(*expect(items, 1)) if items else None

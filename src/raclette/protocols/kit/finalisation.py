@@ -43,7 +43,7 @@ class Learner(Speaker):
 
     # Block hash -> finality proof, until the block has been fetched.
     _missing: Mapping[bytes, Any] = MappingProxyType({})
-    # Proofs that conflict with the final chain; zero within the fault tolerance.
+    # The number of proofs seen that conflict with the final chain. It stays 0 unless too many replicas are Byzantine.
     conflicts = 0
     # Whether transactions are known to wait.
     _pending = False
@@ -51,6 +51,7 @@ class Learner(Speaker):
     def round_of(self, header: Header) -> int:
         """Return the round in which a block was proposed; 0 for the starting block."""
         extra = header.extra_data
+        # `start` is the number of the block on which this engine began; no round of this engine proposed it.
         if header.number <= self.start or len(extra) != NODE_ID_BYTES + ROUND_BYTES:
             return 0
         return int.from_bytes(extra[NODE_ID_BYTES:], "big")
@@ -61,6 +62,7 @@ class Learner(Speaker):
         if header is None:
             # `shown` is a message or quorum that names the block. If only this node signed it, nothing is requested.
             holder = next((claim.author for claim in claims_in(shown) if claim.author != self.node_id), self.node_id)
+            # The request expires once the latest round that `shown` mentions is final.
             self.want_until(block_hash, holder, max((word.round for word in words_in(shown)), default=self.round))
         return header
 
@@ -70,7 +72,8 @@ class Learner(Speaker):
         if header is None:
             self._missing = {**self._missing, block_hash: proof}
         else:
-            self._settle(header, DecodedCertificate(proof, ()))
+            # The proof is for this very block, so no headers are needed to link the two.
+            self._settle(header, DecodedCertificate(proof, descendants=()))
 
     def finalize_found(self) -> None:
         """Finalise decided blocks that have arrived since their decision."""
@@ -79,7 +82,8 @@ class Learner(Speaker):
             self._missing = {block: proof for block, proof in self._missing.items() if block not in arrived}
             for block_hash, proof in arrived.items():
                 self.finalize(block_hash, proof)
-            # Only a few requests are kept, so those of other decided blocks may have been dropped.
+            # At most `WANTED_MAX` requests stay open, so those for other decided blocks may have been dropped.
+            # `header_of` requests these blocks again.
             for block_hash, proof in self._missing.items():
                 if len(self.wanted) < WANTED_MAX:
                     self.header_of(block_hash, proof)
@@ -97,6 +101,7 @@ class Learner(Speaker):
         if path is None:
             self.conflicts += 1
             return
+        # `path` runs from the child of `final` up to `header`. Each block's certificate has the headers above it.
         for index, block in enumerate(path):
             self._settle_one(block, DecodedCertificate(decoded.proof, (*path[index + 1 :], *decoded.descendants)))
             self.wanted.pop(block.hash, None)
@@ -111,6 +116,10 @@ class Learner(Speaker):
         return top.extra_data.startswith(self.node_id)
 
     def _settle_one(self, header: Header, decoded: DecodedCertificate) -> None:
+        """Tell the node to make one block the head and final, and gossip it if this replica is its announcer.
+
+        The certificate is empty, and nothing is announced, if it would need more than `descendants_max` headers.
+        """
         certificate = self.codec.finality.encode(decoded, self.descendants_max)
         self.emit(Adopt(header.hash), Finalize(header.hash, certificate))
         top = decoded.descendants[-1] if decoded.descendants else header
@@ -121,14 +130,17 @@ class Learner(Speaker):
     def _moved(self, final: Header) -> None:
         """Record a new last final block, and drop the bodies, requests and words of the rounds up to it."""
         self.final = final
-        # The chain sends `Pending` again after adopting the block if transactions remain.
+        # If transactions remain after this block, the node sends another `Pending` event, which sets the flag again.
         self._pending = False
         self.forget_bodies(self.round_of(final))
         self.end_requests(self.round_of(final), self._missing)
         self.forget_words()
 
     def overtaken(self) -> None:
-        """Adopt the block that an enclosing engine has finalised, if any."""
+        """Adopt the block that an enclosing engine has finalised, if any.
+
+        An enclosing engine runs this one for one committee's period (`engine.nesting`), and can finalise blocks itself.
+        """
         final = self.overtaken_by()
         if final is not None:
             self._moved(final)
@@ -136,12 +148,14 @@ class Learner(Speaker):
     def on_settled(self, peer: bytes, told: Settled) -> None:
         """Process a peer's announcement of a final block."""
         header = told.header
+        # `import_announced` executes the block. If its body or parent is missing, it requests the block instead.
         if header.number > self.final.number and import_announced(self, peer, told):
             self._settle(header, self.codec.finality.decode(header, told.certificate))
 
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
-        # One unfinalised block per round since the final one, plus a window for faster peers.
+        # Limit how far above the final block an uncertified block may be, so that a peer cannot fill memory. Each round
+        # since the final block's can have added one block, and peers may be `WINDOW` rounds ahead of us.
         unfinal_max = max(0, self.round - self.round_of(self.final)) + WINDOW
         import_synced(self, block, certificate, self.codec.finality.decode, self._settle, unfinal_max)
 

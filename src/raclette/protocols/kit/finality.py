@@ -31,7 +31,7 @@ class DecodedCertificate(NamedTuple):
 
 def descendants_in(certificate: bytes) -> tuple[Header, ...]:
     """Return a certificate's descendants, without reading or checking its proof. Raises DecodeError."""
-    return _headers_in(rlp.decode_list(certificate, 2)[0])
+    return _headers_in(rlp.decode_list(certificate, count=2)[0])
 
 
 def _headers_in(header_items: Item) -> tuple[Header, ...]:
@@ -59,11 +59,12 @@ class Finality:
         if len(certificate) > self.size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self.size_max}")
         try:
-            header_items, item = rlp.decode_list(certificate, 2)
+            header_items, item = rlp.decode_list(certificate, count=2)
             descendants = _headers_in(header_items)
             proof = self._form.read(item)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
+        # This also checks that the descendants form a chain on `header`. Without any, `top` is `header` itself.
         top = last_descendant(header, descendants, DESCENDANTS_MAX)
         if self._proves(proof) != top.hash:
             raise InvalidCertificate("certificate-block", f"it is for another block than {top.number}")

@@ -39,7 +39,10 @@ class History(ABC):
 
     @abstractmethod
     def could_form_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
-        """Return whether the words' senders and all liars together have a quorum, or `seats`. Each counts once."""
+        """Return whether the words' senders and all liars together have a quorum, or `seats`. Each counts once.
+
+        The liars are added because they may have signed the same word unseen. `seats` replaces the quorum size.
+        """
 
     @abstractmethod
     def extends(self, block_hash: bytes, ancestor_hash: bytes) -> bool:

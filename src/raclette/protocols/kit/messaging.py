@@ -31,7 +31,7 @@ WordT = TypeVar("WordT", bound=Word)
 NoteT = TypeVar("NoteT", bound=Note)
 # Key prefixes of the stored records: this replica's last word of each kind, and its notes. The kind follows the prefix.
 SAID, KEPT = b"said/", b"kept/"
-# Rounds before and after our own of which words are kept.
+# Received words are kept only if their round is at most this far from the current round.
 WINDOW = 64
 # Maximum distinct words per replica, kind and round, for kinds with `once` False.
 OFTEN = 128
@@ -68,7 +68,7 @@ class Speaker(CommitteeCore):
         self.teller = b""
         # Words signed during this event; they are processed locally afterwards.
         self._own: list[Word] = []
-        # Blocks that were not final when we stopped.
+        # Unfinalised blocks that were read from the records. `Replica` puts them back into the chain when it starts.
         self.restored: list[Block] = []
         read_records(setup.records, self._restore)
 
@@ -89,9 +89,11 @@ class Speaker(CommitteeCore):
             return False
         previous = self._last.get(word.kind)
         if word.once and previous is not None and previous.round >= word.round:
-            # `advance` repeats its words at every event, and comparing fields is much faster than a digest.
+            # Succeed only if this is the word that was already signed. A protocol's `advance` method repeats its words
+            # at every event, so compare the fields first, which is much faster than computing a digest.
             return have_equal_fields(previous, word) or previous.claim.digest == self.codec.digest(word)
         signed = self.codec.sign(word, self.signer)
+        # A `BlockWord` is a proposal. Its encoding omits the block's body, which therefore needs its own record.
         if isinstance(signed, BlockWord) and signed.block is not None:
             self.persist_body(signed.block, word.round)
         self._last[word.kind] = signed
@@ -188,6 +190,7 @@ class Speaker(CommitteeCore):
             return None
         first = self._heard.setdefault(word.round, {}).setdefault(type(word), {}).setdefault(number, word)
         self._judge(number, word)
+        # Proposals form no quorum, and of a `once` kind only the author's first word in the round counts.
         if isinstance(word, BlockWord) or (word.once and first is not word):
             return None
         return self._count(number, word)
@@ -211,6 +214,7 @@ class Speaker(CommitteeCore):
         """
         if isinstance(message, Word):
             return message.sender == node_id and self._is_unsaid(message)
+        # `Decided` announces a final block with its certificate. `self.final` is this replica's last final header.
         if not isinstance(message, Decided) or message.header.number <= self.final.number:
             return False
         proof = self.codec.finality.decode(message.header, message.certificate).proof
@@ -236,6 +240,7 @@ class Speaker(CommitteeCore):
     def _count(self, number: int, word: Word) -> Quorum[Any] | None:
         """Count the word of replica `number`. Return a quorum only if this word is the one that completes it."""
         tallies = self._tallies.setdefault((type(word), word.round), {})
+        # Bound the memory that one replica can fill with different words.
         if not word.once and sum(number in votes for votes in tallies.values()) >= OFTEN:
             return None
         votes = tallies.setdefault(word.claim.digest, {})
@@ -244,6 +249,7 @@ class Speaker(CommitteeCore):
         if not seats_before < self.committee.quorum <= self.committee.weigh(votes):
             return None
         ids, digest = self.committee.ids, word.claim.digest
+        # `fewest` picks a minimal set of the voters that still has a quorum of seats.
         claims = [Claim(ids[voter], digest, votes[voter]) for voter in self.committee.fewest(votes)]
         return Quorum(replace(word, claim=UNSIGNED), tuple(claims))
 

@@ -28,6 +28,7 @@ def word_reader(messages: Sequence[type]) -> PromiseReader:
         kind = kinds.get(key)
         if kind is None:
             return ()
+        # A promise's slot or rank is a tuple; here it holds only the round.
         round = (int.from_bytes(first_fields(value, 1)[0]),)
         # A stored word ends with its signature.
         return VotePromise(kind, round, value[-SIGNATURE_BYTES:]), LockPromise(kind, round)

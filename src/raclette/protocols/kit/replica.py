@@ -100,6 +100,7 @@ class Replica(Learner, DecidingEngine):
         DecidingEngine.__init__(self, self.codec)
         self.parameters = parameters
         self._helper = _Helper(self)
+        # The protocol's optional handlers by message class: `on_new_view` handles `NewView`.
         self._handlers: dict[type, Callable[[Any], None]] = {}
         for kind in self.messages:
             handler = getattr(self, "on_" + kind.kind.replace("-", "_"), None)  # type: ignore[attr-defined]
@@ -118,6 +119,7 @@ class Replica(Learner, DecidingEngine):
         # Timeouts that `adapt` has made, and lost rounds whose leaders have sent nothing.
         self._adapting: list[Patience] = []
         self._silent: dict[int, None] = {}
+        # The rounds that were lost since the last final block, up to as many as make `_is_stalled` true.
         self._lost_since_final: set[int] = set()
         # The round of another leader in which the longest timer has run out, until that round ends.
         self._expired: int | None = None
@@ -176,12 +178,14 @@ class Replica(Learner, DecidingEngine):
 
     def has_work(self, tip: Header) -> bool:
         """Return whether anything waits to be ordered, or to be finalised up to `tip`."""
+        # `_pending` says that transactions wait. `frame.wanted` says that a block is needed even without any.
         return self._pending or self.frame.wanted(tip) or self.owes(tip)
 
     def owes(self, tip: Header) -> bool:
         """Return whether an unfinalised block up to `tip` needs finality. Empty filler blocks do not."""
         path = self.path_from_final(tip) or []
         blocks = [self.chain.block(header.hash) for header in path]
+        # `is_worth` holds for a block with transactions, and for an empty one that the enclosing engine allows.
         return any(block is not None and self.is_worth(block) for block in blocks)
 
     def draft(self, parent: Header, round: int, *, fill: bool = True) -> Block | None:
@@ -209,6 +213,7 @@ class Replica(Learner, DecidingEngine):
             return False
         parent = self.chain.header(header.parent_hash)
         if parent is None:
+            # Request the parent from the proposer. The request expires once the previous round is final.
             self.want_until(header.parent_hash, proposal.sender, proposal.round - 1)
             return False
         try:
@@ -216,7 +221,7 @@ class Replica(Learner, DecidingEngine):
                 raise InvalidHeader("header-round", "extra data does not name the proposal's author and round")
             self.check_header(header, parent, self.chain.header, self.clock)
             self.chain.check(block)
-        except NotYet:
+        except NotYet:  # for example, the block's timestamp is still ahead of our clock
             return False
         except PeerFault as fault:
             self._refused[proposal.claim.digest] = proposal.round
@@ -250,6 +255,7 @@ class Replica(Learner, DecidingEngine):
         votes = quorum.votes if isinstance(quorum, Quorum) else [word.claim for word in quorum]
         if round is None:
             round = (quorum.word if isinstance(quorum, Quorum) else quorum[0]).round
+        # Stop measuring a turn that began in the lost round or earlier.
         if self._turn is not None and self._turn[3] <= round:
             self._turn = None
         self._on_lost(round, {claim.author for claim in votes})
@@ -287,6 +293,7 @@ class Replica(Learner, DecidingEngine):
         for patience in self._adapting:
             # A round that began before the timeout last grew says nothing about its present length.
             if round >= patience.since:
+                # `on_lost` may raise the timeout's upper limit. `confirms_delay` is true once f+1 leaders were late.
                 patience.on_lost(round, leader)
                 if patience.confirms_delay(leader) or self._is_stalled:
                     patience.lengthen(following)
@@ -300,7 +307,7 @@ class Replica(Learner, DecidingEngine):
         for patience in self._adapting:
             if self._turn is None:
                 # The timer has run out before the blocks became final: they took all of its time.
-                patience.on_turn(1, 1)
+                patience.on_turn(took=1, allowed=1)
             patience.on_final()
 
     def _measure_turn(self) -> None:
@@ -331,10 +338,11 @@ class Replica(Learner, DecidingEngine):
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
         self.now = event.now
-        self.overtaken()
+        self.overtaken()  # catch up if an enclosing engine has finalised a block
         if isinstance(event, Received):
             self._receive(event.peer, event.message)
         elif isinstance(event, Gathered):
+            # The host has batched these votes (see `ballot`). The empty id stands for no particular delivering peer.
             for vote in event.votes:
                 self._receive(b"", vote)
         elif isinstance(event, TimerFired):
@@ -348,13 +356,13 @@ class Replica(Learner, DecidingEngine):
             self._rejoin()
         else:
             return ()
-        self.finalize_found()
+        self.finalize_found()  # finalise decided blocks that were missing until this event
         self._go_on()
         return self.take_effects()
 
     def _receive(self, peer: bytes, message: Message) -> None:
         self.teller = peer
-        if isinstance(message, Settled):
+        if isinstance(message, Settled):  # a final block with its certificate: all that an observer handles
             self.on_settled(peer, message)
         elif self.me is None:
             return
@@ -371,7 +379,7 @@ class Replica(Learner, DecidingEngine):
         if number is not None and isinstance(word, BlockWord) and not self.may_propose(number, word.round):
             self.accuse(number, f"{word.kind}-out-of-turn")
             return
-        quorum = self.hear(word)
+        quorum = self.hear(word)  # None unless this word completes a quorum
         if word.round in self._silent and number == self.leader(word.round):
             del self._silent[word.round]
             # The leader was slow, not crashed. The current round's timer already runs, so adapt from the next one.
@@ -388,8 +396,9 @@ class Replica(Learner, DecidingEngine):
             for word in own:
                 self._take(word)
             if self._expired is not None and self._expired < self.round:
-                # The round ended after our timer. If others wait longer, as after our restart, no quorum times out, yet
-                # our votes are missing. So count the round as lost.
+                # The round ended, but only after our timer had run out. Our timeout may be shorter than the others', as
+                # after our restart. Then no quorum times out and nothing calls `lose_turn`, yet we keep giving up
+                # before we can vote. Count the round as lost, so that our timeout grows.
                 self._on_lost(self._expired)
             self._awaited.clear()
             self.advance()
@@ -418,7 +427,8 @@ class Replica(Learner, DecidingEngine):
             self._turn = None
             if self._adapting and not self.leads(self.round):
                 self._expired = self.round
-                # Others may be ahead and idle, and rounds may be shorter than the pause between retransmissions.
+                # Send our status at once, since the others may have moved on and have nothing more to send. The
+                # periodic retransmission may come too late: its pause can be longer than a round.
                 self.broadcast(Standing(self.round, self.proven.number))
         if name != REPEAT:
             self._over[name] = since
@@ -427,6 +437,8 @@ class Replica(Learner, DecidingEngine):
         self._refused = {digest: round for digest, round in self._refused.items() if self.is_current(round)}
         self._idle_ticks += 1
         self._still = self._still + 1 if position == self._at_tick else 0
+        # Retransmit with backoff while waiting for a timer or a requested block (`wanted`), and otherwise every
+        # `IDLE_TICKS`. `ask_again` repeats the block requests, to other replicas.
         if (self._is_due_again() and (self._awaited or self.wanted)) or self._idle_ticks >= IDLE_TICKS:
             self._idle_ticks = 0
             self.ask_again()
@@ -446,7 +458,7 @@ class Replica(Learner, DecidingEngine):
             if self.is_current(word.round):
                 self.broadcast(self._with_body(word))
         for note in self.shows():
-            # Peers would refuse a longer one, and blame us for it.
+            # Skip a note that exceeds the size limit of messages: peers would refuse it and blame us.
             if self.codec.fits(note):
                 self.broadcast(note)
         self.broadcast(Standing(self.round, self.proven.number))
@@ -508,12 +520,13 @@ class Replica(Learner, DecidingEngine):
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote; None unless it is once per round and has no handler."""
         committee = self.committee
+        # The host counts voters, not seats, so each replica must have exactly one seat (`equal`).
         if not isinstance(message, Word) or isinstance(message, BlockWord) or not committee.equal:
             return None
         if not message.once or type(message) in self._handlers or len(message.claims()) > 1:
             return None
         if not message.needs_quorum and self.parameters.faults_and_quorum(committee.seats) is not None:
-            # Such a protocol may act at any count, such as 2f+1, which a batch would hide.
+            # A protocol with its own thresholds may act at any count, such as 2f+1, which a batch would hide.
             return None
         # The host may hold equal votes back and deliver them together when their count reaches one of `acts_at`.
         slot = (message.kind, message.round)
@@ -522,7 +535,8 @@ class Replica(Learner, DecidingEngine):
         # f+1 include an honest replica: many protocols give up a round at that threshold.
         threshold = committee.quorum if message.needs_quorum else committee.faults + 1
         acts_at = tuple(sorted({threshold, committee.quorum}))
-        return VoteInfo(slot, message.claim.digest, message.sender, acts_at, useless_from, 0)
+        # With `spent_from` 0, the host may drop further votes as soon as a quorum is reached.
+        return VoteInfo(slot, message.claim.digest, message.sender, acts_at, useless_from, spent_from=0)
 
     def status(self) -> dict[str, Any]:
         """Return the replica's state for status output."""
@@ -550,6 +564,7 @@ class _Helper(Helping[Standing]):
         """Return the last final block and the messages that bring the sender up to date."""
         core = self.core
         proven = core.proven
+        # `status.final` is the number of the last block that the sender can prove to be final.
         settled = self.decided(Settled, core.codec.finality_claims, proven) if status.final < proven.number else None
         updates = core.helps(status.round) if status.round < core.round else []
         updates = [message for message in updates if core.codec.fits(message)]

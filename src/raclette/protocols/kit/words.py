@@ -24,6 +24,7 @@ from raclette.primitives.signing import Claim
 
 # Exactly 32 bytes: a block's hash, a node's id.
 Hash: TypeAlias = Annotated[bytes, 32]
+# The claim of a word that has not been signed yet, and of the word inside a `Quorum`.
 UNSIGNED = Claim(b"", b"", b"")
 
 T = TypeVar("T")
