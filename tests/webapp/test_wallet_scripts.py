@@ -616,9 +616,7 @@ def test_long_history_is_whole_and_fetched_once(member, proxy, network):
 
 
 def test_page_is_light_and_names_a_missing_script(network, tmp_path):
-    # Polls are left out, since their number depends on time.
-    files = "performance.getEntries().filter(entry => entry.initiatorType !== 'fetch')"
-    loaded = f"{files}.reduce((all, entry) => all + (entry.transferSize ?? 0), 0)"
+    loaded = "performance.getEntries().reduce((all, entry) => all + (entry.transferSize ?? 0), 0)"
     with Member(tmp_path) as member:
         member.open(network.page)
         member.use("Create account")
@@ -635,4 +633,5 @@ def test_page_is_light_and_names_a_missing_script(network, tmp_path):
         member.call("Network.setBlockedURLs", urls=[])
         member.open(network.page)
         member.sees("No activity yet")
-        assert member.ask(loaded) < 4_000
+        # Polls are left out, since their number depends on time.
+        assert member.ask(loaded.replace(".reduce", ".filter(entry => entry.initiatorType !== 'fetch').reduce")) < 4_000

@@ -1,4 +1,4 @@
-// The tabs whose code is fetched on their first use, which keeps the first visit small.
+// The tabs and banners whose code is fetched on their first use, which keeps the first visit small.
 import { banner } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
@@ -28,6 +28,26 @@ export function lazyView(title, loading, start) {
 function replace(element, view) {
   element.replaceWith(view.element);
   return view.update;
+}
+
+/** @type {(() => (HTMLElement | null)[]) | undefined} */
+let drawLosses;
+
+/** Return the banners of lost transactions. Few accounts have any, so only those fetch their code. */
+export function lossBanners() {
+  if (!drawLosses && (session.history?.lost.length || session.history?.ofEarlierChains.length)) {
+    drawLosses = () => [];
+    import("./lost-list.js")
+      .then(
+        module => () => [module.lostBanner(), module.earlierChainBanner()],
+        () => () => [banner("bad", NOT_LOADED)],
+      )
+      .then(draw => {
+        drawLosses = draw;
+        session.onChange();
+      });
+  }
+  return drawLosses?.();
 }
 
 const loadChats = () => import("./chats.js");

@@ -10,9 +10,8 @@ import { isExposed, keep, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { enter } from "./entrance.js";
 import { homeView, loadForOffline } from "./home.js";
-import { chatView, chatsView, loadChatsForOffline, notaryView, openFiles, openNewChat, treasuryView } from "./lazy-tabs.js";
+import { chatView, chatsView, loadChatsForOffline, lossBanners, notaryView, openFiles, openNewChat, treasuryView } from "./lazy-tabs.js";
 import { openedLink } from "./links.js";
-import { earlierChainBanner, lostBanner } from "./lost-list.js";
 import { openPay } from "./pay-form.js";
 import { pendingBanners, unsentBanners } from "./pending.js";
 import { openProfile } from "./profile.js";
@@ -84,8 +83,7 @@ function currentBanners() {
       openBackup();
     })),
     isExposed(key.address) && banner("bad", t("This browser also has your key without its passphrase."), button(t("Set a passphrase"), openPassphrase)),
-    lostBanner(),
-    earlierChainBanner(),
+    lossBanners(),
     unsentBanners([key.address]),
     pendingBanners(),
     session.member ? standingBanners(session.member) : !maySend && banner("warn", NOT_PERMITTED),
