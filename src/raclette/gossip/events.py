@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeAlias
 
 
 class Topic(IntEnum):
-    """A kind of item; each has its own tree."""
+    """A kind of item. Each is broadcast separately, with its own eager and lazy links."""
 
     TRANSACTIONS = 0
     BLOCKS = 1
@@ -79,7 +79,10 @@ class GotPrune(NamedTuple):
 
 
 class Publish(NamedTuple):
-    """A request to forward valid items. `origin` is the sending peer, or None for local items, which may repeat."""
+    """A request to forward valid items.
+
+    `origin` is the peer that sent them, or None for this node's own, which may be published more than once.
+    """
 
     now: int
     topic: Topic
@@ -88,7 +91,7 @@ class Publish(NamedTuple):
 
 
 class Learned(NamedTuple):
-    """Items that arrived in a block or by sync; they are neither requested nor forwarded."""
+    """Items that arrived in a block or by the download of missed blocks. They are neither requested nor forwarded."""
 
     now: int
     topic: Topic
@@ -146,7 +149,7 @@ class SendControl(NamedTuple):
 
 
 class SetTimer(NamedTuple):
-    """`TimerFired(name)` after `delay` nanoseconds; replaces a running timer of that name."""
+    """A request for the event `TimerFired` after `delay` nanoseconds. It replaces a running timer of that name."""
 
     name: str
     delay: int

@@ -26,23 +26,25 @@ class TopicLimits:
     # How long the node waits for an announced item before it sends a GRAFT. An eager path that is this much slower than
     # the lazy one is worth replacing.
     missing_delay: int = 300 * MILLISECOND
-    # How long a grafted item may take before other announcers are asked: a slow round trip.
+    # How long the node waits for the answer to a GRAFT before it asks other announcers. This covers a slow round trip.
     graft_delay: int = 1 * SECOND
     # How many times `graft_delay` may restart for one item because an asked peer's link is busy with a transfer.
     graft_extensions: int = 10
-    # Ids remembered as seen. Two sets of half this size; 32-byte ids cost about 130 bytes each.
+    # The most ids that are remembered in order to detect duplicates. Each takes about 130 bytes of memory.
     seen_max: int = 200_000
     # Seen ids are forgotten at about this age, when no honest peer is still forwarding the item.
     seen_age: int = 10 * MINUTE
-    # Duplicates minus new items that a peer may send before it is pruned. 1 is Plumtree's rule for one source; with
-    # many sources a higher value prunes only links that are useless for all (50 nodes, 8 links each, 100 items a round:
-    # 900 grafts with 1, fewer than 10 with 16; about 1.5 copies per node with both).
+    # A peer is pruned once it has sent this many more duplicates than new items. Plumtree uses 1, which suits a single
+    # source. With many sources, a higher value spares the links that are useful for some of them. Measured with 50
+    # nodes of 8 links and 100 items a round, the value 1 caused 900 grafts and the value 16 fewer than 10, while a node
+    # got about 1.5 copies of each item with both.
     waste_max: int = 1
     # Maximum number of duplicate ids in a PRUNE. Its receiver looks up which peers sent it these items, and stops
     # pushing those peers' items over this link.
     prune_ids: int = 64
-    # Whether peers may prune the items that this node publishes itself. A duplicate of a transaction only shows that
-    # the direct link was slow for a moment, and without that link the peer would get the next one only by repair.
+    # Whether a PRUNE also applies to the items that this node publishes itself. It is off for transactions: a duplicate
+    # only shows that the direct link was slow for a moment, and after a PRUNE the peer could have to GRAFT the next
+    # one.
     prunes_own: bool = True
 
 
@@ -56,7 +58,7 @@ class GossipLimits:
             Topic.BLOCKS: TopicLimits(batch_items=1, seen_max=20_000, waste_max=16),
         }
     )
-    # Ids in one announcement or graft; more are ignored. 128 KiB of ids.
+    # The most ids in one control message, which makes 128 KB. Further ids in a received message are ignored.
     control_ids_max: int = 4_000
     # Announcements of missing items that are tracked per topic, over all peers: about 25 MB. A full table evicts from
     # the peers with the most entries, so each of n peers can always use an n-th of it, up to its quota.

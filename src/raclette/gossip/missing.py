@@ -83,6 +83,7 @@ class MissingItems:
         if self._count + wanted <= capacity:
             return wanted
         demands = sorted(len(entries) + wanted * (other == peer) for other, entries in self._open.items())
+        # Serve the smallest demands in full. The first one above an equal part of the remaining capacity sets the cap.
         cap = 0
         for index, demand in enumerate(demands):
             cap = capacity // (len(demands) - index)
@@ -153,6 +154,7 @@ class MissingItems:
                     entry.extensions += 1
                     self._asked.append((now + self._topic.graft_delay, entry))
                     continue
+                # The round is over, so the peers that were asked in it have failed.
                 for peer in entry.announcers[: entry.asked]:
                     new_failures[peer] = new_failures.get(peer, 0) + 1
                     self._withdraw(peer, entry)

@@ -74,7 +74,7 @@ class SeenSet:
         return added
 
     def _rotate(self, now: int) -> None:
-        # After a pause of two generations even the newer one is too old.
+        # If twice a generation's lifetime has passed since the last rotation, the newer generation is dropped as well.
         self._old = {} if now - self._rotated_at >= 2 * self._generation_ns else self._new
         self._new = {}
         self._rotated_at = now
