@@ -25,15 +25,15 @@ from raclette.primitives.units import MILLISECOND
 # The node routes timers of this owner to `BlockBatching.fired`.
 OWNER = "gathering"
 TIMER = "look"
-# Transactions in a block that indicate load.
+# A block with at least this many transactions indicates load, so its child may be delayed.
 MANY = 32
 # Transactions that justify a block at once: more would hardly lower the cost per transaction.
 ENOUGH = 800
 # Interval between checks for new transactions.
 LOOK_INTERVAL = 5 * MILLISECOND
-# Factor on the longest delay while frames are queued at the gate.
+# While frames are queued at the gate, a delay may last this many times the configured maximum.
 PATIENCE = 2
-# Remembered parents whose child may be delayed: more than are in flight.
+# The most parents whose delays are remembered. Fewer blocks than this are ever undecided at once.
 PARENTS_MAX = 16
 
 
@@ -88,13 +88,14 @@ class BlockBatching:
         return False
 
     def _begin(self, chain: ChainReads, parent: Header) -> _Delay:
+        """Start the delay of a block on `parent`. After a small parent, return a delay that is already over."""
         if self._size(chain, parent) < self._limits.many:
             return _Delay()
         self._mempool_version = self._mempool.version
         self._out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
         now = self._out.now
         usual = now + min(self._max_delay_ns, now - self._released_at)
-        return _Delay(usual, now + PATIENCE * self._max_delay_ns, usual)
+        return _Delay(usual=usual, latest=now + PATIENCE * self._max_delay_ns, until=usual)
 
     def _size(self, chain: ChainReads, header: Header) -> int:
         block = chain.block(header.hash)
@@ -111,6 +112,7 @@ class BlockBatching:
         for delay in self._delays.values():
             if not delay.until:
                 continue
+            # `unheard` holds the peers whose frames are queued at the gate.
             delay.until = delay.latest if self._links.unheard else delay.usual if has_changed else 0
             if self._out.now >= delay.until:
                 delay.until = 0
@@ -118,5 +120,5 @@ class BlockBatching:
         if any(delay.until for delay in self._delays.values()):
             self._out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
         else:
-            # Also if `holds` has ended the delay: its caller need not have been the engine.
+            # `holds` may have ended a delay for another caller than the engine, so the engine must still be notified.
             self._look_again()

@@ -13,6 +13,8 @@ penalises its sender, and the block is filled from the others.
 
 Two sets of peers get more time to answer. `unheard` peers have sent frames that still wait at the *gate*, this node's
 decoder and verifier. `moving` peers have a link that is busy with a transfer. Times are in nanoseconds.
+
+`mark` labels a rare branch that randomised tests must reach.
 """
 
 from collections import Counter, OrderedDict
@@ -39,20 +41,21 @@ ASSEMBLIES_PER_PEER_MAX = 16
 # Most messages waiting for one block (proposal, re-proposal, announcements). Each peer's first is always kept, so
 # Byzantine peers cannot crowd out the proposer.
 WAITING_PER_BLOCK_MAX = 16
-# ... and per peer: an honest one rarely sends two messages about a block that we lack.
+# The same limit for each peer: an honest one rarely sends two messages about a block that we lack.
 WAITING_PER_PEER_MAX = 4
-# How long missing transactions may take to arrive by gossip before they are asked for: a few batches' delay.
+# How long the node waits for gossip to bring missing transactions. Gossip sends a batch every few milliseconds.
 GOSSIP_GRACE = 10 * MILLISECOND
 # Timeout of a request: several bad round trips. Doubles after each failed round of all peers, up to the maximum.
 ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
 # Most timeouts that are ignored because frames of the asked peer are queued at our gate, or its link is busy.
 UNHEARD_MAX = 20
-# ... and if all peers that have the block are asked and busy: asking again would only queue a second copy.
+# The same limit if every sender of the block has been asked and has a busy link, so that another request would only
+# queue a second copy. It covers the time in which the slowest supported link carries the largest block.
 MOVING_MAX = time_to_carry(BLOCK_BYTES_MAX) // ANSWER_TIMEOUT
 # Most waits for announced transactions while a peer that has the block is idle. Their announcer may withhold them.
 IDLE_WAITS_MAX = 1
-# Times a block's body is asked for before it is given up; a finality proof or sync brings it then.
+# The most requests for a block's body. After that, the block must come with its proof of finality or by block sync.
 ATTEMPTS_MAX = 8
 
 
@@ -99,6 +102,8 @@ class _Offer:
     __slots__ = ("missing", "reassembly")
 
     def __init__(self, reassembly: Reassembly) -> None:
+        # The partial body. If its root is wrong, it discards the mempool's matches and needs the whole body
+        # (`is_whole`).
         self.reassembly = reassembly
         # Short ids that gossip may still bring, with their indexes; empty once we have asked.
         self.missing = reassembly.missing_ids()
@@ -144,7 +149,11 @@ class Assemblies:
         is_validator: Callable[[bytes], bool] = lambda peer: False,
         hurry: Callable[[Container[bytes]], list[bytes]] = lambda short_ids: [],
     ) -> None:
-        """`hurry(short_ids)` lets gossip fetch these transactions first, and returns the hashes that it expects."""
+        """Start with no waiting blocks.
+
+        `hurry(short_ids)` makes gossip request these transactions first. It returns the hashes of those that are
+        announced.
+        """
         self._is_validator, self._hurry = is_validator, hurry
         self._pending: OrderedDict[bytes, _Pending] = OrderedDict()
 
@@ -203,14 +212,17 @@ class Assemblies:
                 try:
                     done = self._completed(block_hash, pending, peer, offer)
                 except InvalidBlock:
-                    continue  # the list was wrong, not what gossip brought
+                    continue  # the offer was false; the peer that gossiped is not at fault
                 if done is not None:
                     ready.append(done)
                     break
         return ready
 
     def answered(self, peer: bytes, block_hash: bytes, items: Items) -> Step:
-        """Fill in requested transactions; ignore unrequested ones. Raises PeerFault on a mismatch; then call `ask`."""
+        """Fill in a peer's answer, unless it was not asked.
+
+        Raises PeerFault if the answer does not match the block. The caller must then call `ask`, to try the next peer.
+        """
         pending = self._pending.get(block_hash)
         if pending is None or peer not in pending.asked:
             return None
@@ -265,7 +277,10 @@ class Assemblies:
         return steps
 
     def refused(self, peer: bytes, block_hash: bytes) -> Step:
-        """Ask the next holder, since the peer that was asked last lacks the block. Only a timeout repeats a round."""
+        """Ask the next sender of the block, after the one that was asked last has answered that it lacks it.
+
+        Once all senders have been asked, only a timeout causes another request.
+        """
         pending = self._pending.get(block_hash)
         if pending is None or peer != next(reversed(pending.asked), None) or pending.attempts >= len(pending.offers):
             return None
@@ -284,7 +299,7 @@ class Assemblies:
         offer = pending.offers[peer]
         if (everything and pending.attempts) or offer.reassembly.is_whole:
             mark("whole-body-requested")
-            # Unshare the list, so that a mismatch can be attributed to this peer's answers.
+            # Give this peer an empty body of its own to fill, so that a wrong root can be blamed on its answers alone.
             offer = pending.offers[peer] = _Offer(offer.reassembly.anew())
         for other in pending.offers.values():
             other.missing = {}
@@ -329,7 +344,7 @@ class Assemblies:
         try:
             offer.reassembly.fill(raw_by_index)
         except InvalidBlock:
-            offer.missing = {}  # more than a block may hold: its sender will have to prove it
+            offer.missing = {}  # the body exceeds a block's size: stop using gossip, and let the sender supply it
             return False
         return not offer.missing
 

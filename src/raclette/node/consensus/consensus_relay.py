@@ -47,13 +47,13 @@ from raclette.node.wire import (
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.hashing import keccak256
 
-# Public block frames kept to answer a neighbour's GRAFT: it grafts within seconds; older blocks come by sync.
+# The most gossiped blocks whose frames are kept to answer a GRAFT. That comes within seconds; sync serves older blocks.
 PUBLIC_FRAMES_MAX = 64
-# Public statements without a block (votes) kept likewise: a few heights of the largest electorates.
+# The same limit for statements: enough for the votes of a few heights among the largest sets of voters.
 STATEMENTS_MAX = 4_096
 # Most peers whose outstanding answers are tracked: more than are ever linked.
 OWING_MAX = 1_024
-# Most bytes of transactions in one answer for a compact body: all that a block can have, so one peer answers for it.
+# The most bytes of transactions in one answer. It equals a block's limit, so that one answer can complete any block.
 ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
 # Most bytes of transactions that stay cached after a block has included them.
 INCLUDED_BYTES_MAX = 2 * BLOCK_BYTES_MAX
@@ -80,6 +80,7 @@ class ConsensusRelay:
         """Register with gossip. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors."""
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
+        # `gossip.pulls` requests the transactions that peers have only announced. `hurry` puts a block's own first.
         self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), gossip.pulls.hurry)
         gossip.pulls.validators = lambda: port.engine.validators()
         # Gossiped blocks: block hash -> (frame, message kind).
@@ -96,7 +97,8 @@ class ConsensusRelay:
         # Transactions of the latest blocks by short id, and their bytes. Blocks of other leaders may repeat them.
         self._included: OrderedDict[bytes, Transaction] = OrderedDict()
         self._included_bytes = 0
-        # The last blocks that were completed, for sync: the engine may have left their view, or lack their parent.
+        # The last completed blocks. The engine may not take one, if its view is over or its parent is missing. Sync
+        # then takes the body from here instead of downloading it.
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
         # Whether a block was completed since sync last looked at these.
         self.has_assembled = False
@@ -113,6 +115,7 @@ class ConsensusRelay:
 
     def keep_included(self, included: Sequence[Transaction]) -> None:
         """Keep a new head's transactions for late requests and later blocks, if they are large or a link is busy."""
+        # `moving` holds the peers whose link is busy with a transfer.
         threshold_bytes = 0 if self._links.moving else LARGE_BYTES
         for transaction in [one for one in included if len(one.raw) > threshold_bytes]:
             if (short_id := transaction.hash[:SHORT_ID_BYTES]) not in self._included:
@@ -155,7 +158,7 @@ class ConsensusRelay:
         self._gossip.announce(self._links.all(), Topic.BLOCKS, tuple(self._open))
 
     def head_moved(self) -> None:
-        """Stop repeating the statements published so far: the status leads peers to the new head."""
+        """Stop repeating the statements so far. A peer that lacks them learns of the new head, and syncs its block."""
         self._open.clear()
 
     def _keep_public(self, block_hash: bytes, frame: bytes, kind: str) -> None:
@@ -182,8 +185,10 @@ class ConsensusRelay:
             said = said._replace(public=False)
         block_hash = message.header.hash
         if said.public and said.short_ids is not None:  # a bare header is no copy of the block
+            # `fresh` marks the ids as seen, and returns the new ones. A duplicate still counts while its block is
+            # incomplete, since the first sender's list of short ids may have been false.
             is_fresh = self._gossip.fresh(peer, Topic.BLOCKS, (block_hash,))
-            if not is_fresh and block_hash not in self._assemblies:  # the first list may have been false
+            if not is_fresh and block_hash not in self._assemblies:
                 return
         if said.public and self._is_stale(message.header):
             return
@@ -192,6 +197,7 @@ class ConsensusRelay:
         if block is not None:
             self._deliver(block, (waiting,))
             return
+        # Only a direct message under a protocol with certificates skips the check of its header here.
         unsigned = said.public or not self._port.engine.needs_certificate
         if unsigned and not self._plausible(peer, message.header):
             return
@@ -230,14 +236,15 @@ class ConsensusRelay:
         if parent is None:
             check_orphan = optional_members(self._port.engine).check_orphan
             if check_orphan is not None:
-                check_orphan(header)  # else a made-up header would cause requests to several peers
+                # Check the proof of work first. Otherwise an invented header would cause requests to several peers.
+                check_orphan(header)
             self._fetch(peer, header.hash)
             return False
         if header.number != parent.number + 1:
             raise InvalidHeader("header-number", f"{header.number} after {parent.number}")
         if self._leaves_deep(parent):
             return False
-        with suppress(NotYet):  # the engine knows how long to keep what comes early
+        with suppress(NotYet):  # the header cannot be judged yet; the engine decides whether to keep the block
             self._port.engine.check_header(header, parent, self._chain.header, self._out.now)
         return True
 
@@ -247,6 +254,7 @@ class ConsensusRelay:
         A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
         chain. If the branch is heavier, its peers claim more weight and sync follows it.
         """
+        # The deepest fork that is followed without being heavier; None if the protocol sets no limit.
         max_depth = optional_members(self._port.engine).light_fork_max
         cursor: Header | None = parent
         for _ in range((max_depth or 0) + 1):
@@ -299,6 +307,7 @@ class ConsensusRelay:
 
     def fired(self, name: str) -> None:
         """Handle the timeout of a block's reconstruction."""
+        # The timer's name is the block's hash. `unheard` holds the peers whose frames still wait to be decoded here.
         self._act(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard, self._links.moving))
 
     def arrived(self, block: Block) -> None:

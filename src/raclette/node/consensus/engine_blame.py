@@ -24,12 +24,14 @@ from raclette.engine.message import author_of
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MINUTE, SECOND
 
-# How long an author is muted after a reproducible error; it doubles if the next follows within `CALM` times that.
+# The first and the longest muting after a reproducible error. A muting is twice as long as the previous one if its
+# error comes within `CALM` times that one's length after its end.
 MUTE_FIRST, MUTE_MAX = 1 * SECOND, 64 * SECOND
 CALM = 4
 # Most authors and blocks whose muting is remembered.
 AUTHORS_MAX = 1_024
-# Stands for all non-validators, which are muted together once so many have recently caused reproducible errors.
+# NON_VALIDATORS is a pseudo-author that stands for all non-validators. It is muted once NON_VALIDATORS_MAX of them have
+# recently caused reproducible errors.
 NON_VALIDATORS, NON_VALIDATORS_MAX = b"non-validators", 4
 # A trial's length doubles with each repetition, and with each round in which the chain does not grow.
 TRIAL_FIRST, TRIAL_MAX = 1 * SECOND, 16 * SECOND
@@ -60,7 +62,8 @@ def suspect_of(error: Exception, own_id: bytes) -> bytes | None:
 
 def _signer(value: Any) -> bytes | None:
     """Return the author if `value` is a signed message, else None."""
-    with suppress(Exception):  # the value may be half made, or the one that raised the error
+    with suppress(Exception):  # the value may be only partly initialised, or be what caused the error
+        # Every message class has the method `claims`, which lists its signatures.
         return author_of(value) if hasattr(type(value), "claims") else None
     return None
 
@@ -79,7 +82,7 @@ class Trials:
         self._height = self._round_height = 0
 
     def failed(self, now: int, suspect: bytes | None, others: list[bytes], height: int) -> None:
-        """Choose the next trial after an error. `others` are the validators except this node."""
+        """Choose the next trial after an error. `others` are the other validators, and `height` is the head's."""
         if now >= self.until + TRIALS_FORGOTTEN:
             self._untried, self._rounds, self._length = [], 0, TRIAL_FIRST
         tolerated = max(1, len(others) // 3)
@@ -88,7 +91,7 @@ class Trials:
             # The chain grew, and the error came back only after the trial: the group probably holds the culprit.
             self._repetitions += 1
         elif is_running and self._is_first and suspect and suspect not in self.group and len(self.group) < tolerated:
-            self.group.add(suspect)  # several validators may send such messages
+            self.group.add(suspect)  # the error recurred with another suspect, so there may be several culprits
         else:
             self._is_first = not self._untried
             if self._is_first:
@@ -101,6 +104,7 @@ class Trials:
         self._length = min(2 * self._length, TRIAL_MAX) if is_stuck else max(self._length // 2, TRIAL_FIRST)
         self._rounds, self._round_height = self._rounds + 1, height
         rest = [validator for validator in others if validator != suspect]
+        # Shuffle with the round's number as the seed, so that rounds have different groups and runs stay reproducible.
         rest = Random(self._rounds).sample(rest, len(rest))
         groups = (set(rest[start : start + group_size]) for start in range(0, len(rest), group_size))
         self._untried = [{suspect} if suspect else set(), {NON_VALIDATORS}, *groups]
@@ -149,6 +153,7 @@ class Muted:
     def covers(self, event: Event) -> bool:
         """Return whether this event is to be dropped."""
         if isinstance(event, BlockReceived):
+            # A block without a peer comes from this node itself, and is never dropped.
             return event.peer is not None and self._is_muted(event.now, event.block.hash)
         author = sender_of(event)
         if author is None:

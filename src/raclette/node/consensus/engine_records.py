@@ -11,6 +11,7 @@ from raclette.store.contract import FORMAT_KEY, FORMAT_WITH_ARCHIVE, FORMAT_WITH
 
 def load_records(store: Reader) -> dict[bytes, bytes]:
     """Return the engine's records without reading those of its archive."""
+    # Scan the keys before the prefix ARCHIVE, and then those after it.
     return dict((*store.scan(Table.CONSENSUS, stop=ARCHIVE), *store.scan(Table.CONSENSUS, end_of(ARCHIVE))))
 
 

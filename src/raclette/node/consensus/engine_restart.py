@@ -23,7 +23,8 @@ from raclette.node.consensus.engine_blame import sender_of, suspect_of
 from raclette.node.outbound import Outbound
 from raclette.primitives.errors import ConfigError, PeerFault
 
-# Exceptions caused by unexpected values. A store raises others: OSError, RuntimeError, StoreDamaged.
+# The exceptions that an unexpected value in a message can cause. Errors of the store (OSError, RuntimeError,
+# StoreDamaged) are not among them.
 CAUSED_BY_INPUT = (
     ArithmeticError,
     AssertionError,
@@ -34,6 +35,7 @@ CAUSED_BY_INPUT = (
     TypeError,
     ValueError,
 )
+# The reason in the accusation of a suspected peer. It is counted, but does not lower the peer's score.
 REASON = "engine-error"
 # Innermost frames of a traceback that are logged.
 FRAMES_LOGGED = 12
@@ -46,6 +48,7 @@ def is_from_peers(event: Event) -> bool:
 
 def can_recover(event: Event, error: Exception, own_id: bytes) -> bool:
     """Return whether a peer's message, in this event or buffered, may have caused the error."""
+    # `suspect_of` searches the variables in the traceback for another node's message or id.
     return not isinstance(error, ConfigError) and (is_from_peers(event) or suspect_of(error, own_id) is not None)
 
 
@@ -68,7 +71,7 @@ def can_take_over(engine: Engine) -> bool:
 def report(
     event: Event, error: Exception, peer: bytes | None, blocks: ConsensusRelay, out: Outbound
 ) -> tuple[Effect, ...]:
-    """Log a restart and withhold the event's block. Return the accusation of the suspected `peer`, if there is one."""
+    """Log a restart, and keep the event's block from being gossiped. Return an accusation of `peer`, if any."""
     if isinstance(event, Received) and carries_block(event.message):
         blocks.drop(event.message.header.hash)
     frames = extract_tb(error.__traceback__)
@@ -78,7 +81,7 @@ def report(
     calls = " > ".join(f"{PurePath(each.filename).name}:{each.lineno} {each.name}" for each in frames[-FRAMES_LOGGED:])
     suspect = "" if peer is None else peer.hex()
     out.note("engine-restarted", error=detail, where=where, kind=kind, peer=suspect, traceback=calls)
-    return () if peer is None else (Accuse(peer, REASON, b""),)
+    return () if peer is None else (Accuse(peer, REASON, evidence=b""),)
 
 
 def take_over(engine: Engine, fresh: Engine) -> None:

@@ -56,6 +56,7 @@ def interval_of(genesis: Genesis, parameters: Mapping[str, Any] | None = None) -
     values = genesis.protocol_parameters if parameters is None else parameters
     if not values.get("idle_interval_ms"):
         return 0
+    # `called_after_ms` is `idle_interval_ms`, or 0 if the engine has an idle timer of its own.
     return parse_parameters(find_protocol(genesis.protocol).parameters, values).called_after_ms * MILLISECOND
 
 
@@ -95,7 +96,8 @@ class IdleFrame(StandaloneFrame):
             return True
         if parent is None or not self._interval:
             return False
-        # A node that adopted the parent late relies on the header times.
+        # The interval is over if this node's own timer has made a block due, or if the timestamps show it. A node that
+        # adopted the parent late needs the second test.
         gap_ns = (block.header.timestamp - parent.timestamp) * SECOND
         if parent.hash != self._chain.due and gap_ns < self._interval:
             raise NotYet("block-early", f"block {block.number} has no transactions, and the interval is not over")
@@ -103,7 +105,7 @@ class IdleFrame(StandaloneFrame):
 
 
 def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
-    """Return the engine's frame for this chain."""
+    """Return the engine's frame. Where no empty block can be due, that is `ALONE`, the default frame."""
     return IdleFrame(chain, ledger, interval) if interval or optional_members(ledger).idle_seconds else ALONE
 
 
@@ -126,17 +128,24 @@ class IdleHandler:
         self._interval_end = 0
 
     def started(self) -> None:
-        """Start the timers, allowing for the head's age and a moment for links to come up."""
+        """Start the timers when the node starts.
+
+        The head's age is deducted from the first interval, but up to a second remains, so that links can come up.
+        """
         self.head_moved()
         age = time_of_day(self._chain, self._out.now) - self._chain.head.timestamp * SECOND
         self._set_timer(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
         if age > 0:
-            # Where all propose, the head can have the time of a round before the previous pause (MYS-33).
+            # Where all validators propose, a block has the time of the round before it (MYS-33). The head's timestamp
+            # can thus precede the last idle pause, and be a whole interval too old.
             intervals = 1 if self._has_grace else 2
             self._interval_end = self._chain.head.timestamp * SECOND + intervals * self._interval
 
     def due_since(self) -> int | None:
-        """Return the wall-clock time (ns) that made an empty block due; 0 if no clock did, None if none is due."""
+        """Return since when an empty block is due, on the wall clock (ns), for the health checks.
+
+        Return 0 if it is due whatever that clock shows, and None if none is due.
+        """
         chain = self._chain
         if chain.due != chain.head.hash:
             return None
@@ -195,6 +204,7 @@ class IdleHandler:
             self._first_request_at = self._out.now
         self._requests += 1
         self._chain.mark_due()
+        # A `patient` event asks for a block without letting the engine suspect the leader.
         self._port.enqueue(Pending(self._out.now, patient=self._requests < suspect_from or self._is_cut_off()))
 
     def request(self) -> None:
@@ -211,4 +221,5 @@ class IdleHandler:
         validators = self._port.engine.validators()
         others = [node_id for node_id in validators if node_id != self._links.node_id]
         heard = sum(self._links.heard.get(node_id, 0) > self._first_request_at for node_id in others)
+        # The threshold is f, the tolerated number of faulty validators, but at least one.
         return heard < min(len(others), max(1, (len(validators) - 1) // 3))

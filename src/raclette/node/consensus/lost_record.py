@@ -32,11 +32,11 @@ from raclette.protocols.terms.record import BORDER
 from raclette.protocols.terms.renewals import SALT_BYTES, Code
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# The salt that a term must have before the node signs in it.
+# The salt of a lost database. The node signs again only once a term lists a code with it.
 LOST_KEY = b"node/record-lost"
-# Once a node's own process has drawn that salt: all salts that this database may have shown, separated by spaces.
+# The salts that a running node has drawn or kept, and so may have shown to its operator, separated by spaces.
 SHOWN_KEY = b"node/record-shown"
-# Of a new database: random bytes, then the start of each digest that it has signed.
+# Marks a new database. It holds RANDOM_BYTES for a later salt, then the first PREFIX_BYTES of each signed digest.
 NEW_KEY = b"node/record-new"
 # After `db sign-again`: the salts whose codes do not replace this database, separated by spaces.
 WAIVED_KEY = b"node/record-waived"
@@ -83,9 +83,10 @@ def salt_of(random: bytes) -> str:
 
 
 def mark_lost(store: Store, random: bytes) -> None:
-    """Mark the record as lost, with bytes that were drawn after the loss. The caller syncs.
+    """Mark a stopped node's record as lost, with bytes drawn after the loss. The caller syncs the store to disk.
 
-    The node's next start draws another salt, since a stopped database may be copied. A node calls `draw_code`.
+    A stopped database may be copied, and two copies must not share a salt. So the node's next start draws another one.
+    A running node calls `draw_code` instead.
     """
     salt = salt_of(random).encode()
     store.write(Batch((Table.META, LOST_KEY, salt), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, None)))
@@ -137,8 +138,9 @@ def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Sil
         codes = term.record.codes
         if any(replaces(code, node_id, held) for code in codes):
             is_replaced = True
-        # The short form `Code(salt)` names no seat and so silences no successor. It must not revive a replaced
-        # database, and counts only while the renewal is awaited.
+        # A full code names salt and node. The short form `Code(salt)` names no node, so it would not silence another
+        # database with this key. It therefore counts only while the renewal is awaited: if it revived a replaced
+        # database, two would sign.
         elif any(Code.of(one, node_id) in codes or (is_awaited and Code(one) in codes) for one in own):
             is_awaited = is_replaced = False
     return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
@@ -160,7 +162,7 @@ def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
     elif isinstance(content, wire.Headers):
         for header, certificate in content.items:
             if certificate and header.nonce != BORDER:
-                with suppress(PeerFault):  # a term may have ended since the gate read the frame
+                with suppress(PeerFault):  # a term may have ended since the frame was verified
                     yield from engine.check_certificate(header, certificate)
 
 
@@ -169,7 +171,7 @@ def _block_in(event: Event) -> CarriesBlock | None:
     if type(event) is Received:
         return event.message if carries_block(event.message) else None
     if type(event) is BlockReceived and event.certificate:
-        return Synced(event.block.header, event.certificate, ())
+        return Synced(event.block.header, event.certificate, proof=())
     return None
 
 
@@ -209,7 +211,7 @@ class VotingRecord:
             self.is_new = len(self._signed) < NEW_SIGNATURES_MAX
             row = self._random + b"".join(self._signed) if self.is_new else None
             self._store.write(Batch((Table.META, NEW_KEY, row)))
-            self._out.promise()
+            self._out.promise()  # makes the host flush the store before it sends the next frame
         return self._signer.sign(digest)
 
     def draw(self, alpha: bytes) -> bytes:
@@ -218,15 +220,19 @@ class VotingRecord:
 
     def notice_loss(self, claims: Iterable[Claim]) -> bool:
         """Mark the record as lost and return True if a verified claim is of this key but not of this new database."""
+        # The test of the length leaves out claims that are not signatures, such as VRF proofs.
         own = (one for one in claims if one.author == self.public_key and len(one.signature) == SIGNATURE_BYTES)
-        # A replaced database sees its successor's signatures.
+        # A replaced database sees the signatures of the one that took its seat. They do not show a loss.
         if not self.is_new or self.silence.is_replaced or all(one.digest[:PREFIX_BYTES] in self._signed for one in own):
             return False
         self._lose()
         return True
 
     def start(self, seconds: int) -> None:
-        """Store `seconds` if this is the first start after a waiver: the later of clock and final block's timestamp."""
+        """At the first start after a waiver, store the time up to which unknown votes of this key are tolerated.
+
+        `seconds` is the later of the clock and the last final block's timestamp.
+        """
         waived, waived_at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
         if waived is not None and waived_at is None:
             self._store.write(Batch((Table.META, WAIVED_AT_KEY, b"%d" % seconds)))
@@ -244,7 +250,7 @@ class VotingRecord:
 
     def _lose(self) -> None:
         """Mark the record as lost, and have the mark flushed to disk before any later effect."""
-        # The time tells apart two copies of one database.
+        # The salt depends on the time, so that two copies of one database get different salts.
         draw_code(self._store, digest_of("raclette/record/salt", self.public_key, self._random, self._out.now))
         self._out.barrier()
         self.is_new, self.silence = False, silence_of(self._store, self.public_key)

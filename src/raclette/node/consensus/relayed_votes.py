@@ -13,18 +13,18 @@ from raclette.primitives.units import SECOND
 # A message counts as new again after this time (ns), since its author repeats it for peers that lack it. The delays of
 # honest relay paths differ by less, so no message circulates for ever.
 REPEAT_AFTER = 4 * SECOND
-# Messages remembered for that time, 32 bytes each: ten blocks a second of the largest committee...
+# The most messages that are remembered for that time: enough for ten blocks a second in the largest committee.
 WORDS_MAX = 65_536
-# ... and per neighbour, so that replayed messages cannot keep out new ones.
+# The same limit for each peer, so that one that replays old messages cannot fill the table.
 WORDS_PER_PEER_MAX = WORDS_MAX // 4
 
 
 class RelayStatus(Enum):
-    """Classification of a peer's direct message."""
+    """What to do with a consensus message that a peer has sent directly, not by gossip."""
 
-    # Relayed if our engine accepts it.
+    # The message is new. It goes to our engine, and is relayed if the engine accepts it.
     NEWS = auto()
-    # For our engine only: unsigned, a proof, or repeated by its author.
+    # It goes to our engine but is not relayed: for example, it is unsigned, a certificate, or repeated by its author.
     OURS = auto()
     # A duplicate from a second relay: the engine already has it.
     ECHO = auto()

@@ -35,7 +35,8 @@ UNSTORED = "CHECK-3, no promise sent before it is stored"
 FINAL_REPLACED = "CHECK-4, no final block replaced"
 TERM_SKIPPED = "CHECK-5, no term skipped"
 
-# CHECK-8: what stays in memory between events. Votes and scopes beyond it are read from the records when needed.
+# CHECK-8: the most votes of one kind and scope, and the most inner scopes, that stay in memory between events. Others
+# are read from the records when needed.
 VOTES_MAX = 128
 SCOPES_MAX = 4
 # Recent signatures that are remembered. `_shorten` leaves at least this many votes, so a signature's vote is known even
@@ -59,6 +60,7 @@ class WatchedSigner:
         return signature
 
     def draw(self, alpha: bytes) -> bytes:
+        """Return the key's verifiable random draw (VRF) for the input `alpha`. It is no promise, so it is not noted."""
         return self._signer.draw(alpha)
 
 
@@ -130,6 +132,7 @@ class SelfChecks:
 
     def _check_message(self, message: Message, final: Header) -> None:
         """Check a message if it is the first to carry a signature of this engine (CHECK-6)."""
+        # A claim is a signature with its author and digest. A message's first claim is that of its author.
         claims, recent = message.claims(), self._signer.recent
         if claims and recent.get(claims[0].signature) and (promises := self._reader.in_message(message)):
             self._check_sent(promises, b"", message, final)
@@ -141,6 +144,7 @@ class SelfChecks:
         for promise in promises:
             if type(promise) is VotePromise:
                 is_known = stored.votes[promise.kind].get(promise.slot) == promise.value
+                # With `unless_final`, a vote for the last final block needs no record.
                 if not is_known and not (promise.unless_final and promise.value == final.hash):
                     self._check_unknown_vote(promise, scope, message)
             elif type(promise) is LockPromise:
@@ -161,6 +165,7 @@ class SelfChecks:
         """Check a sent lock that differs from the stored `rank`. A rank of zeros needs no record."""
         if lock.rank > rank and any(lock.rank):
             self._fail(UNSTORED, f"a {message.kind} message needs {lock.kind} {lock.rank}; stored is {rank or 'none'}")
+        # `or_higher` marks a message that may be sent although the stored rank is higher.
         if lock.rank < rank and not lock.or_higher:
             self._fail(LOWER_LOCK, f"a {message.kind} message shows {lock.kind} {lock.rank}; stored is {rank}")
 
@@ -168,7 +173,7 @@ class SelfChecks:
         self._fail(SECOND_VOTE, f"{vote.kind} at {_shown(vote.slot)} is 0x{vote.value.hex()} after 0x{earlier.hex()}")
 
     def check_flushed(self, following: Iterable[HostEffect]) -> None:
-        """Check that the host's effects that follow a record flush it before they send a frame."""
+        """Check that, among the node's effects after a record's write, a disk flush precedes the first sent frame."""
         for effect in following:
             if type(effect) is Flush:
                 return
@@ -190,7 +195,10 @@ class SelfChecks:
         return stored
 
     def _forget_oldest(self) -> None:
-        """Enforce the limits on memory. Not within an event, whose records are not in the store yet."""
+        """Enforce the limits on memory.
+
+        Call only after checking a whole event: its records are not stored yet, so `_load` could not restore them.
+        """
         self._may_exceed_limits = False
         for scope in [scope for scope in self._scopes if scope][:-SCOPES_MAX]:
             del self._scopes[scope]

@@ -8,6 +8,9 @@ without a vote. `TermsEngine` decides all this and keeps the term's approvals in
 An approval goes hop by hop to every node, over each link once per `REPEAT_DELAY`. A peer gets it when its status shows
 that it has reached the term, since it would drop it before. A timer gathers changes, so a validator that keeps changing
 its approval causes at most one message per link and `RELAY_DELAY`.
+
+A peer's *status* is the message in which it reports its head and its last final block. `mark` labels a rare branch that
+randomised tests must reach.
 """
 
 from collections.abc import Callable
@@ -29,9 +32,10 @@ from raclette.protocols.terms.messages import Reset
 # The node routes timers of this owner to `TermHandler.fired`.
 OWNER = "approvals"
 RELAY_DELAY = 50 * MILLISECOND
-# A link can lose a message and stay up.
+# The interval at which all approvals are sent again, since a link can lose a message and stay up.
 REPEAT_DELAY = 10 * SECOND
-# How long a newcomer waits for links to a quorum of its set before it approves anyway: votes can be relayed.
+# How long a newcomer waits for links to a quorum of the proposed validators. It then approves anyway, since other
+# validators can relay its votes.
 LINK_PATIENCE = 15 * SECOND
 
 
@@ -62,6 +66,7 @@ class TermHandler:
 
     def submit(self, approvals: Approvals, verifier: Verifier) -> None:
         """Queue a client's approvals for the engine. Raises Refused."""
+        # Each claim is one signature, with its author and the signed digest.
         for claim in approvals.claims():
             if not verifier.holds(claim):
                 raise Refused("approval-signature", f"the signature is not that of 0x{claim.author.hex()}")
@@ -83,6 +88,7 @@ class TermHandler:
 
     def knows_rules(self) -> bool:
         """Return whether this release can follow the current term."""
+        # `problem` is empty, or says why this release cannot follow the term and what to install.
         return not self.engine.terms.current.problem
 
     def started(self) -> None:
@@ -121,6 +127,7 @@ class TermHandler:
         else:
             self._relay_scheduled = False
         self.newcomers = self.engine.newcomers()
+        # `offers` returns the book's approvals and withdrawals as messages. They are sent directly, not by gossip.
         messages, peers = self.engine.offers(self._out.now), self.peers()
         for message in messages:
             receivers = tuple(peer for peer in peers if message not in self._sent.get(peer, ()))
@@ -147,6 +154,8 @@ class TermHandler:
 
     def peers_ahead(self, final: int) -> frozenset[bytes]:
         """Return the peers that appear to be in a later term; `final` is this node's last final height. Unverified."""
+        # The engine notes the highest term that any message or certificate has named (`heard_term`), and the peers
+        # whose messages named a later one than ours. Once a later term is named, a higher final block counts too.
         links, ahead = self._links, self.engine.peers_ahead
         if self.engine.heard_term <= self._term.number:
             return frozenset()

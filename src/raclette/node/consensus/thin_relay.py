@@ -23,16 +23,19 @@ class ThinRelay:
         self._port, self._links, self._neighbours, self._flood_max = port, links, neighbours, flood_max
 
     def audience(self, origin: bytes) -> Collection[bytes] | None:
-        """Return the peers that get the news from `origin`, in a defined order; None for all (REP-10, REP-11)."""
+        """Return the peers to which this node forwards what it got from `origin`; None for all (REP-10, REP-11)."""
+        # The number of all links is a cheap first test. The linked validators are counted below.
         if len(self._links) < self._flood_max or (leaders := awaited_leaders(self._port.engine)) is None:
             return None
         validators = self._port.engine.validators()
         members = self._neighbours.members(validators)
         if origin not in members or self._links.node_id not in members:
             return None
+        # `missing` returns the validators that have no link to this node.
         if len(members) - len(self._neighbours.missing(validators)) <= self._flood_max:
             return None
         followers = self._neighbours.followers(validators)
-        if followers is None:
+        if followers is None:  # the linked validators lack links with each other
             return None
+        # The dictionary serves as an ordered set, which keeps simulations reproducible.
         return dict.fromkeys((*filter(self._links.__contains__, leaders), *followers))

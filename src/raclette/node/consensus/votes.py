@@ -10,6 +10,8 @@ is what is being decided, such as (phase, view, height), and its *statement* is 
 `Gathered` is the event that delivers several votes. `OWN_BYTES` is the length of a frame's author number and signature.
 
 Nothing is deferred while validators lack links, since relayed votes must be verified.
+
+`mark` labels a rare branch that randomised tests must reach.
 """
 
 from collections import Counter, deque
@@ -32,11 +34,12 @@ from raclette.primitives.signing import Verifier
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.committee import OWN_BYTES
 
-# Votes deferred for less than this are not released at an engine timeout: they could still be in transit.
+# Before an engine timeout, deferred votes are delivered if their statement's first vote is at least this old. Younger
+# ones stay deferred, which to the engine is no different from a network delay.
 WAIT = 100 * MILLISECOND
 # Most tracked places that one author may *open* by casting their first vote: more than an honest author does.
 PLACES_MAX = 512
-# Remembered places with a vote that went uncounted because of that limit: more than are voted on at once.
+# For each author, the most remembered places that it could not open. Fewer places than this are voted on at once.
 UNCOUNTED_MAX = 64
 
 
@@ -68,7 +71,8 @@ class _Box:
     def is_useless(self, final: int) -> bool:
         """Return whether the deferred votes are obsolete once block `final` is final."""
         ballot = self.ballot
-        # `spent_from` is the height that applies once the engine has reached its last threshold.
+        # The votes are obsolete once the block with the number `useless_from` is final. If the engine has reached its
+        # last threshold, the block `spent_from` suffices.
         return final >= (ballot.spent_from if len(self.heard) >= ballot.acts_at[-1] else ballot.useless_from)
 
 
@@ -110,16 +114,18 @@ class Votes:
         box = self._boxes.get(frame[:-OWN_BYTES])
         if box is None or peer in box.heard or peer not in self._links.statuses:
             return ""
+        # If validators have reported missing links, this vote may have to be relayed.
         if self._vote_relay.reports and not self._vote_relay.is_idle:
             return ""
         earlier_frame = box.waiting.get(peer)
         if earlier_frame is None:
+            # A vote that would reach a threshold, or that shows equivocation, is verified at once.
             if len(box.heard) + len(box.waiting) + 1 in box.ballot.acts_at or box.contradicts(peer):
                 return ""
             if not box.waiting:
                 self._recent.append(box)
             box.waiting[peer] = frame
-            self._links.heard[peer] = self._out.now
+            self._links.heard[peer] = self._out.now  # the time of the peer's last message
         elif earlier_frame != frame:
             return ""
         return box.kind
@@ -139,6 +145,7 @@ class Votes:
         """Count our own vote; `frame` is empty if it had no receiver."""
         ballot = self._engine.ballot(message)
         if ballot is not None:
+            # Cache our signature as verified, since it will come back in certificates.
             self._gate.trust(message.claims())
             self._deliver(self._count(ballot, message, frame))
 
@@ -197,6 +204,7 @@ class Votes:
                 for place, boxes in self._places.items()
                 if any(box.ballot.useless_from > final for box in boxes.values())
             }
+            # A place was opened by the author of the first vote in its first box.
             self._opened = Counter(next(iter(boxes.values())).ballot.author for boxes in self._places.values())
         if self._opened[author] >= PLACES_MAX:
             self._uncounted.setdefault(author, deque(maxlen=UNCOUNTED_MAX)).append(place)
