@@ -24,7 +24,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.terms import TermsEngine
 
 # With an older assurance, the node warns clients that it may be behind. Statuses are repeated every five seconds, so
-# this allows a line of four followers.
+# each hop adds up to six. The limit thus suffices for a follower that is four hops from the validators.
 EVIDENCE_AGE_MAX_MS = 30_000
 HOP_TIME = 1 * SECOND
 # Most unconfirmed statuses kept for a peer. A busy chain sends four a second, so these cover the age above.
@@ -33,10 +33,12 @@ UNCONFIRMED_MAX = 128
 
 def seats_and_quorum(engine: Engine) -> tuple[Mapping[bytes, int], int]:
     """Return the seats of the next block's validators, and the quorum in seats; ({}, 0) without certificates."""
+    # A `TermsEngine` runs a protocol whose validator set can change; `terms.current` is the present set.
     if isinstance(engine, TermsEngine):
         return engine.terms.current.record.seats, engine.terms.current.committee.quorum
     if not engine.needs_certificate:
         return {}, 0
+    # An engine need not report these. The defaults are one seat each, and a quorum of more than two thirds.
     report = (optional_members(engine).health_report or HealthReport)()
     seats = dict.fromkeys(engine.validators(), 1) if report.seats is None else report.seats
     return seats, report.quorum or 2 * sum(seats.values()) // 3 + 1
@@ -51,12 +53,14 @@ class Assurance:
         self._unconfirmed: dict[bytes, deque[tuple[int, Status]]] = {}
         # Peer -> (the last time that it has confirmed, whether it was signing votes then).
         self._confirmed: dict[bytes, tuple[int, bool]] = {}
-        # The latest assurance that a confirming peer has passed on. The initial value yields the age NO_EVIDENCE_MS.
+        # The latest assurance that a confirming peer has passed on. The initial value yields the age NO_EVIDENCE_MS,
+        # the greatest that a status can carry, which means "never".
         self._inherited = -NO_EVIDENCE_MS * MILLISECOND
 
     def heard(self, now: int, peer: bytes, status: Status) -> None:
         """Record a peer's status, also a repeated one."""
         waiting = self._unconfirmed.setdefault(peer, deque(maxlen=UNCONFIRMED_MAX))
+        # The new status supersedes those of the same or a greater height. Its list of links is not needed here.
         while waiting and waiting[-1][1].height >= status.height:
             waiting.pop()
         waiting.append((now, status._replace(neighbours=None)))
@@ -74,6 +78,7 @@ class Assurance:
             self._confirmed.pop(peer, None)
 
     def _confirm(self, peer: bytes) -> None:
+        """Consume the peer's statuses up to our height. Those whose head is on our branch confirm their time."""
         waiting, head = self._unconfirmed[peer], self._chain.head
         while waiting and waiting[0][1].height <= head.number:
             arrival, status = waiting.popleft()
@@ -85,7 +90,7 @@ class Assurance:
             del self._unconfirmed[peer]
 
     def _inherit(self, arrival: int, status: Status) -> None:
-        # An older release gives no age. It counts as assured, so that it causes no warning.
+        # An older release sends no age. It counts as age 0, so that such a peer causes no warning.
         self._inherited = max(self._inherited, arrival - (status.evidence_age_ms or 0) * MILLISECOND - HOP_TIME)
 
     def age_ms(self, now: int) -> int | None:

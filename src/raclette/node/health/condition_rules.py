@@ -27,7 +27,8 @@ DISK_LOW_PART = 5
 SYNC_HANGS = 10 * SECOND
 # The node is slow if its event loop stalled for this long within MEMORY, which delays votes and answers noticeably.
 SLOW = MEMORY // 10
-# Consecutive finalisations without this node's vote; a single vote may just be late.
+# A validator is reported once this many evaluations have seen new final blocks but no vote of it. A single vote may
+# just be late.
 UNVOTED = 10
 # A validator that abandoned a leader that the others keep (after a partition or suspension) is on standby until one of
 # them fails. That is harmless unless it lasts this long.
@@ -39,7 +40,7 @@ CLOCK_OFF = 5 * SECOND
 HEAD_LEAD, MINED_HEAD_LEAD = 5 * MINUTE, 3 * HOUR
 # How long a changed key without a vote is reported: the change may be deliberate.
 NEW_KEY_SHOWN = 10 * MINUTE
-# A peer that restarts is back before this.
+# The time that a peer may need for a restart. Problems that a restart explains are reported only after it.
 RESTART = 10 * SECOND
 # Time that any due block may take: enough to replace several leaders. Slow protocols add `Facts.patience`.
 STALL = 30 * SECOND
@@ -85,6 +86,7 @@ def _replaced(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _twin(facts: Facts, past: FactHistory) -> str | None:
+    # `twins` counts a twin's connections to this node. `twin_witnesses` are the peers that say they have met one.
     recent_twins = facts.twins - (past.then.twins if past.is_long else 0)
     is_reported = _are_credible(facts, facts.twin_witnesses)
     return "another process uses this node's key" if recent_twins or is_reported else None
@@ -107,6 +109,7 @@ def _cloned_validator(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _upgrade_needed(facts: Facts, past: FactHistory) -> str | None:
+    # `stopped` says why this release cannot follow the current term.
     return facts.stopped or None
 
 
@@ -152,7 +155,7 @@ def _is_alone(facts: Facts) -> bool:
 
 
 def _differs(facts: Facts, reasons: tuple[str, ...]) -> str | None:
-    """Return a peer's explanation if the node is isolated for one of these reasons."""
+    """Return the text of a failed connection if the node is isolated for one of these reasons; else None."""
     matches = [refusal for refusal in facts.refusals if any(reason in refusal for reason in reasons)]
     return (matches[0].partition(": ")[2] or matches[0]) if matches and _is_alone(facts) else None
 
@@ -166,7 +169,10 @@ def _other_version(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _cut_off(facts: Facts, past: FactHistory) -> str | None:
-    """Report a follower whose peers bring no blocks. Without a link to a validator it cannot know that none is made."""
+    """Report a non-validator that has no link to a validator, and has lacked a due block for `past.overdue` ns.
+
+    Such a node cannot tell whether the chain has halted or its peers are cut off.
+    """
     if not facts.voters or facts.has_seat or facts.linked or past.overdue < RESTART:
         return None
     if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _untrusted)):
@@ -184,6 +190,7 @@ def _isolated(facts: Facts, past: FactHistory) -> str | None:
 
 def _no_link(facts: Facts) -> str:
     why = f": {'; '.join(facts.refusals)}" if facts.refusals else ""
+    # `unreached` describes the peers that the tracker lists: `listed` is their number, and `some` names a few.
     if (unreached := facts.unreached) is not None:
         more = ", …" if unreached.listed > len(unreached.some) else ""
         why += f"; the tracker lists {', '.join(unreached.some)}{more}"
@@ -246,7 +253,8 @@ def _no_stake(facts: Facts, past: FactHistory) -> str | None:
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     if facts.lacks_stake:
         return None
-    # An isolated node cannot know the state of the others.
+    # `reach` counts the seats of the signing validators that this node can reach. An isolated node cannot know the
+    # state of the others, so it does not begin to report this.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         itself = "this node (does not sign)" if facts.has_seat and not facts.has_vote else ""
         missing = ", ".join(filter(None, (itself, _named(facts, facts.silent + facts.unlinked))))
@@ -256,6 +264,7 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
 
 def _stalled(facts: Facts, past: FactHistory) -> str | None:
     """Report a due block that does not come, unless this node would not see it."""
+    # A `patience` of None means that a block may take any time.
     if facts.patience is None or past.overdue < STALL + facts.patience:
         return None
     if facts.stopped or facts.is_replaced or _is_alone(facts) or _lag(facts) >= BEHIND_BLOCKS:
@@ -280,6 +289,7 @@ def _disk_low(facts: Facts, past: FactHistory) -> str | None:
 
 def _is_head_in_future(facts: Facts) -> bool:
     """Return whether the head is ahead of this machine's clock, and of its peers' clocks where those are later."""
+    # `head_lead` is the head's timestamp minus our clock, and `clock_offset` is our clock minus the peers'.
     return facts.head_lead + min(0, facts.clock_offset or 0) > (MINED_HEAD_LEAD if facts.is_mined else HEAD_LEAD)
 
 
@@ -332,8 +342,10 @@ def _help_stall(facts: Facts) -> str | None:
 
 
 def _forked(facts: Facts, past: FactHistory) -> str | None:
+    # A fork `prevails` if its peers have enough voting weight for this node to count as the one that is wrong.
     if (fork := facts.fork) is not None and fork.prevails:
         return f"its final block {fork.number:,} contradicts the certified chain of {_named(facts, fork.peers)}"
+    # `is_forked` applies where mining elects the committee: the mined chain contradicts a final block here.
     if not facts.is_forked:
         return None
     return f"its final block {facts.final:,} is not in the chain of the other nodes"
@@ -352,6 +364,7 @@ def _untrusted(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _too_far_behind(facts: Facts, past: FactHistory) -> str | None:
+    # `offered` is the lowest block that a peer with a longer chain still has.
     if facts.offered <= facts.height + 1 or facts.highest <= facts.height:
         return None
     return f"it needs block {facts.height + 1:,}, and its peers have pruned the blocks below {facts.offered:,}"
@@ -371,7 +384,7 @@ def _gap(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
-    """Report a lag that is too small to count otherwise, since a half-done reset never lets it end."""
+    """Report a node that is stuck at its reset. Even a small lag counts then, since it may never end by itself."""
     if (reset := facts.reset) is None:
         return None
     if reset.refusal:
@@ -499,6 +512,8 @@ def _count(number: int, what: str) -> str:
     return f"{number:,} {what}" if number == 1 else f"{number:,} {what}s"
 
 
+# `is_ready=False` tells load balancers to send no clients. A state begins once its rule has matched for `begins_after`,
+# and ends once it has not for `ends_after`. With `at_first`, a node that was never in sync reports it without delay.
 RULES = (
     Rule("damaged", _damaged, f"{StoreDamaged.HELPS}.", is_ready=False),
     Rule("failed", _failed, "The node is shutting down after an error: see the end of its log.", is_ready=False),

@@ -33,7 +33,8 @@ ROLES = {
     "follower": "follower: it has no vote until the validators add it",
 }
 
-# Most time that one evaluation accounts for: after an hour's suspension nothing is known of the time between.
+# A gap between two evaluations counts as at most this long. After an hour's suspension of the process, a rule must not
+# count as having matched for that hour.
 LOOK_MAX = 2 * SECOND
 # How far back rules can compare counts.
 MEMORY = 30 * SECOND
@@ -110,7 +111,7 @@ class Facts:
     # Linked peers, and expected ones: also those being dialled, other validators, and lost peers.
     peers: int = 0
     peers_expected: int = 0
-    # Why there is no link to those that it dials, the most frequent reason first.
+    # The reasons for which this node's attempts to connect have failed, the most frequent first.
     refusals: tuple[str, ...] = ()
     # How often another process with its key connected; the peers that say they have met one; and the peers whose own
     # key two processes use.
@@ -123,9 +124,9 @@ class Facts:
     waits: bool = False
     # Whether an empty block is due on the head: by the idle interval, for the ledger, or because miners never pause.
     is_block_due: bool = False
-    # If only this machine's clock makes it due: how far that is past the block's time.
+    # If a time on this machine's clock makes that block due: how long ago that time was. Otherwise None.
     late_by_clock: int | None = None
-    # How much longer than usual a due block may take; None for any time.
+    # How much longer than usual a due block may take under this protocol; None if there is no limit.
     patience: int | None = 0
     # Whether the protocol needs no certificates, so that a new head counts as progress before it is final.
     is_mined: bool = False
@@ -152,13 +153,13 @@ class Facts:
     stopped: str = ""
     # The peers that appear to be in a later term.
     peers_ahead: frozenset[bytes] = frozenset()
-    # Of a node that would sign, but has lost its voting record: the code of its renewal, and whether the other
-    # validators that sign are a quorum, which a renewal needs.
+    # If the node would sign but has lost its voting record, `code` is what validators must name in its renewal.
+    # `can_renew` says whether the other validators that sign are a quorum, which a renewal needs.
     code: str = ""
     can_renew: bool = False
     # Whether a renewal has given its seat to another database.
     is_replaced: bool = False
-    # It has abandoned a leader that the others still follow, and votes again when they change theirs.
+    # Whether this node has abandoned a leader that the others still follow. It votes again when they change theirs.
     stands_aside: bool = False
     # Whether too few blocks are mined to determine the committee. Only where mining elects it.
     mines_slowly: bool = False
@@ -166,7 +167,7 @@ class Facts:
     is_forked: bool = False
     # The peers whose certificates contradict its final blocks.
     fork: Fork | None = None
-    # Names of the validators that have one, and why they are unreachable.
+    # Node id -> its label in messages: its name and, if it is unreachable or does not sign, the reason.
     names: Mapping[bytes, str] = field(default_factory=dict)
     # For a validator: the unlinked validators, the reachable votes (its own if it signs), and the quorum.
     unlinked: tuple[bytes, ...] = ()
@@ -193,7 +194,7 @@ class Facts:
     reset: OpenReset | None = None
     # The peers that its tracker lists, while it has no link with any.
     unreached: Unreached | None = None
-    # For how long the running sync of the database has not returned, and the database's folder.
+    # For how long the database's running fsync has not returned, and the database's folder.
     sync_age: int = 0
     data_folder: str = ""
     # Whether voters need a stake, and none has one at the head, or in the state that decides the next block's voters.
@@ -211,7 +212,8 @@ class FactHistory(NamedTuple):
     # The facts of the first evaluation, and whether the node has been in sync at any time since.
     first: Facts
     was_level: bool
-    # The facts when the node last voted, was behind or began a term; and the evaluations since with new final blocks.
+    # `voted` are the facts when the node last voted, was behind or began a term. `unvoted` counts the evaluations since
+    # then that have seen new final blocks.
     voted: Facts
     unvoted: int
     # Whether this rule's condition is active.
@@ -283,9 +285,10 @@ class Conditions:
 
     def __init__(self, rules: Iterable[Rule]) -> None:
         self._rules = tuple((rule, _Watched()) for rule in rules)
-        self._facts: deque[tuple[int, Facts]] = deque()  # with the time that evaluations account for
+        self._facts: deque[tuple[int, Facts]] = deque()  # (`_time`, facts) of the last MEMORY, oldest first
         # The time (ns) since the first evaluation, with each step capped at LOOK_MAX.
         self._time = 0
+        # These become the fields of `FactHistory` with the same names.
         self._first: Facts | None = None
         self._was_level = False
         self._voted = Facts()
@@ -336,7 +339,7 @@ class Conditions:
         """Store the facts; return the time (ns) that this evaluation accounts for."""
         before = self._facts[-1][1] if self._facts else facts
         elapsed = min(LOOK_MAX, max(0, facts.now - before.now))
-        # Count evaluations, not blocks: blocks fetched by sync need no vote of ours.
+        # `_unvoted` counts evaluations, not blocks, since many blocks may arrive by download without needing our vote.
         is_behind = facts.highest - facts.height > LEVEL_BLOCKS
         is_new = not self._facts or facts.term != before.term
         if is_new or is_behind or facts.votes_cast != self._voted.votes_cast:
@@ -355,6 +358,7 @@ class Conditions:
 
 def _needs_block(facts: Facts) -> bool:
     """Return whether a block is due for any reason; by the peers' clocks, where they are known."""
+    # The block is not due yet if our clock is further ahead of the peers' than the block is late.
     is_early = facts.late_by_clock is not None and facts.late_by_clock < (facts.clock_offset or 0)
     return facts.waits or (facts.is_block_due and not is_early)
 

@@ -25,7 +25,7 @@ def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> For
         return None
     power = _voting_power(engine)
     counted = [peer for peer, finding in rivals.items() if finding.signers is Signers.IN_CHARGE]
-    # Rivals without a vote are witnesses only if no validator is.
+    # The witnesses against this node are the counted rivals that have voting power or, if none has, all of them.
     witnesses = tuple(peer for peer in counted if power.get(peer)) or tuple(counted)
     if witnesses:
         number = min(rivals[peer].number for peer in witnesses)
@@ -38,6 +38,7 @@ def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> For
 
 
 def _voting_power(engine: Engine) -> Mapping[bytes, int]:
+    """Return each validator's weight: its seats in the current set, what the engine declares, or else 1."""
     if isinstance(engine, TermsEngine):
         return engine.terms.current.record.seats
     declared = optional_members(engine).voting_power

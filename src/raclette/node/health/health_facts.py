@@ -35,6 +35,8 @@ def facts_of(node: "Node") -> Facts:
     """Collect the node's facts. The host adds time, disk, failed connections and names."""
     engine, links, me = node.engine, node.links, node.node_id
     voters = engine.validators() if engine.needs_certificate else ()
+    # `silence` is a tuple of reasons not to sign: lost votes, or a seat that another database has taken. `reset_ahead`
+    # is a reset whose term has not begun here.
     is_silenced = any(node.record.silence) or node.reset_ahead is not None
     has_vote = me in voters and node.config.active and not is_silenced
     handler = node.terms
@@ -43,19 +45,23 @@ def facts_of(node: "Node") -> Facts:
     report, seats = _report_and_seats(node, voters)
     weights, default_weight = ({}, 1) if report.seats is None else (report.seats, 0)
     role = "" if handler is None else _role(handler.engine, me, node.out.now)
+    # `joined` marks a node that was set up to join a running chain, not as one of its validators.
     needs_no_vote = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
     has_mining = find_protocol(node.config.genesis.protocol).seals
     would_sign = node.config.active and (me in voters or role == "newcomer" or has_mining or not voters)
     salt = node.record.salt if would_sign else ""
     may_vote = bool(voters) and not needs_no_vote and not is_silenced
+    # The linked validators whose status says that they do not sign.
     silent = tuple(filter(links.is_silent, voters))
     signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
-    # A validator needs the others whether or not it signs, unless a renewal or a reset has ended its seat.
+    # The reachable votes are counted for a validator even if it does not sign, unless another database has its seat or
+    # a reset lies ahead. They include the validators that it reaches only through another one's relay.
     has_left = node.record.silence.is_replaced or node.reset_ahead is not None
     counts_reach = has_vote or (me in voters and len(voters) > 1 and not has_left)
     reached = {*node.vote_relay.reach(), *([me] if has_vote else [])}.difference(silent) if counts_reach else ()
+    # The wall-clock time since which an empty block is due; 0 if it is due whatever the clock shows, None if none is.
     due_since = min((since for since in (node.idle.due_since(), report.due_since) if since is not None), default=None)
-    # Such a node may be on a chain where users mine each block by a command.
+    # Where users mine each block by a command, a due block may take any time.
     awaits_request = node.config.active and node.config.mines_on_request and optional_members(engine).mines_on_request
     head = node.chain.head
     return Facts(
@@ -77,7 +83,7 @@ def facts_of(node: "Node") -> Facts:
         voters=voters,
         draws=report.draws,
         has_vote=has_vote,
-        # With drawn committees, having no seat at present is no problem.
+        # Where mining elects the committee, having no seat at present is no problem.
         wants_vote=node.config.active and may_vote and not has_mining,
         votes_cast=node.votes_cast,
         stands_aside=report.stands_aside,
@@ -103,6 +109,7 @@ def facts_of(node: "Node") -> Facts:
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
         reset=None if term is None else _open_reset(node, term),
         lacks_stake=node.chain.needs_stake and not _has_stake(node),
+        # The `book` holds the approvals for the next term, and its `version` counts their changes.
         has_seen_proposal=handler is not None and handler.engine.book.version > 0,
     )
 
@@ -158,6 +165,7 @@ def highest_told(node: "Node") -> int:
     links, own_weight = node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
     statuses = [status for peer in links.among(voters) if (status := links.status(peer)) is not None]
+    # `ignored` is the number of highest claims to skip, since they may be false.
     ignored = max(1, (len(voters) - 1) // LIARS_PART)
     if len(statuses) < 2:
         statuses = list(links.told())
@@ -171,7 +179,7 @@ def highest_told(node: "Node") -> int:
 def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
     """Collect what the node knows of later blocks at the time `now`, or else at the time of its last event."""
     now, safe, (seats, quorum) = max(now, node.out.now), node.view.safe, seats_and_quorum(node.engine)
-    # A follower need not be linked with any validator, so it misses none.
+    # A follower need not be linked with any validator, so for it all validators count as reached.
     reached = {node.node_id, *node.vote_relay.reach()} if node.vote_relay.is_voter(node.node_id) else seats
     return _heights_of(node)._replace(
         age_ms=node.sync.assurance.age_ms(now),
@@ -188,15 +196,19 @@ def _heights_of(node: "Node") -> HeightEvidence:
     first, head, links, own_weight = node.chain.first, node.chain.head.number, node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
     report, seats = _report_and_seats(node, voters)
+    # `awaited` is the operator's trusted block, until it is final here.
     known = max(head, node.sync.known_height(), 0 if node.awaited is None else node.awaited.number)
     if node.signs and node.node_id in voters:
         others = sum(seats.values()) - seats.get(node.node_id, 0)
+        # If no block can be decided without this node, the peers' claims are irrelevant. With committees drawn by lot
+        # (`draws`), the seats do not show that.
         if len(voters) == 1 or (not report.draws and others < report.quorum):
             return HeightEvidence(first, head, known, known, known, is_indispensable=True)
     statuses = {peer: status for peer in links if (status := links.status(peer)) is not None}
     heights = {peer: status.height if status.weight > own_weight else 0 for peer, status in statuses.items()}
     vouched, claimed = _vouched(heights, seats), min(heights.values(), default=0)
-    # Peers without a vote are believed only up to the height that all peers claim, and while none is refuted.
+    # Beyond what validators vouch for, only the height that all peers claim is believed, and only while none of them
+    # has failed to show its headers.
     agreed = claimed if all(map(node.sync.is_unrefuted, statuses)) else 0
     is_pruned_away = max(vouched, agreed) > head and _offered(node) > head + 1
     known = max(known, vouched)
@@ -230,7 +242,7 @@ def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
 
     The keys are those of the built-in engines' `status()`. An engine without "replica" is taken to draw its committees.
     """
-    fields = status.get("inner") or status  # of an engine inside another, the inner one votes
+    fields = status.get("inner") or status  # if one engine wraps another, the inner one votes
     listed = fields.get("weights") or fields.get("seats")
     seats = {bytes.fromhex(key[2:]): count for key, count in listed.items()} if isinstance(listed, dict) else None
     turn = _turn(fields, base)

@@ -36,7 +36,10 @@ class _MissingBlock(NamedTuple):
     seen_at: int = 0
 
     def is_settled(self, evidence: HeightEvidence) -> bool:
-        """Return whether the node has reached the block, or the chain has since gone on without it."""
+        """Return whether the node has reached the block, or the chain has since gone on without it.
+
+        It has gone on if a new block is safe that may have been made after `seen_at`.
+        """
         return evidence.head >= self.number or (evidence.safe > self.head and evidence.safe_made_at >= self.seen_at)
 
 
@@ -62,8 +65,12 @@ class LagWatch:
         self._lost = _MissingBlock(height_before, evidence.head, evidence.now)
 
     def look(self, evidence: HeightEvidence, conditions: Sequence[Condition], *, awaits_peers: bool) -> Horizon:
-        """Return the horizon. `awaits_peers`: the node has just started, and expects a peer to report its height."""
+        """Return the horizon, given the active health `conditions`.
+
+        `awaits_peers` means that the node has just started, and expects a peer to report its height.
+        """
         head, known = evidence.head, evidence.known
+        # `is_pruned_away` means that the peers with later blocks have all pruned the one that this node needs next.
         if self._goal is None or head < self._goal or evidence.is_pruned_away:
             known = max(known, evidence.believed)
         if known - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
@@ -72,16 +79,19 @@ class LagWatch:
             # A small lag never raises the goal, but the goal falls if its evidence has gone.
             self._goal = min(self._goal, known)
         elif evidence.is_heard or not awaits_peers:
+            # Set the first goal, once a peer has reported its height or none is expected to.
             self._goal = known
         goal = known if self._goal is None else self._goal
         self._remember(min(goal, evidence.known), evidence)
         doubt = self._obstacle(evidence, conditions) or ("" if head < goal else self._doubt(evidence, conditions))
         age_ms = None if evidence.age_ms == NO_EVIDENCE_MS else evidence.age_ms
+        # The horizon's `highest` block, the third field, is above the head only while the node is behind.
         return Horizon(evidence.first, head, known if head < goal else head, doubt, age_ms)
 
     def _remember(self, proven: int, evidence: HeightEvidence) -> None:
         """Record the `proven` height if the node lacks it, and forget missing blocks that are settled or refuted."""
-        # A newer assurance refutes what peers have shown. It cannot refute a loss: a restored node may assure itself.
+        # An assurance from after `seen_at` refutes `_unfetched`. It does not refute `_lost`, since a restored
+        # validator's own confirmation counts towards its assurance. NO_EVIDENCE_MS is the age that stands for "never".
         age_ms = NO_EVIDENCE_MS if evidence.age_ms is None else evidence.age_ms
         if self._unfetched.is_settled(evidence) or evidence.now - age_ms * MILLISECOND > self._unfetched.seen_at:
             self._unfetched = _MissingBlock()
@@ -94,6 +104,8 @@ class LagWatch:
         """Return what keeps the node from getting later blocks, or ""."""
         if evidence.is_pruned_away:
             return f"its peers have pruned block {evidence.head + 1:,}"
+        # A condition that is not `is_ready` makes the node's view unreliable. That hides no block from an indispensable
+        # node, without whose vote none is made.
         blocking = [one.name for one in conditions if not one.is_ready and one.name not in CONDITIONS_OF_CLAIMS]
         # Only the name: a condition's detail may name peers, and public pages show this text.
         return f"its health state is {blocking[0]}" if blocking and not evidence.is_indispensable else ""
