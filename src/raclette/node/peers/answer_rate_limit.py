@@ -20,13 +20,12 @@ OWNER = "service"
 # Answer bytes per peer: the rate per second, and the burst, which is twice a syncing peer's buffer (64 MiB).
 SERVED_BYTES_PER_SECOND = 8 * MEBIBYTE
 SERVED_BYTES_BURST = 128 * MEBIBYTE
-# Minimum charge of a request, even with an empty answer. It allows 512 requests a second; reading 32 small blocks takes
-# 0.2 ms.
+# The minimum charge for a request, even if its answer is empty. This limits a peer to 512 requests a second.
 QUESTION_BYTES = 16 * KIBIBYTE
-# Charge for looking up one block, found or not.
+# What the node adds to a charge for each block that it has looked up, found or not.
 LOOKUP_BYTES = 1 * KIBIBYTE
-# Least interval between checks of postponed requests, and the most that are answered then, of all peers together: the
-# host cannot charge this work to a peer, since a timer starts it.
+# Postponed requests are checked at most once per TICK, and at most ANSWERS_PER_TICK are answered then, over all peers.
+# This bounds their CPU time, which the host cannot charge to a peer because a timer starts the work.
 TICK, ANSWERS_PER_TICK = 10 * MILLISECOND, 4
 # Most postponed requests per peer, and most ids and indexes in them. An honest peer has a few; a request for thousands
 # of transactions is split into dozens (`frame_splitting`), and one for the largest block has 20,000 indexes.
@@ -57,6 +56,7 @@ class AnswerRateLimit:
         if not self._wait_of(now, peer) and peer not in self._waiting:
             return False
         waiting = self._waiting.setdefault(peer, deque())
+        # A peer's first postponed request is exempt from the limit on items.
         items = sum(map(_items_of, waiting)) + _items_of(request) if waiting else 0
         if len(waiting) >= WAITING_MAX or items > WAITING_ITEMS_MAX:
             raise _flood()

@@ -48,6 +48,7 @@ from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement
 # Maps ids to pairs of (frame with their payloads, kind for traffic statistics). Ids no longer held are left out.
 Payloads: TypeAlias = Callable[[Sequence[bytes]], list[tuple[bytes, str]]]
 
+# The node routes the timers of OWNER to `GossipHandler.fired`.
 OWNER, PULL_TIMER = "gossip", "pulls"
 _LANES = {Topic.TRANSACTIONS: Lane.TRANSACTIONS, Topic.BLOCKS: Lane.BLOCKS}
 
@@ -59,6 +60,7 @@ class GossipHandler:
         self._gossip = gossip
         self._out = out
         self._links = Links(gossip.self_id) if links is None else links
+        # Tracks the peers' offers and requests them. It is falsy while no offer or request is open.
         self.pulls = Pulls(lambda peer, ids: self._control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
         self._is_ticking = False
         # The transaction handler sets the next two callbacks. `sizes` returns the size in bytes of each transaction, or
@@ -120,7 +122,7 @@ class GossipHandler:
             self._gossip.lacks(topic, ids)
 
     def announce(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
-        """Announce what we hold to several peers, once more."""
+        """Announce held items to these peers directly, whether their links are eager or lazy."""
         for start in range(0, len(ids), IDS_PER_FRAME_MAX):
             self._control(peers, Verb.IHAVE, topic, ids[start : start + IDS_PER_FRAME_MAX])
 
@@ -133,6 +135,8 @@ class GossipHandler:
         if topic is not Topic.TRANSACTIONS:
             self._send_whole(peers, topic, ids)
             return
+        # `by_load` splits the peers by whether their link is busy with a transfer. A transaction above LARGE_BYTES is
+        # large, and WINDOW_BYTES bounds what one call pushes.
         for group, is_busy in self._links.by_load(peers):
             offered = _offers(self.sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
             pairs = list(zip(ids, offered, strict=True))
@@ -175,10 +179,12 @@ class GossipHandler:
         if said.verb is Verb.IHAVE:
             holds = self._holds[topic]
             if self._has_room[topic]():
+                # Items that this node has seen but dropped become unseen again, so that they are requested.
                 self._gossip.forget_lacking(topic, said.ids)
             unseen = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # usually none remain
             sizes = dict(zip(said.ids, said.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
             missing = [item for item in unseen if not holds(item)]
+            # An id with a size is an offer, and goes to `pulls`. The others go to Plumtree.
             offers = {item: sizes[item] for item in missing if sizes.get(item)}
             self._carry(GotIHave(now, peer, topic, tuple(item for item in missing if item not in offers)))
             if offers:
@@ -195,6 +201,7 @@ class GossipHandler:
         if name != PULL_TIMER:
             self._carry(TimerFired(self._out.now, name, self._links.moving))
             return
+        # After a request has timed out, other peers' offers of that item become ordinary announcements.
         for peer, ids in self.pulls.tick(busy):
             self._carry(GotIHave(self._out.now, peer, Topic.TRANSACTIONS, ids))
         self._is_ticking = False

@@ -49,6 +49,7 @@ class PeerPenalties:
     def banned_for(self, peer: bytes) -> int:
         """Return the remaining nanoseconds of the peer's ban."""
         remaining = self._scores.banned_for(self._out.now, peer)
+        # Even this query can change a record: it corrects times that lie in the future.
         self._write()
         return remaining
 
@@ -56,17 +57,19 @@ class PeerPenalties:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         if not proven and not self.knows_rules():
             return
+        # `price_of` returns a reason's penalty points. Some reasons, such as a timeout, cost none and are only counted.
         has_cost = proven or price_of(reason) > 0
         needed = has_cost and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
         if has_cost:
             self._out.note("fault", peer=peer.hex(), reason=reason, detail=detail, score=verdict.score)
         self._write()
+        # `ban` is the length in ns of a ban that this fault has started, or 0.
         if verdict.ban and peer in self._links:
             self._out.drop(peer, reason, verdict.ban)
 
     def take_back(self, peer: bytes, reason: str, count: int) -> None:
-        """Refund `count` faults of this reason."""
+        """Refund the points of `count` faults of this reason, which have turned out to be none. A ban stays."""
         self._scores.take_back(peer, count * price_of(reason))
         self._write()
 
@@ -76,6 +79,7 @@ class PeerPenalties:
         self._write()
 
     def _write(self) -> None:
+        """Store the scores that have changed since the last call."""
         batch = self._scores.take_batch()
         if len(batch):
             self._store.write(batch)
@@ -106,7 +110,8 @@ class PeerPenalties:
 def convicts(engine: Engine, peer: bytes, evidence: bytes) -> bool:
     """Return whether `evidence` holds two conflicting statements signed by `peer`.
 
-    The gate has verified the signatures. The reason's name is irrelevant, so this also works for custom protocols.
+    `check_evidence` checks the conflict, and returns the signatures as claims. They were verified when the messages
+    arrived. The accusation's reason plays no part, so this also works for custom protocols.
     """
     if not evidence or not isinstance(engine, VerifiesEvidence):
         return False

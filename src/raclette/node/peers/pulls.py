@@ -21,16 +21,16 @@ from raclette.chain.mempool import SHORT_ID_BYTES, MempoolLimits
 from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.units import KIBIBYTE, MILLISECOND
 
-# A transaction above this size is offered. Its id and the request then cost under a tenth of it.
+# A transaction above this size is offered, not pushed. The offer and the request then add under a tenth to its bytes.
 LARGE_BYTES = 1 * KIBIBYTE
-# No further item is requested from a peer that owes so many bytes: 20 Mbit/s with a round trip of 100 ms.
+# A peer's *window*: nothing more is requested while it owes this much. That allows 20 Mbit/s at a round trip of 100 ms.
 WINDOW_BYTES = 256 * KIBIBYTE
 # An item counts as at least so many bytes, which bounds the open requests whatever sizes a peer claims.
 ITEM_BYTES_MIN = 128
 # REP-15: the most offers kept for one peer. A node with a larger pool than the default keeps more.
 OFFERS_MAX = MempoolLimits().count_max
-# The interval of `Pulls.tick`, and the number of ticks with an idle link and no delivery after which a peer's requests
-# time out. On the slowest supported link, a frame shows as arriving only after two TLS records, or 2.6 s.
+# TICK is the interval of `Pulls.tick`. A peer's requests time out after more than SILENT_TICKS ticks with an idle link
+# and no delivery. That must exceed the 2.6 s (two TLS records) after which the slowest supported link shows as busy.
 TICK, SILENT_TICKS = 500 * MILLISECOND, 6
 
 
@@ -63,6 +63,7 @@ class Pulls:
     def __init__(self, request: Callable[[bytes, tuple[bytes, ...]], None]) -> None:
         """`request(peer, ids)` sends a request."""
         self._request = request
+        # The node replaces these two defaults. `validators` returns the current validators' ids.
         self.validators: Callable[[], Collection[bytes]] = tuple
         self.offers_max = OFFERS_MAX
         self._sources: dict[bytes, _Source] = {}
@@ -156,6 +157,7 @@ class Pulls:
         return for_plumtree
 
     def _release(self, source: _Source, items: Collection[bytes]) -> None:
+        """Close the source's requests for these items without a delivery."""
         for item in items:
             del source.asked[item]
             self._open[item].remove(source)
@@ -166,12 +168,13 @@ class Pulls:
         """Request the peer's next offers if at least half of its window is free; forget a peer with nothing left."""
         source = self._sources[peer]
         owed = sum(asked.size for asked in source.asked.values())
-        if 2 * owed > WINDOW_BYTES:  # requests of many items cost less
+        if 2 * owed > WINDOW_BYTES:  # wait, since one request for many items costs less than many small ones
             return
         wanted = self._take(source, owed, others_max=0)
         if not owed:
             source.silent = 0
             if not wanted and source.votes:
+                # This validator is idle, so it is also asked for items that up to f other validators owe.
                 wanted = self._take(source, owed, others_max=max(1, (len(self.validators()) - 1) // 3))
         if wanted:
             self._request(peer, wanted)

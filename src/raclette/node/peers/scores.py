@@ -1,10 +1,10 @@
 """Peer scores: the penalty for each fault, recovery over time, and bans.
 
 A score starts at 0, falls with faults and recovers one point every `recovery` ns. Scores and bans are stored in the
-PEERS table and survive a restart. Convicting evidence causes a ban whatever the reason's name.
+PEERS table and survive a restart. A fault that signed evidence proves always causes a ban.
 
 Latency and reorganisations are not penalised: our own load, suspension or clock can make honest peers look late, and a
-slow node would ban them all. Sync backs off from such a peer instead.
+slow node would ban them all. The download of blocks only pauses its requests to such a peer.
 """
 
 from collections import OrderedDict
@@ -28,7 +28,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "wrong-identity": 100,
         "equivocation": 100,
         "frame-size": 100,
-        # Checked by us with certainty, but a bug of an honest version could do it.
+        # The data is certainly wrong, but an honest peer with a bug could have sent it.
         "wrong-body": 50,
         "body-root": 50,
         "unasked-body": 50,
@@ -42,7 +42,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "flood": 10,
         "unasked-answer": 10,
         "worthless-transactions": 25,
-        # A slow link, a busy machine (perhaps ours), a reorganisation at an unlucky moment.
+        # The peer did not deliver. The cause may be a slow link, a busy machine (perhaps ours) or a reorganisation.
         "stalled": 0,
         "claim-unproven": 0,
         "no-bodies": 0,
@@ -53,12 +53,13 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "not-yet": 0,
         "unknown-parent": 0,
         "ancestor-unknown": 0,
-        # An unknown content or service, perhaps of a newer version. For message kinds see `price_of`.
+        # The message's type is unknown here, and may be one of a newer release. For consensus messages see `price_of`.
         "frame-empty": 0,
         "bad-tag": 0,
         # A decoder of ours failed.
         "gate-bug": 0,
-        # Our engine failed. Another peer may have prepared that, so the author is only muted (`engine_blame`).
+        # Our consensus engine raised an error on this peer's message. Another peer's earlier message may be the cause,
+        # so the node only ignores the author for a while (`engine_blame`).
         "engine-error": 0,
     }
 )
@@ -90,12 +91,12 @@ def price_of(reason: str) -> int:
 class ScoreLimits:
     """Limits of peer scoring. Times in nanoseconds."""
 
-    # The score at which a peer is banned: one provable lie, two invalid blocks, ten unasked answers in a short time.
+    # The score at which a peer is banned. One bad signature reaches it, or two wrong bodies, or ten unasked answers.
     ban_at: int = -100
-    # One point is forgiven after this long: an unasked answer in ten minutes, a ban's worth in under two hours.
+    # One point is forgiven after this long, so the 100 points that lead to a ban fade in under two hours.
     recovery: int = 1 * MINUTE
-    # First ban, doubling with each further one up to the maximum: long enough to stop a loop, short enough for a
-    # repaired node.
+    # The length of the first ban, which doubles with each further one up to the maximum. It is long enough to stop a
+    # peer that keeps reconnecting, and short enough for a repaired node to return soon.
     ban_first: int = 5 * MINUTE
     ban_max: int = 24 * HOUR
     # Bans are counted for doubling until a peer has been clean this long.
@@ -149,6 +150,7 @@ class Scores:
         for entry in self._load(reader, FORMER_PREFIX):
             _, peer, record = entry
             self._batch.delete(Table.PEERS, FORMER_PREFIX + peer)
+            # A key of evidence is the peer's id and a 32-byte hash, so 33 bytes of 0xff lie above all of this peer's.
             if next(iter(reader.scan(Table.EVIDENCE, peer, peer + b"\xff" * 33)), None) is not None:
                 self._batch.put(Table.PEERS, KEY_PREFIX + peer, record.encode())
                 loaded.append(entry)
@@ -241,6 +243,7 @@ class Scores:
         return batch
 
     def _forgive(self, now: int, record: _Record) -> None:
+        """Deduct the points recovered since `record.since`, and forget earlier bans after `limits.memory`."""
         elapsed = max(0, now - record.since)
         recovered = elapsed // self.limits.recovery
         if recovered >= record.points:
