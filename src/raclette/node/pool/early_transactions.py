@@ -19,7 +19,7 @@ from typing import TypeAlias
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
-# The limit on the bytes of all kept transactions, and the least that each counts for its decoded form in memory.
+# The limit on the bytes of all kept transactions. Each counts as at least ITEM_BYTES_MIN, for its decoded form.
 BYTES_MAX, ITEM_BYTES_MIN = 16 * MEBIBYTE, 1 * KIBIBYTE
 # The most costly attempts (see `Attempt`) in one call of `retry`: in total, and for one peer.
 COSTLY_MAX, PEER_COSTLY_MAX = 32, 8
@@ -82,12 +82,14 @@ class EarlyTransactions:
         if transaction.hash in share.hashes:
             return
         waiting = share.queues.setdefault(cause, _Queue()).transactions
+        # On a ledger without nonces, `nonce` is None, and the queue is in order of arrival.
         index = bisect_right(waiting, transaction.nonce or 0, key=lambda queued: queued.nonce or 0)
         waiting.insert(index, transaction)
         share.hashes.add(transaction.hash)
         share.size += max(transaction.size, ITEM_BYTES_MIN)
         if index and transaction.nonce is not None and waiting[index - 1].nonce == transaction.nonce:
             share.remove(cause, index - 1)
+        # Evict from the peer with the lowest priority: the last transaction of its last queue.
         while sum(other.size for other in self._shares.values()) > BYTES_MAX:
             victim = self._shares[max((one for one in self._shares if self._shares[one].size), key=self._rank)]
             victim.remove(next(reversed(victim.queues)), index=-1)
@@ -130,7 +132,7 @@ class EarlyTransactions:
         return settled
 
     def sweep(self) -> None:
-        """Forget the queues that have not advanced since the sweep before. Their peers have repeated them by now."""
+        """Drop the queues that have not advanced since the previous sweep. Their peers send such transactions again."""
         for share in self._shares.values():
             for cause, queue in list(share.queues.items()):
                 queue.sweeps += 1

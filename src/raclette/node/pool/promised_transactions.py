@@ -20,12 +20,12 @@ from raclette.store.contract import Batch, Store, Table
 PREFIX = b"transaction/"
 # First wait before a transaction is published again: longer than a healthy network needs to decide.
 FIRST_WAIT = 10 * SECOND
-# Longest wait. A peer that refused a transaction (it was behind, or its pool full) may accept it later; a full pool
-# sent once in this time takes a few percent of a slow link.
+# The longest wait between republications. They go on because a peer that was behind, or had a full pool, may accept the
+# transaction later. Sending a full pool once in this time takes a few percent of a slow link.
 WAIT_MAX = 1 * MINUTE
 # A promise expires at this age, like a transaction in the mempool.
 AGE_MAX = 3 * HOUR
-# The limit on promises, pooled or not, which the caller applies: twice what a pool holds, 10 MB of memory.
+# The limit on promises, which `transactions.py` applies. It is twice a mempool's capacity, and takes 10 MB of memory.
 PROMISES_MAX = 20_000
 TIME_BYTES = 8
 

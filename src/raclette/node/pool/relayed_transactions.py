@@ -15,15 +15,16 @@ from dataclasses import dataclass, field
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import SECOND
 
-# Rejected minus useful transactions that a peer may send between two sweeps. Recovering a signature costs 60 us, so
-# this is half a percent of a core; honest peers stay far below it.
+# A peer is penalised if, between two sweeps, its impossible transactions exceed its useful ones by more than this.
+# Recovering their senders (60 us each) takes half a percent of a core. Honest peers stay far below it.
 WORTHLESS_MAX = 1_000
 # This many rivals count as one impossible transaction. Honest peers send rivals too: when an account pays through two
 # nodes, their pools differ, by ten thousand transactions at most.
 RIVALS_LIKE_ONE = 10
 # The least time between two penalties of a peer. Meanwhile the block may arrive that makes its transactions valid.
 BLAME_INTERVAL = 1 * SECOND
-# Impossible transactions kept per peer for rechecking: those with the lowest hashes, whatever their order of arrival.
+# How many of a peer's impossible transactions are kept, for `cleared` to check again. The sample has those with the
+# lowest hashes, so it does not depend on the order in which the peer sends them.
 SAMPLE = 8
 
 

@@ -21,7 +21,7 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.store.contract import Batch, Store, Table
 
 PREFIX = b"removed/1/"
-# As many payments as a full mempool has. Beyond either limit, the earliest removals are forgotten.
+# The limits on the list; COUNT_MAX is the size of a full mempool. Beyond either, the earliest removals are forgotten.
 COUNT_MAX = 10_000
 BYTES_MAX = 8 * MEBIBYTE
 
@@ -77,7 +77,7 @@ class RemovedTransactions:
         self.by_hash = {keccak256(removal.raw): removal for removal in stored}
         self._bytes = sum(removal.size for removal in stored)
         self._sequence = stored[-1].sequence if stored else 0
-        # A block may have included some just before a crash, or under an earlier release.
+        # Drop the entries that are in the chain again. A crash, or an earlier release, may have left their rows behind.
         self._update({}, [item for item in self.by_hash if chain.locate(item) is not None])
 
     def head_moved(self, moved: Reorganisation) -> list[bytes]:
@@ -90,6 +90,7 @@ class RemovedTransactions:
         return list(removed)
 
     def _removals(self, moved: Reorganisation, included: frozenset[bytes]) -> Iterator[tuple[bytes, Removal]]:
+        # `moved.removed` has the blocks that left the chain, newest first.
         for block in reversed(moved.removed):
             number, timestamp = block.header.number, block.header.timestamp
             for transaction, receipt in zip(block.transactions, block.receipts, strict=True):
@@ -109,6 +110,7 @@ class RemovedTransactions:
             self._forget(transaction_hash, batch)
         self.by_hash |= removed
         self._bytes += sum(removal.size for removal in removed.values())
+        # Go from the oldest entry on: evict until the limits hold, and then write the new entries that remain.
         for transaction_hash in tuple(self.by_hash) if removed else ():
             if len(self.by_hash) > COUNT_MAX or self._bytes > BYTES_MAX:
                 self._forget(transaction_hash, batch)

@@ -21,12 +21,13 @@ PENDING_MAX = 16
 
 
 class StakeGuard:
-    """Checks of transactions on the head. Admission executes nothing while several enrolled accounts have a stake."""
+    """Checks of transactions on the head's state. `check` executes nothing while several accounts can vote."""
 
     def __init__(self, chain: Chain, mempool: Mempool) -> None:
         self._chain, self._mempool = chain, mempool
         # Cache of `_last_holder`: (head hash, result).
         self._holder: tuple[bytes, bytes | None] = b"", None
+        # The sender that `suspect` has named, until `pooled_ending` has checked it.
         self._suspect: bytes | None = None
 
     def check(self, transaction: Transaction) -> None:
@@ -34,11 +35,12 @@ class StakeGuard:
         holder = self._last_holder()
         if holder is None or transaction.hash in self._mempool:
             return
-        # Another sender's transaction matters if it spends several UTXOs (`conflicts`): its sender is only the owner of
-        # the first, and the others may be the holder's.
+        # Another sender's transaction matters only if it spends several UTXOs, which `conflicts` lists. Its `sender` is
+        # just the owner of the first, so the others may be the holder's.
         if transaction.sender != holder and len(transaction.conflicts) < 2:
             return
         nonce, pending = transaction.nonce, self._pending(transaction.sender)
+        # The pending transactions that would run first. On a ledger without nonces, that may be any of them.
         before = [other for other in pending if nonce is None or other.nonce is None or other.nonce < nonce]
         if len(before) < PENDING_MAX and self._ending([*before, transaction]) is transaction:
             raise Refused(

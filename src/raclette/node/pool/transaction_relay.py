@@ -26,11 +26,11 @@ from raclette.node.outbound import Outbound
 from raclette.node.peers.gossip_handler import GossipHandler
 from raclette.primitives.units import SECOND
 
-# The timer belongs to the transaction handler.
+# The node routes this timer to the transaction handler, which then calls `end_interval`.
 OWNER, TIMER = "transactions", "replacements"
 # Queued transactions of a sender that are relayed for each executable one.
 EARNED = 2
-# Relayed descendants of an executable transaction: with it 25, Bitcoin Core's default limit of a chain.
+# The most relayed descendants of one executable transaction. A chain then has 25, Bitcoin Core's default limit.
 DEPENDENTS_MAX = 24
 # At most two versions of a transaction are relayed within this time.
 REPLACEMENT_INTERVAL = 1 * SECOND
@@ -60,7 +60,7 @@ class TransactionRelay:
         self._lanes: dict[bytes, _Lane] = {}
         # Hash -> the peer that sent it (None: a client), and whether it replaced no other.
         self._withheld: dict[bytes, tuple[bytes | None, bool]] = {}
-        # The replacements of this interval, and whether each waits for its end.
+        # The replacements of the current REPLACEMENT_INTERVAL -> whether each is withheld until the interval ends.
         self._replacements: dict[bytes, bool] = {}
         # Executable transaction -> how many of its descendants were gossiped.
         self._dependents: dict[bytes, int] = {}
@@ -85,6 +85,7 @@ class TransactionRelay:
         touched: dict[bytes, None] = {}
         for transaction in taken:
             item = transaction.hash
+            # Fast path: an executable transaction that replaces none, from a sender that has no lane here.
             if transaction.sender not in lanes and item not in replaced and is_executable(item):
                 ready.append(item)
                 continue
@@ -92,6 +93,7 @@ class TransactionRelay:
                 continue  # a later one of these has replaced or evicted it
             key = lane_key(transaction)
             if key not in lanes:
+                # `executable_nonces` is the range of the sender's pooled nonces that a block could take now.
                 lanes[key] = _Lane(None if transaction.nonce is None else self._mempool.executable_nonces(key).start)
             heappush(lanes[key].waiting, (transaction.nonce or 0, item))
             self._withheld[item] = origin, item not in replaced
@@ -105,6 +107,8 @@ class TransactionRelay:
         old_fee, self._base_fee = self._base_fee, self._mempool.base_fee
         if self._withheld:
             fee_fell = self._base_fee < old_fee
+            # A lower base fee can release any lane. Otherwise only the lanes without nonces can change, and those whose
+            # nonces these blocks have used.
             senders = self._lanes if fee_fell else set(self._mempool.nonce_owners((*returned, *included)))
             self._release([key for key, lane in self._lanes.items() if lane.counted is None or key in senders])
 
@@ -176,8 +180,9 @@ class TransactionRelay:
         ancestors = dict.fromkeys(parents)
         unvisited, roots = list(ancestors), list[bytes]()
         while unvisited:
-            # Bound the visited ancestors that are not roots. Each block makes new roots with a count of zero, so a
-            # chain over many senders could otherwise grow without limit, and this walk with it.
+            # Visit at most `held_sender_max` ancestors besides roots, the pool's limit on one sender's dependent
+            # transactions. DEPENDENTS_MAX does not bound this walk: each block turns descendants into new roots with a
+            # count of zero, so a chain over many senders could grow without limit.
             if len(ancestors) - len(unvisited) - len(roots) >= self._mempool.limits.held_sender_max:
                 return False
             ancestor = unvisited.pop()
