@@ -14,6 +14,10 @@ its main download ends with one, or after a long run of them where headers need 
 headers gets about one request a second (TERM-37). A *doubted* claim was not fulfilled, and is ignored for a while.
 
 A *border* is the last block of one validator set. TERM-n are rules of spec/terms.md. Times are in nanoseconds.
+
+A peer has three back-offs: `failed` doubles with each failure in a row, `hold` is short and fixed, and `pause` delays
+only its main downloads. A download's `tip` is its last header, and `taken` counts its headers. It has `ended` if it
+cannot go on for now, as at a border. `mark` labels a rare branch that randomised tests must reach.
 """
 
 from collections import Counter
@@ -123,7 +127,7 @@ class DownloadScheduler:
         return sync_peer is not None and sync_peer.rest_until > now
 
     def _has_room(self) -> bool:
-        """Return whether another fetch may start now."""
+        """Return whether another fetch may start now. None does while this node is over `fetch_gap` blocks behind."""
         gap = self._limits.fetch_gap
         downloads = [self.main] if self.main is not None else []
         lags = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
@@ -172,7 +176,7 @@ class DownloadScheduler:
         return sorted(self.put_off.items(), key=lambda fetch: fetch[1] not in validators)
 
     def goes_on_from(self, block_hash: bytes) -> bool:
-        """Return whether a long branch will continue from this block with its next span."""
+        """Return whether a main download's held or folded headers begin right after this block, its `fork`."""
         downloads = (self.main, *self.waiting.values())
         return any(
             download is not None and download.fork is not None and download.fork.hash == block_hash
@@ -201,32 +205,33 @@ class DownloadScheduler:
                 download.barren = 0
                 self._wait(now, download)
             elif self._is_turn_over(now, download) and download.released:
-                self.main, self._last = None, download.peer  # the next one goes on from what is in the queue
+                self.main, self._last = None, download.peer  # the next download continues from the queued headers
             elif self._is_turn_over(now, download):
                 self._wait(now, download)
             elif quickly or not download.released:
                 self._continue(now, download)
             else:
-                self.main = None  # its headers are queued; any peer may continue from there
+                self.main = None  # the peer is slow, and its headers are queued, so any peer may continue from there
             return
         self.main = None
         if download.barren and self.is_better(sync_peer):
             # With certificates, headers cost no work to invent, so each barren answer lengthens the pause.
             sync_peer.pause(now, download.barren if self._engine.needs_certificate else 1, self._limits)
             mark("claim-fell-short")
+            # This marks the claim as refuted, and doubles the pause each time that the same claim is not fulfilled.
             sync_peer.fell_short(now, self._limits)
         if useful and self._engine.needs_certificate:
             return  # an honest peer's last blocks may get their certificates later, without another status
         if not download.ended and (tip is None or not download.released):
             mark("claim-unproven")
-            # It claimed more than it showed.
+            # The peer has not shown the better branch that it claimed.
             self._requests.out.append(Penalise(download.peer, "claim-unproven"))
             sync_peer.failed(now, self._limits)
         if not useful or not download.released:
             if self._chain.header(sync_peer.head_hash) is None:
                 sync_peer.doubt_claim(now, self._limits)
             else:
-                sync_peer.forget_claim()  # we have it by now
+                sync_peer.forget_claim()  # the claimed head is stored here by now
 
     def _is_at_head(self, download: HeaderDownload, tip: Header) -> bool:
         """Return whether the download has reached what its peer claims. With certificates, that is a height."""
@@ -243,6 +248,7 @@ class DownloadScheduler:
     def _better_peers(self, now: int) -> list[bytes]:
         """Return the available peers that claim a better head and have our next block; slow ones only if no other."""
         peers = self._requests.peers
+        # `follow_from` is the end of a peer's pause, and `first` is its lowest unpruned block.
         ready = [peer for peer, state in peers.items() if max(state.rest_until, state.follow_from) <= now]
         better = [peer for peer in ready if self.is_better(peers[peer])]
         usable = [peer for peer in better if peers[peer].first <= self._chain.head.number + 1]
@@ -255,7 +261,7 @@ class DownloadScheduler:
         return [p for p, state in self._requests.peers.items() if p not in download.tried and state.rest_until <= now]
 
     def _wait(self, now: int, download: HeaderDownload) -> None:
-        """Suspend the main download, keeping its weights, so that another gets a turn."""
+        """Suspend the main download, so that another gets a turn. It keeps its progress, but folds older headers."""
         self.main, self._last = None, download.peer
         span = self._limits.headers_max // 2
         if not download.marks:
@@ -269,11 +275,11 @@ class DownloadScheduler:
             # Prefer a download in its first pass, and of those the one whose branch weighs least so far.
             weakest = min(holding, key=lambda one: (bool(one.marks), one.gain))
             if self._engine.needs_certificate and not weakest.marks:
-                # Unproven headers are free, so invented runs must not displace a true one.
+                # Unproven headers cost nothing to invent, so they must not displace an honest download. Only shrink it.
                 weakest.fold(self._limits.headers_max // 2, keep=1)
             else:
                 del self.waiting[weakest.peer]
-                # Its next download begins anew, and so does the count of its barren answers (TERM-37).
+                # The peer's next download counts barren answers from zero, so pause it now as for one (TERM-37).
                 self._requests.peers[weakest.peer].pause(now, 1, self._limits)
 
     def holding(self) -> list[HeaderDownload]:
@@ -288,7 +294,7 @@ class DownloadScheduler:
             self._continue(now, download)
         else:
             if download.lost:
-                # The peer's whole chain builds on a losing branch, and will for a while.
+                # The peer's branch leaves ours below our final block, and the peer will stay on it for a while.
                 self._requests.peers[download.peer].failed(now, self._limits)
             elif download.ended and download.barren:
                 self._requests.peers[download.peer].hold(now, self._limits)
@@ -327,6 +333,7 @@ class DownloadScheduler:
         self._ask_headers(now, download)
 
     def _continue(self, now: int, download: HeaderDownload) -> None:
+        """Request the download's next headers, or pause it until the queue has room for them."""
         queued = len(self._queue)
         if queued and queued + len(download.held) + self._limits.headers_per_request > self._limits.headers_max:
             mark("header-queue-full")
@@ -335,16 +342,19 @@ class DownloadScheduler:
             self._ask_headers(now, download)
 
     def _ask_headers(self, now: int, download: HeaderDownload) -> None:
+        # A locator lists hashes that we know, newest first. The peer answers from the first one that it has too.
         first = self._queue.locator() if download.tip is None else (download.tip.hash,)
         locator = make_locator(self._chain, *first)
         if self._lacks_proof and download.tip is None and not download.target:
             # Start at the final block, so that the answer has the missing certificates of the stored blocks above it.
             locator = (self._chain.finalized.hash,)
         download.paused = False
+        # Register the request for its deadline. The empty tuple means that it asks for no bodies.
         download.request = number = self._requests.open(now, download.peer, download, (), locator)
         count = min(self._requests.peers[download.peer].headers, self._limits.headers_per_request)
         if download.target and not download.taken:
-            # That is enough for a target near our head. A distant one needs the same headers as the main download.
+            # A short first answer suffices for a target near our head. For a distant one, more headers would only
+            # repeat the main download.
             count = min(count, self._limits.fetch_gap)
         self._requests.out.append(Ask(download.peer, GetHeaders(number, locator, count, download.target)))
 
@@ -386,7 +396,8 @@ class DownloadScheduler:
             del self.waiting[peer]
         if self.main is not None or len(self._queue) > self._limits.headers_max // 2:
             return
-        # A random better peer, not the best: a high claim is free. The price is an occasional extra round.
+        # Choose a random peer, not the one with the highest claim, since a false claim costs nothing. If its head is
+        # not the best, another download follows.
         better = self._better_peers(now)
         if better:
             peer = self._random.choice([p for p in better if p != self._last] or better)

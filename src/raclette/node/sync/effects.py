@@ -32,7 +32,7 @@ class Import(NamedTuple):
 
 
 class Penalise(NamedTuple):
-    """A report that `peer` broke a rule of sync or stalled; `reason` is a key of `node.peers.scores.PENALTIES`."""
+    """A report that `peer` broke a rule of sync or stalled. `node.peers.scores` sets the penalty for each `reason`."""
 
     peer: bytes
     reason: str

@@ -14,6 +14,8 @@ A branch too long to hold is downloaded twice, as in Bitcoin Core since version 
 anti-DoS headers sync"). The first pass sums the weight and notes the hash of every `headers_max / 2`th header. If the
 branch is heavier or proven, the second pass queues each span that ends with the noted hash, which commits to all
 headers below it. (Bitcoin notes a bit of each.) Both passes use ordinary requests, so peers of any version can answer.
+
+`mark` labels a rare branch that randomised tests must reach. It is unrelated to a download's `marks`.
 """
 
 from collections import OrderedDict, deque
@@ -30,9 +32,10 @@ from raclette.primitives.marks import mark
 
 
 def time_for(engine: Engine, header: Header, certificate: bytes, now: int) -> int:
-    """Return the time (ns) against which to validate a header: `now`, or its own if a quorum has accepted it.
+    """Return the time (ns) against which to validate a header.
 
-    Otherwise a node with a correct clock could not follow a chain made by clocks that ran ahead.
+    That is `now`, but where a quorum vouches for headers, at least the header's own timestamp. Otherwise a node with a
+    correct clock could not follow a chain made by clocks that ran ahead.
     """
     return judged_at(header, now, before=engine.needs_certificate or bool(certificate))
 
@@ -57,7 +60,7 @@ class HeaderDownload:
     request: int | None = None  # the number of the open request
     tip: Header | None = None  # the next answer should continue after this header
     held: list[tuple[Header, bytes]] = field(default_factory=list)  # (header, certificate or b""), oldest first
-    # The block that the held headers (and those noted before them) follow, and `gain` there.
+    # The parent of the first held or noted header, and the value of `gain` at that block.
     fork: Header | None = None
     fork_gain: int = 0
     # First pass: the last hash of each span of headers that was weighed and dropped.
@@ -66,15 +69,16 @@ class HeaderDownload:
     marks: deque[bytes] = field(default_factory=deque)
     # The certificate of the last of `marks`: the peer may omit it in the second pass.
     certificate: bytes = b""
-    # The weight of the peer's branch above the common ancestor, and of ours from there up to height `weighed`.
+    # `gain` is the weight of the peer's branch above the common ancestor. `own_gain` is that of our branch, summed only
+    # up to the height `weighed`.
     gain: int = 0
     own_gain: int = 0
     weighed: int = 0
     released: bool = False  # the branch so far has qualified for the queue
     paused: bool = False  # the next request waits for room in the queue
-    # The peer stopped being useful: the end of a term, or a header that cannot be judged yet.
+    # Whether the download cannot go on, as at the end of a term or at a header that cannot be judged yet.
     ended: bool = False
-    # Its branch leaves ours below what is final here.
+    # Whether the fetched branch leaves ours below our last final block, so that it can never be adopted.
     lost: bool = False
     # The branch forks so far below our head that even a fetch must outweigh ours (`is_deep_fork`).
     deep: bool = False
@@ -120,6 +124,7 @@ class HeaderCheck:
         self._limits = limits
         # Hash of an invalid block -> until when (ns) its header is refused.
         self._bad: OrderedDict[bytes, int] = OrderedDict()
+        # Returns whether a header is the last of its term. None if the protocol has no terms.
         self._ends_term = optional_members(engine).ends_term
         # The hash of the last block that an answer has proven to end a term.
         self.border = b""
@@ -149,7 +154,7 @@ class HeaderCheck:
         for header, certificate in answer.items:
             parent = previous if previous is not None else lookup(header.parent_hash)
             if parent is None and header.parent_hash in locator:
-                # The answer continues from a locator that we have since forgotten.
+                # The parent was in our request, but we have dropped it since. That is no fault of the peer.
                 download.ended = True
                 break
             if parent is None or header.parent_hash != parent.hash:
@@ -180,6 +185,7 @@ class HeaderCheck:
                 download.proven.append((header, certificate))
                 has_news = True
             elif is_stored and ends_term and header is proof:
+                # A stored block that ends the term goes to the engine again, even if it lacks no certificate.
                 download.proven.append((header, certificate))
                 has_news = True
             if is_stored and self._is_canonical(header):
@@ -198,6 +204,7 @@ class HeaderCheck:
         self._release(download, proof)
         if download.queued or download.proven:
             download.barren = 0
+        # An answer that ends no higher than the previous one counts only if it brought something new without a restart.
         return useful if has_advanced or (has_news and not has_restarted) else 0
 
     def _admits(
@@ -213,6 +220,7 @@ class HeaderCheck:
             # TERM-34: do not let the engine judge this header, since its term may have begun with a reset that we do
             # not know. It is released only once it is proven, and then a quorum has judged it.
             _check_number(header, parent)
+            # Hold it only if a descendant can prove it: with terms, above the final block, and within one term.
             return self._ends_term is not None and not is_below_final and not self._is_last_of_term(parent)
         try:
             self._check(now, header, certificate, parent, lookup)
@@ -255,6 +263,7 @@ class HeaderCheck:
         self._queue_matching_spans(download)
         if download.marks:
             return
+        # `count` is the number of held headers that qualify: those up to the proof, or else all or none.
         if self._ends_term is not None and not download.target:
             count = 0 if proof is None else sum(header.number <= proof.number for header, _ in download.held)
             download.released = count == len(download.held) and not download.noted
@@ -283,7 +292,7 @@ class HeaderCheck:
         """Move the first `count` held headers into the queue. End the download if their parent has been dropped."""
         for header, certificate in download.held[:count]:
             if self._lacks(header.parent_hash):
-                download.ended = True  # later downloads would continue above the hole, and never fill it
+                download.ended = True  # queueing it would leave a gap, which later downloads would never fill
             elif self._lacks(header.hash):
                 self._queue.add(header, certificate, download.peer)
                 download.queued.append(header)
@@ -315,6 +324,7 @@ class HeaderCheck:
             if self._ends_term is not None:
                 self._queue.certify(span_end, b"" if download.marks else download.certificate)
                 self._queue.prove(span_end)
+        # If more than a span has arrived without the expected hash, this is not the branch of the first pass.
         if len(download.held) > self._limits.headers_max // 2:
             mark("second-pass-differs")
             download.marks.clear()

@@ -25,47 +25,49 @@ class SyncLimits:
     tick: Nanoseconds = SECOND // 2
     # Largest multiple of `deadline` that is granted to a peer whose answers have come late.
     patience_max: int = 8
-    # Ticks after which another peer is asked as well, if there is one that answers faster: imports go in order, so one
-    # body that is missing holds up all behind it.
+    # After this many ticks, a request is *overtaken*: a faster peer, if there is one, is asked as well. Blocks are
+    # imported in order, so one missing body holds up all later ones.
     overtake_ticks: int = 2
-    # How long a peer that was overtaken is asked only if no faster one can be.
+    # For this long after such a delay, a peer is asked only if no faster one is available.
     slow_rest: Nanoseconds = 2 * MINUTE
-    # Most ticks ignored while the peer's frames are queued at our gate or its link is busy: a few full backlogs on a
-    # slow processor. The limit keeps a flood or a trickle from holding off other peers for ever.
+    # The most ticks that do not count against a deadline because the peer's frames are queued at our gate or its link
+    # is busy. That lets a slow processor clear a few full queues. Without a limit, a peer could hold a request for ever
+    # by flooding the gate or by sending slowly.
     unheard_ticks: int = 60
-    # If headers take longer, our own work included, the batch stops growing and another peer may be asked.
+    # If an answer with headers takes longer, our own work included, requests to that peer stop growing, and another
+    # peer may take over.
     slow: Nanoseconds = 1 * SECOND
     # Back-off after a failure, doubling with each consecutive one up to the maximum.
     backoff_first: Nanoseconds = 1 * SECOND
     backoff_max: Nanoseconds = 2 * MINUTE
-    # A peer whose block the engine did not take, without calling it invalid, is not asked again before this: what the
-    # engine waits for (the time, another chain) takes longer than a round trip.
+    # How long a peer rests after the engine has declined its block without finding it invalid. The engine is then
+    # waiting, for the clock or for other blocks, and that takes longer than a round trip.
     untaken_rest: Nanoseconds = 500 * MILLISECOND
     # Headers and bodies in one request of ours; at most what peers accept.
     headers_per_request: int = HEADERS_PER_REQUEST_MAX
     bodies_per_request: int = BODIES_PER_REQUEST_MAX
     # Most headers that this node puts into an ancestor's certificate, to link it to a certified descendant.
     descendants_max: int = DESCENDANTS_MAX
-    # Checked headers whose blocks are not imported yet, at which downloads pause. About 2 KiB each. A download may hold
-    # back as many again, plus one answer, and then queue them at once.
+    # Downloads pause at this many queued headers, of about 2 KiB each, whose blocks are not imported yet. Besides
+    # those, a download may hold back as many again, plus one answer, and then queue them at once.
     headers_max: int = 4_096
     # Most spans, of `headers_max / 2` headers each, that are noted for one branch. That is 130 million headers, twenty
     # years of blocks every five seconds, and takes 100 bytes of memory per span.
     notes_max: int = 65_536
-    # Headers that a peer may show in a row while its branch weighs less than ours; then another one that claims more
-    # has its turn. A light branch may have any length.
+    # A peer's *turn* as the main download ends after this many headers that are still held back, if another peer claims
+    # a better head. Otherwise an endless branch of little weight could occupy sync.
     turn_headers: int = 16_384
-    # The same by time, for headers that come in small portions: an honest and quick peer sends 10,000 within it.
+    # A turn also ends after this time, in case the headers come slowly. A quick peer sends 10,000 within it.
     turn_time: Nanoseconds = 2 * SECOND
-    # With certificates: answers in a row that prove no block. The peer then rests `backoff_first` for each, and its run
-    # of headers continues afterwards.
+    # With certificates: the most answers in a row that prove no block. The peer then rests for `backoff_first` times
+    # this number, after which its download continues.
     barren_max: int = 32
-    # Peers whose long branches are half weighed and wait for their next turn, at some 4 MiB each. With certificates,
-    # further ones keep only their last header and the hashes of their spans.
+    # The most downloads that keep their held headers, some 4 MiB each, while they wait for their next turn. With
+    # certificates, further ones keep only their last header and the hashes of their spans.
     waiting_max: int = 8
-    # Bodies asked for or waiting for their turn: enough to keep four peers busy.
+    # The most bodies that are requested or received, but not imported yet: enough to keep four peers busy.
     bodies_ahead_max: int = 128
-    # ... and their bytes.
+    # The same limit in bytes, for the received ones.
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
@@ -73,7 +75,7 @@ class SyncLimits:
     # fetches of the peers that have most, non-validators first.
     fetches_max: int = 32
     fetches_per_peer: int = 8
-    # Of those, under way at once: two heads and what each of them is built on.
+    # The most active fetches: enough for two competing heads and an ancestor of each.
     fetches_at_once: int = 4
     # Beyond this lag in blocks, fetches are deferred: the main download brings their blocks.
     fetch_gap: int = 32
@@ -81,15 +83,16 @@ class SyncLimits:
     fetch_pause: Nanoseconds = 1 * SECOND
     # Peers asked for a wanted block before it is given up.
     fetch_peers_max: int = 4
-    # Headers followed for one wanted block: a longer gap is the main download's work, which weighs before it fetches.
+    # The most headers of one fetch. A longer gap is left to the main download, which first checks the branch's weight.
     fetch_headers_max: int = 1_024
     # Blocks remembered as invalid, and for how long: they are not checked repeatedly, and a mistake of ours is not
     # permanent.
     bad_max: int = 1_024
     bad_age: Nanoseconds = 1 * MINUTE
-    # Blocks imported before other events get a turn: 50 ms of work, and on a slow processor less than a vote can wait.
+    # The most blocks imported before the node handles other events. That is 50 ms of work, so that even a slow
+    # processor does not delay votes for too long.
     imports_at_once: int = 8
-    # So many bytes of transactions are as much work as one more block: some seventy transfers.
+    # For that limit, this many bytes of transactions (some seventy transfers) count as one more block.
     bytes_like_a_block: int = 8 * KIBIBYTE
     # Times that all peers are asked for a body before its block is given up.
     rounds_max: int = 3

@@ -15,6 +15,8 @@ frames. TERM-n are rules of spec/terms.md, and REP-n of spec/repetition.md.
 
 `node.sync_handler` drives this machine. Each method that handles an event takes `now` (ns), and returns effects in
 order. It ends with `_turn`, which starts whatever the event has made possible.
+
+`mark` labels a rare branch that randomised tests must reach.
 """
 
 from collections.abc import Callable, Container, Sequence
@@ -66,6 +68,7 @@ class Sync:
         self.limits = limits or SyncLimits()
         self._chain = chain
         self._engine = engine
+        # Computes a body's transactions root.
         self._root = root
         self._queue = BlockQueue(self.limits)
         self._requests = Requests(self.limits)
@@ -75,7 +78,8 @@ class Sync:
             chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
         )
         self._retry_at: int | None = None
-        # Import work allowed before `GO_ON` must fire (`BlockQueue.work_of`), and the parents to continue from then.
+        # How many more small blocks may be imported before the timer `GO_ON` must fire. `_ready` is the ordered set of
+        # the blocks whose children are imported then.
         self._import_budget = self.limits.imports_at_once
         self._ready: dict[bytes, None] = {}
         # Our height when the current catch-up began, for `progress`.
@@ -121,16 +125,18 @@ class Sync:
         """
         proven = self._queue.highest_decided() if self._engine.needs_certificate else self._queue.highest()
         needed, is_better = self._chain.head.number + 1, self._downloads.is_better
+        # `delivering` is the claimed height towards which a peer is sending headers, or 0.
         sources = (one for one in self._peers.values() if one.delivering and one.may_have(needed) and is_better(one))
         return max([proven, *(source.delivering for source in sources)])
 
     def is_unrefuted(self, peer: bytes) -> bool:
-        """Return whether the peer claims a better head, and no answer of it has fallen short since its last headers."""
+        """Return whether the peer claims a better head, and has not failed to show it since its last new headers."""
         sync_peer = self._peers.get(peer)
         return sync_peer is not None and not sync_peer.is_refuted and self._downloads.is_better(sync_peer)
 
     def may_be_shown_more(self) -> bool:
         """Return whether a peer claims a better head and has not failed to deliver it."""
+        # `failures` counts timeouts and bad answers, and `fruitless` the downloads that did not fulfil the claim.
         untried = (sync_peer for sync_peer in self._peers.values() if not (sync_peer.failures or sync_peer.fruitless))
         return any(map(self._downloads.is_better, untried))
 
@@ -202,9 +208,10 @@ class Sync:
         return self._turn(now, sync_peer)
 
     def retry(self, now: int) -> Effects:
-        """Begin anew after a reset, since a proof may reach above it (TERM-36).
+        """Drop the downloads after a reset, since blocks above the reset's block may be queued as proven (TERM-36).
 
-        Ends the back-offs as a changed status would, and restores the doubted claims.
+        The peers' back-offs end as after a changed status. Claims that were *doubted* (ignored for a while, because the
+        peer did not fulfil them) count again.
         """
         self._queue.clear()
         for peer, sync_peer in self._peers.items():
@@ -224,6 +231,7 @@ class Sync:
 
     def headers(self, now: int, peer: bytes, answer: Headers) -> Effects:
         """Handle an answer with headers."""
+        # `count_answer` penalises an answer that was never requested.
         if not self._requests.count_answer(peer):
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
@@ -239,7 +247,10 @@ class Sync:
             self._punish(now, peer, fault.reason)
             return self._turn(now)
         quickly = now - request.asked <= self.limits.slow
+        # Adapt the size of the next request to this peer.
         self._peers[peer].gave_headers(len(answer.items), quickly=quickly)
+        # `accept` has left two lists in the download: `proven` has stored blocks with their newly received
+        # certificates, and `queued` the headers that it has added to the queue.
         for header, certificate in download.proven:
             block = self._chain.block(header.hash)
             if block is not None:
@@ -253,6 +264,7 @@ class Sync:
             self._peers[peer].showed(len(download.queued))
         for header in download.queued:
             wanted = self._queue.get(header.hash)
+            # An empty block needs no body, so it is complete as soon as it is queued.
             if wanted is not None and wanted.state is State.HERE:
                 self._import_ready(header.parent_hash)
         if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
@@ -312,7 +324,8 @@ class Sync:
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
         if not request.late:
-            # The rest did not fit; or, if the answer was empty, the peer lacks it and is not asked for a while.
+            # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
+            # and is noted as having refused them.
             self._queue.put_back(tuple(missing), None if delivered else peer)
         if delivered:
             sync_peer.delivered()
@@ -358,6 +371,7 @@ class Sync:
         if name == RETRY:
             self._retry_at = None
         elif name == PUT_OFF:
+            # Fetches are deferred while the node is far behind. This timer starts one of them anyway.
             self._downloads.take_up(now, paused=True)
         elif name == GO_ON:
             self._import_budget = self.limits.imports_at_once
@@ -365,6 +379,7 @@ class Sync:
             for parent_hash in ready:
                 self._import_ready(parent_hash)
         elif name == LISTEN:
+            # One tick of the deadlines. Reassign the expired requests, and those that a faster peer can take over.
             expired = self._requests.tick(now, unheard, moving)
             for request in (*expired, *self._requests.overtake(now, lambda request: self._has_faster(now, request))):
                 self._queue.put_back(request.hashes, request.peer)
@@ -386,13 +401,14 @@ class Sync:
             self._start_height, self._idle_at = None, position
             return self._requests.take_effects()
         self._idle_at = None
+        # Restore the claims whose time of doubt is over, and resume the downloads that a full queue has paused.
         for sync_peer in self._peers.values():
             sync_peer.reconsider(now)
         self._downloads.resume(now)
         # TERM-35: headers above a border can be checked only after its import.
         if self._check.border not in self._queue:
             self._downloads.start(now)
-        self._downloads.take_up(now)
+        self._downloads.take_up(now)  # starts deferred fetches
         self._ask_bodies(now)
         self._wake(now)
         if self._downloads.main is not None and self._start_height is None:
@@ -402,6 +418,7 @@ class Sync:
         return self._requests.take_effects()
 
     def _ask_bodies(self, now: int) -> None:
+        """Request bodies in the queue's order, while its memory limits allow and a peer is free."""
         while self._queue.is_open():
             wanted = self._queue.first_waiting()
             if wanted is None or self._awaits_arrival(now, wanted):
@@ -416,7 +433,7 @@ class Sync:
                     return
                 continue
             hashes = self._queue.ask(peer, min(self._peers[peer].batch, self.limits.bodies_per_request))
-            number = self._requests.open(now, peer, None, hashes)
+            number = self._requests.open(now, peer, None, hashes)  # None: it belongs to no header download
             self._out.append(Ask(peer, GetBodies(number, hashes)))
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
@@ -434,8 +451,10 @@ class Sync:
         """Return the least busy peer that may have the body; a slow one only if no other is left."""
         able = self._body_sources(now, wanted)
         quick = [peer for peer in able if self._peers[peer].slow_until <= now]
+        # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
+        # in turn could delay the block by an empty answer.
         if wanted.refused and wanted.source in quick:
-            quick = [wanted.source]  # REP-6: otherwise each peer in turn could delay it by an empty answer
+            quick = [wanted.source]
         free = [peer for peer in quick or able if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: self._peers[peer].requests, default=None)
 
@@ -450,7 +469,7 @@ class Sync:
         ]
 
     def _must_have(self, peer: bytes, wanted: Wanted) -> bool:
-        """Return whether a peer of this height must have the body: it sent the header, or the block is decided."""
+        """Return whether a peer that was asked must have the body: it sent the header, or the block is decided."""
         is_decided = self._engine.needs_certificate and (wanted.proven or bool(wanted.certificate))
         return is_decided or peer == wanted.source
 
@@ -464,9 +483,10 @@ class Sync:
         return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in able)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
-        """Start a new round, or drop the block, once all peers have refused it. Return False to keep waiting.
+        """Start a new *round*, in which each peer is asked for the body once; or drop the block after too many rounds.
 
-        A round does not wait for the back-off of a peer that need not have the body, or that keeps failing (REP-6).
+        Return False if the present round must still wait for a peer. It does not wait for the back-off of a peer that
+        need not have the body, or that keeps failing (REP-6).
         """
         holders = [p for p, state in self._peers.items() if p == wanted.source or state.may_have(wanted.header.number)]
         failures_max = 2 * self.limits.rounds_max

@@ -13,10 +13,10 @@ from raclette.primitives.units import MEBIBYTE
 HEADERS_PER_REQUEST_MAX = 512
 # Bodies in one answer. Small blocks travel many at once; for large ones the byte limit below decides.
 BODIES_PER_REQUEST_MAX = 32
-# Hashes in a locator: 10 near ones, then doubling steps cover 2**54 blocks.
+# The most hashes in a locator (see `GetHeaders`): ten consecutive ones, and then doubling steps over 2**54 blocks.
 LOCATOR_MAX = 64
-# An answer stops before it exceeds this (the first item always fits): half a frame. Short answers are not penalised;
-# the rest is requested again, so sizes need not be declared and a withholding peer only slows itself.
+# The size limit of an answer, half that of a network message. The first item is sent even if it is larger. A short
+# answer is not penalised, and the client requests the rest again, so it need not know sizes beforehand.
 ANSWER_BYTES_MAX = 2 * MEBIBYTE
 
 

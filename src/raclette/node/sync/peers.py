@@ -16,7 +16,7 @@ BATCH_FIRST = 8
 # The initial and the smallest batch of headers. Verifying one header's certificate takes about half a millisecond.
 HEADERS_FIRST = 128
 HEADERS_MIN = 16
-# A slow peer counts as silent after more than this many failures in a row.
+# After more than this many failures in a row, a peer counts as *silent* instead of slow, and loses its longer deadline.
 STALLS_PATIENT = 2
 
 # What a status claims: head hash, height, weight, final height.
@@ -65,14 +65,15 @@ class SyncPeer:
         # The claim of its last status, and the number of main downloads that have not fulfilled it.
         self.said: Claim | None = None
         self.fruitless = 0
-        # No main download follows it before `follow_from`. Another claim shortens that to `paused_until`.
+        # No main download uses this peer before `follow_from`. A changed claim shortens that wait, but only to
+        # `paused_until`, the part that `pause` has imposed.
         self.follow_from = self.paused_until = 0
         # A suspended claim, and when it counts again.
         self.doubted: Claim | None = None
         self.doubted_until = 0
-        # Whether an answer has fallen short of a claim. Only new headers end that, not another claim.
+        # Whether the peer has failed to show what it claimed. Only new headers clear this; a changed claim does not.
         self.is_refuted = False
-        # The height that it claimed at its last answer, if that was a batch of new headers.
+        # The height that it claimed at its last answer, if that had at least HEADERS_MIN new headers; otherwise 0.
         self.shown_for = 0
         self.requests = 0  # open requests
         # Answers that it may still send: one for each request, however late.
@@ -163,7 +164,10 @@ class SyncPeer:
         self.refute()
 
     def stalled(self, now: int, limits: SyncLimits) -> None:
-        """Back off and halve the batch sizes after a timeout, once for all requests that expire together."""
+        """Back off and halve the batch sizes after a timeout.
+
+        A peer that is already backed off is left alone, so that requests which expire together count as one failure.
+        """
         if self.rest_until > now:
             return
         self.failed(now, limits)
@@ -173,12 +177,12 @@ class SyncPeer:
             self.patience = 1
 
     def hold(self, now: int, limits: SyncLimits) -> None:
-        """Pause the peer after the engine declined a block of its branch, whatever else it delivers."""
+        """Back off briefly after the engine has declined a block of this peer. Useful answers do not shorten this."""
         self.held_until = now + limits.untaken_rest
         self.rest_until = max(self.rest_until, self.held_until)
 
     def late(self, patience: int, limits: SyncLimits) -> None:
-        """Extend the deadline of a peer that answered after `patience` deadlines."""
+        """Note a late answer to a request that had `patience` times the normal deadline; allow twice that next time."""
         self.patience = max(self.patience, min(2 * patience, limits.patience_max))
         self.delivered()
 

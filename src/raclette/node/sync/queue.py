@@ -54,7 +54,7 @@ class Wanted:
         self.rounds = 0  # failed rounds
         self.state = State.WAITING
         self.counted = False  # whether the block counts in the window
-        # Whether it is, or lies below, a block that proves its ancestors (TERM-36).
+        # Whether this block or a descendant is known to be final, which proves all ancestors (TERM-36).
         self.proven = False
         # Since when (ns) the request is held back because the body is arriving outside sync, as a compact block.
         self.awaited_since: int | None = None
@@ -107,7 +107,10 @@ class BlockQueue:
         return max((one.header.number for one in self._wanted.values() if one.certificate or one.proven), default=0)
 
     def locator(self) -> tuple[bytes, ...]:
-        """Return hashes of wanted blocks, newest first at doubling distances, after which a download can continue."""
+        """Return hashes of wanted blocks, newest first at doubling distances.
+
+        They go into a request for headers, so that the peer continues after the newest one that it has.
+        """
         hashes = list(reversed(self._wanted))
         return tuple(hashes[(1 << step) - 1] for step in range(len(hashes).bit_length()))
 
@@ -177,7 +180,7 @@ class BlockQueue:
         return tuple(hashes)
 
     def put_back(self, hashes: Sequence[bytes], refused_by: bytes | None = None) -> None:
-        """Requeue requested bodies that did not arrive; ignore other hashes."""
+        """Requeue requested bodies that did not arrive. The peer `refused_by` is not asked for them this round."""
         requeued: list[bytes] = []
         for block_hash in hashes:
             wanted = self._wanted.get(block_hash)
@@ -207,7 +210,10 @@ class BlockQueue:
         return 1 + wanted.size // self._limits.bytes_like_a_block
 
     def take_ready(self, parent_hash: bytes, room: int) -> list[Wanted]:
-        """Mark as importing, and return in order, the blocks above a known parent until their work fills `room`."""
+        """Mark as importing, and return in order, the downloaded descendants of a stored or importing block.
+
+        `room` is the budget in units of `work_of`; the last block may exceed it.
+        """
         ready: list[Wanted] = []
         parents = deque([parent_hash])
         while parents:

@@ -29,7 +29,7 @@ Effects: TypeAlias = tuple[SyncEffect, ...]
 
 # The timer whose firing is one tick.
 LISTEN = "listen"
-# Expired requests whose answers would still be recognised.
+# The most expired requests that are remembered, so that their late answers can still be used.
 LATE_MAX = 256
 # Most former peers whose outstanding answers are remembered.
 GONE_MAX = 1_024
@@ -39,7 +39,11 @@ MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
 
 @dataclass(slots=True)
 class Request:
-    """A request for a download's headers (after a block of `locator`) or, without a download, for bodies (`hashes`)."""
+    """A request for headers or, if `download` is None, for the bodies with these `hashes`.
+
+    `download` is the state of the header chain being followed. `locator` lists our block hashes after which the peer
+    may begin its answer.
+    """
 
     peer: bytes
     download: HeaderDownload | None
@@ -67,6 +71,7 @@ class Requests:
         # Disconnected peer -> number of answers that it may still send.
         self._gone: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
+        # Whether the timer LISTEN is running.
         self._listening = False
 
     def __len__(self) -> int:
@@ -113,6 +118,7 @@ class Requests:
     def count_answer(self, peer: bytes) -> bool:
         """Count an answer; penalise the peer and return False if it owed none."""
         state = self.peers.get(peer)
+        # `answers` decrements the number of answers that the peer owes, or returns False if that is 0.
         if state is not None and state.answers():
             return True
         self.out.append(Penalise(peer, "unasked-answer"))
@@ -125,6 +131,7 @@ class Requests:
             return None
         if request.late:
             del self._late[number]
+            # Both calls end the peer's back-off. `late` also gives it a longer deadline from now on.
             if request.overtaken:
                 self.peers[peer].delivered()
             else:
@@ -156,6 +163,7 @@ class Requests:
                 request.unheard -= 1
                 continue
             request.waited += 1
+            # A busy link still postpones the deadline, but `waited` now grows, so the request can be overtaken.
             if is_moving and request.waited * self._limits.tick <= MOVING_TIME_MAX:
                 continue
             request.ticks -= 1
@@ -167,7 +175,11 @@ class Requests:
         return expired
 
     def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> list[Request]:
-        """Return the requests that go to a faster peer as well, after a short wait. The answer is still welcome."""
+        """Close and return the requests that have waited `overtake_ticks` and that a faster peer could answer.
+
+        The caller sends them again; a late answer is still used. Every peer that has kept a request waiting so long
+        counts as slow for a while.
+        """
         waiting = [item for item in self._open.items() if item[1].waited >= self._limits.overtake_ticks]
         for _, request in waiting:
             self.peers[request.peer].slow_until = now + self._limits.slow_rest
@@ -175,6 +187,7 @@ class Requests:
         for number, request in overtaken:
             self.close(number)
             request.overtaken = True
+            # The reason "stalled" is counted, but does not lower the peer's score.
             self.out.append(Penalise(request.peer, "stalled"))
             self._keep_late(number, request)
         return [request for _, request in overtaken]
@@ -186,6 +199,7 @@ class Requests:
             self._late.popitem(last=False)
 
     def _expire(self, now: int, number: int, request: Request) -> None:
+        """Remember an expired request, back off from its peer, and halve the size of the next requests to it."""
         self._keep_late(number, request)
         self.out.append(Penalise(request.peer, "stalled"))
         self.peers[request.peer].stalled(now, self._limits)

@@ -27,7 +27,8 @@ T = TypeVar("T")
 # (first block number, count) -> canonical headers with their certificates.
 ReadHeaders: TypeAlias = Callable[[int, int], Iterable[tuple[Header | EncodedHeader, bytes]]]
 
-# Blocks walked back from a target that is not on our branch. Longer side branches are asked for in parts, by locator.
+# The most blocks that the server walks back from a target on a side branch. If it meets neither a canonical block nor
+# one of the locator by then, the answer is empty.
 SIDE_BRANCH_MAX = 1_024
 # Bytes allowed for each item's hash and length on the wire.
 ITEM_OVERHEAD = 48
@@ -59,11 +60,12 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
         return Headers(ask.request, ())
     client_hashes = set(ask.locator[:LOCATOR_MAX])
     side = _side_branch(chain, target, client_hashes)
-    # The answer is the canonical blocks from `start` to `last` (by default none), and then the side branch.
+    # The answer is the canonical blocks from `start` to `last`, and then the side branch. `anchor` is the block below
+    # the side branch, or else the target. If the client has it, no canonical block is needed.
     anchor = side[-1].parent_hash if side else target.hash
     start, last = 0, -1
     if anchor not in client_hashes:
-        # From the newest block that both have on our branch, up to where the side branch (if any) leaves it.
+        # Send the canonical blocks after the last common one (`fork`), up to the anchor.
         base = chain.header(anchor)
         fork = None if base is None or not _is_canonical(chain, base) else _fork(chain, ask.locator, base.number)
         if base is None or fork is None or fork + 1 < first:
@@ -78,11 +80,13 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
         bytes_left -= len(header.encoded) + len(certificate) + ITEM_OVERHEAD
         if bytes_left < 0 and items:
             break
-        items.append((header, certificate))  # type: ignore[arg-type]  # encoded ones are enough to be sent
+        items.append((header, certificate))  # type: ignore[arg-type]  # an EncodedHeader suffices for sending
     return Headers(ask.request, tuple(items))
 
 
 def _decoded(chain: ChainView) -> ReadHeaders:
+    """Return the default reader of canonical headers, which decodes each one."""
+
     def read(number: int, count: int) -> Iterator[tuple[Header, bytes]]:
         headers = (chain.canonical(height) for height in range(number, number + count))
         return ((header, chain.certificate(header.hash)) for header in headers if header is not None)
@@ -133,6 +137,7 @@ def _fitting(items: Iterable[tuple[bytes, T, int]]) -> Iterator[tuple[bytes, T]]
     """Yield (hash, body) for the first (hash, body, size) items that fit into an answer; the first always fits."""
     bytes_left = ANSWER_BYTES_MAX
     for block_hash, body, size in items:
+        # The cap lets even an oversized item pass while the answer is still empty.
         if bytes_left < min(size + ITEM_OVERHEAD, ANSWER_BYTES_MAX):
             return
         bytes_left -= size + ITEM_OVERHEAD
