@@ -22,9 +22,10 @@ _PARTS: dict[Table, tuple[bytes, ...]] = {
     Table.OUTBOX: (),
     Table.PEERS: (),
 }
-# Matches the keys of the consensus engine's records that describe the chain and hold no vote of this node: its archive,
-# and its records on changes of the validator set (terms). The last two patterns belong to the protocol `hybrid`: its
-# recent mined (snail) blocks, and the last certificate of a committee's period (day), which a view change needs.
+# Matches the keys of those records of the consensus engine that describe the chain and hold no vote of this node.
+# "~archive/" has records that grow with the chain, and "~terms/" those on changes of the validator set. The protocol
+# `hybrid` keeps its recent mined blocks under "snail/". Under "day/" it keeps the last certificate of each committee's
+# period of office, which a view change needs.
 _CHAIN_RECORD = re.compile(rb"~archive/|~terms/(reset/|begun)|snail/|day/.{16}certified\Z", re.DOTALL)
 
 
@@ -32,5 +33,6 @@ def belongs(table: Table, key: bytes) -> bool:
     """Return whether a backup has this row."""
     if table is Table.CONSENSUS:
         return _CHAIN_RECORD.match(key) is not None
-    # BORROWED_KEY exists only in a chain that was forked from another. The prefix "chain/" would match it.
+    # BORROWED_KEY exists only in a development chain that was forked from another chain. It must be excluded by name,
+    # since the prefix "chain/" matches it. The default prefix b"" matches every key.
     return key.startswith(_PARTS.get(table, b"")) and (table, key) != (Table.META, BORROWED_KEY)

@@ -74,6 +74,7 @@ class BlockReads:
 
     def block(self, block_hash: bytes) -> Block | None:
         """Return a known block."""
+        # On a pruned chain, `header` runs first, here and in `receipts`, so that it can raise Pruned.
         return None if self.first and self.header(block_hash) is None else self._chain.block(block_hash)
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
@@ -85,7 +86,7 @@ class BlockReads:
         return self._chain.in_memory(block_hash)
 
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
-        """Return no signers: the default for chains without certificates."""
+        """Return the validators that signed the block's proof of finality. By default there is no such proof."""
         return ()
 
     def cautions(self) -> Sequence[str]:

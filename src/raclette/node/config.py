@@ -23,11 +23,11 @@ from raclette.primitives.units import MILLISECOND, SECOND, Nanoseconds
 
 # The longest time that a proposer under load waits to gather more transactions. Users hardly notice it.
 GATHER = 200 * MILLISECOND
-# How long a miner that has peers to find waits for the first of them: a few attempts to reach one. The first node of a
-# network begins by itself after that.
+# How long a starting miner waits for a peer to report its head: time for a few attempts to connect. It then mines
+# anyway, since it may be the first node of its network.
 LISTEN_FIRST = 10 * SECOND
-# Up to this many linked validators, counting itself, a node floods: it relays everything to all (REP-10). Among so few,
-# relaying to a subset saves little, and the extra copies bridge a broken link at once (`performance.md`).
+# With at most this many connected validators, itself included, a node floods: it relays everything to all (REP-10).
+# Among so few, relaying to a subset saves little, and the extra copies make up for a broken link at once.
 FLOOD_MAX = 15
 
 
@@ -72,12 +72,15 @@ class NodeConfig:
     restarts_engine: bool = False
     mines_on_request: bool = False
     trusted: TrustedBlock | None = None
+    # True for a node that was set up to join a running chain. The health checks then expect no vote of it.
     joined: bool = False
     keep_blocks: int = 0
     lean_gossip: bool = True
+    # True only for the simulator's faulty nodes. It turns off the checks that stop a node from contradicting itself.
     byzantine: bool = False
     batching: BatchingLimits = field(default_factory=BatchingLimits)
     sync: SyncLimits = field(default_factory=SyncLimits)
+    # A vote of this node's key that its database lacks means that stored votes were lost, so signing could equivocate.
     seeks_unknown_votes: bool = True
     flood_max: int = FLOOD_MAX
 

@@ -56,7 +56,7 @@ class _ReadOnlyStore:
         Only sync uses the weight. A backup lacks it, and a starting node would read all headers to compute it.
         """
         if key == WEIGHT_KEY and table is Table.META:
-            key = HEAD_KEY  # the same row without a weight
+            key = HEAD_KEY  # the weight's row is the head's hash and the weight; this has only the hash
         return self._store.get(table, key)
 
     def write(self, batch: Batch) -> None:
@@ -70,9 +70,12 @@ class _ReadOnlyStore:
 
 
 def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedChain:
-    """Start a node that only reads. Raises ConfigError (genesis), StoreRefused, StoreDamaged."""
+    """Open the chain to check, in a node that only reads. `first_block` is block 0.
+
+    Raises ConfigError (genesis), StoreRefused, StoreDamaged.
+    """
     signer = Ed25519Signer(bytes(HASH_BYTES))  # it signs nothing
-    config = NodeConfig(genesis, signer, bytes(20), active=False, first_block=first_block)
+    config = NodeConfig(genesis, signer, beneficiary=bytes(20), active=False, first_block=first_block)
     node = Node(config, _ReadOnlyStore(store))
     return CheckedChain(node.chain, store, node.engine)
 
@@ -84,13 +87,16 @@ def examine(
     chain, store, engine, sides = subject
     plan = _Inspector(subject, verifier).added_to(plan)
     yield from chain.verify(None if engine is None else chain.reward_of, sides=sides, plan=plan)
+    # Report a new stage, with no items done and an unknown total.
     plan.progress("the node's records", 0, None)
     if isinstance(engine, TermsEngine):
-        # Below the first kept header, pruning leaves only the blocks after which a term began.
+        # `kept.header` is the lowest unpruned header. Below it, pruning leaves only each term's `base`: the block after
+        # which that term began.
         term_bases = {term.base.number for term in engine.terms.all}
         for key, _ in store.scan(Table.CANONICAL, number_key(1), number_key(max(1, chain.kept.header))):
             if int.from_bytes(key) not in term_bases:
                 yield problem(Table.CANONICAL, key, "below the first header, and no term began there")
+    # An engine's archive is those of its records that grow with the chain. They are not read at a start.
     if engine is not None and (check_archive := optional_members(engine).check_archive) is not None:
         try:
             check_archive()
@@ -99,7 +105,7 @@ def examine(
     yield from _verify_evidence(store)
     # Loading the stored transactions of this node's clients verifies their hashes.
     try:
-        PromisedTransactions(_ReadOnlyStore(store)).recover(0)
+        PromisedTransactions(_ReadOnlyStore(store)).recover(now=0)
     except StoreDamaged as damage:
         yield damage.what
 
@@ -129,7 +135,8 @@ class _Inspector:
         signed = []
         certificates = self._store.get_many(Table.CERTIFICATES, [header.hash for header in headers])
         for header, certificate in zip(headers, certificates, strict=True):
-            # Earlier releases stored an empty row for a block that lay too deep for a certificate.
+            # Earlier releases stored an empty row for a block that was too far below a certified one to get a
+            # certificate.
             if header.number > self._chain.finalized.number or not certificate:
                 continue
             try:

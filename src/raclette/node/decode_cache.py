@@ -40,7 +40,11 @@ class DecodeMemo:
         return transaction
 
     def ahead(self, raws: Sequence[bytes]) -> Iterator[bytes]:
-        """Yield `raws` unchanged for the caller to decode; before each batch, recover its uncached senders at once."""
+        """Yield `raws` unchanged, for the caller to decode.
+
+        Before each batch, `recover_ahead` recovers its uncached senders and keeps them for the decoder. Recoveries are
+        faster in a row than between other work.
+        """
         for start in range(0, len(raws), TOGETHER):
             batch = raws[start : start + TOGETHER]
             if len(batch) > 1:

@@ -29,7 +29,7 @@ class Extension(Generic[N]):
         """Return a custom transaction handler, or None for the default."""
 
     def head_moved(self, moved: Reorganisation) -> None:
-        """React to a new head of the chain. The node's own components have already handled it."""
+        """React to a new head; `moved` has the removed and added blocks. The node's components have handled it."""
 
     def status_heard(self, peer: bytes, said: Status, *, is_first: bool) -> None:
         """React to the status `said`, in which a peer reports its head. `is_first` marks a connection's first one."""

@@ -29,11 +29,12 @@ from raclette.primitives.units import HOUR, SECOND
 # The request ids reserved for comparisons. In their answers, `gate.py` verifies the first certificate and drops the
 # headers after it.
 FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
-# FORK-6: comparisons that one look starts, requests in each, and the time until the next with the same peer.
+# FORK-6: the most comparisons that one call of `look` starts, the most requests in one comparison, and the least time
+# between two comparisons with the same peer.
 COMPARISONS_MAX, REQUESTS_MAX, PAUSE = 4, 16, 30 * SECOND
 # Hashes in a request. Each answer divides the range of the search by this.
 SAMPLES = 32
-# FORK-7: for how long, and for how many unlinked peers without a vote, the findings are kept.
+# FORK-7: the finding of a disconnected non-validator is kept for this long, and for at most this many such peers.
 ABSENCE_MAX, ABSENT_PEERS_MAX = HOUR, 256
 
 
@@ -102,7 +103,11 @@ class ForkWatch:
             self._absent.setdefault(peer, self._out.now)
 
     def look(self) -> None:
-        """Compare with the peers whose head of the last look is still not on this node's branch (FORK-1)."""
+        """Start comparisons with the peers whose heads are off this node's branch (FORK-1).
+
+        A head may just not have arrived yet, so the head that the peer reported at the previous call must be off it
+        too.
+        """
         if not self._applies:
             return
         suspects = []
@@ -128,9 +133,11 @@ class ForkWatch:
         comparison = link.comparison
         if comparison is None or comparison.request != answer.request:
             return
+        # The comparison ends here, unless `_ask` stores it again with a further request.
         link.comparison = None
         if not answer.items:
             return
+        # Each item is (header, certificate). If `_narrow` finds the fork, the same answer begins the second phase.
         if comparison.own is None:
             self._narrow(peer, comparison, answer.items[0][0])
         if comparison.own is not None:
@@ -143,6 +150,7 @@ class ForkWatch:
     def _begin(self, peer: bytes, status: wire.Status) -> None:
         self._watched[peer].due = self._out.now + PAUSE
         common = min(status.finalized, self._chain.finalized.number)
+        # Search only where neither side has pruned: we have the headers from `kept.header`, and the peer from `first`.
         lowest = max(self._chain.kept.header, status.first - 1)
         self._search(peer, _Comparison(status.head_hash, common), lowest, common)
 
@@ -153,7 +161,7 @@ class ForkWatch:
         heights = {low + (high - 1 - low) * step // (SAMPLES - 1) for step in range(SAMPLES)}
         comparison.samples = tuple(sorted(heights, reverse=True))
         headers = map(self._chain.canonical, comparison.samples)
-        self._ask(peer, comparison, tuple(header.hash for header in headers if header is not None), 1)
+        self._ask(peer, comparison, tuple(header.hash for header in headers if header is not None), count=1)
 
     def _narrow(self, peer: bytes, comparison: _Comparison, theirs: Header) -> None:
         """Use the peer's header to record the first block that differs, record agreement, or search a smaller range."""
@@ -165,6 +173,7 @@ class ForkWatch:
         elif own.number == comparison.common:
             self._agrees(peer, own.number)
         else:
+            # The peer shares `own` but not the next higher sample, so the fork lies between the two.
             unshared = (height for height in comparison.samples if height >= own.number)
             self._search(peer, comparison, own.number, min(unshared, default=0))
 
@@ -197,6 +206,7 @@ class ForkWatch:
         self._findings[peer] = Finding(number)
 
     def _contradicts(self, peer: bytes, own: Header, signers: Signers) -> None:
+        """Record a fork at our block `own`, unless the certificate's signers had no right to decide that height."""
         finding = Finding(own.number, signers)
         if signers is not Signers.UNENTITLED and self._findings.get(peer) != finding:
             self._findings[peer] = finding

@@ -25,8 +25,9 @@ TRANSACTIONS, IDS = 50, 200
 
 def cut(frame: bytes) -> Sequence[bytes]:
     """Return equivalent smaller frames, or the frame itself if it is small, of another kind, or invalid."""
-    # The first byte shows whether the frame is an answer to a request. Answers are not parsed here.
-    if len(frame) <= WHOLE_BYTES or frame[:1] in ANSWERS:  # an unrequested answer is refused unread
+    # The first byte shows whether the frame answers a request. An answer is not parsed here, since the node must be
+    # able to refuse an unrequested one without that cost.
+    if len(frame) <= WHOLE_BYTES or frame[:1] in ANSWERS:
         return (frame,)
     try:
         parsed = parse(frame)
@@ -42,6 +43,7 @@ def cut(frame: bytes) -> Sequence[bytes]:
 
 
 def _cut_announcement(parsed: Frame) -> list[bytes]:
+    # `sizes` is empty, or has the size of each announced transaction. `parsed` is overwritten for each portion.
     announcement = parsed.announcement
     ids, sizes, portions = list(announcement.ids), list(announcement.sizes), []
     for start in range(0, len(ids), IDS):

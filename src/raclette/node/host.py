@@ -22,13 +22,13 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.signing import Claim, Verifier
 from raclette.primitives.units import SECOND
 
-# Largest frame read from a peer before it is dropped. Honest blocks stay under BLOCK_BYTES_MAX (2 MiB); the rest is
+# A peer that sends a larger frame is disconnected. Honest blocks stay under BLOCK_BYTES_MAX (2 MiB); the rest is
 # headroom for certificates and view-change proofs.
 FRAME_BYTES_MAX = 4 * 1024 * 1024
 
 
 class Lane(IntEnum):
-    """Sending order: a lower lane empties first, so a flood of transactions never starves votes."""
+    """A link's queues by priority: a lower lane is sent first, so a flood of transactions never starves votes."""
 
     CONSENSUS = 0
     BLOCKS = 1
@@ -115,7 +115,7 @@ class Delivered(NamedTuple):
 
 
 class Misbehaved(NamedTuple):
-    """The host refused something of this peer's (bad frame, gate failure): the node keeps the score."""
+    """The host has refused a peer's frame, as malformed or unverifiable. The node lowers that peer's score."""
 
     now: int
     peer: bytes
@@ -142,7 +142,7 @@ class NonceFound(NamedTuple):
 
 
 class ClockSet(NamedTuple):
-    """The system clock was set back. `now` is monotonic and stays `ahead` ns of it until the next such event."""
+    """The system clock was set back. Until the next such event, the monotonic `now` leads it by `ahead` ns."""
 
     now: int
     ahead: int
@@ -237,7 +237,7 @@ class DefersVotes(Protocol):
 
 
 class Gains(NamedTuple):
-    """Counts of peers' useful input since the start: new `transactions`, and sync `answers` with new data."""
+    """Counts of peers' useful input since the start: new `transactions`, and `answers` with new headers or bodies."""
 
     transactions: int
     answers: int
@@ -248,7 +248,10 @@ class RatesPeers(Protocol):
     """A node that tells its host which peers and frames it needs."""
 
     def gains(self) -> Gains:
-        """Return the counters of useful input. A frame that raises none is charged to its sender in full."""
+        """Return the counters of useful input.
+
+        The host limits the processor time that each peer may use. A frame that raises no counter is charged in full.
+        """
 
     def is_needed(self, peer: bytes) -> bool:
         """Return whether the peer is a validator, whose messages have priority."""

@@ -3,6 +3,9 @@
 The node calls `look` after every event. Once the head has advanced enough, a *round* of steps runs until a step finds
 no work. A step deletes old blocks, and continues the *sweep*: a scan of the address index (each address's transactions)
 that deletes the rows of pruned blocks.
+
+`chain.first` is the number of the lowest unpruned block, and `chain.retention` holds the sizes of rounds and steps.
+`mark` labels a rare branch that randomised tests must reach.
 """
 
 from raclette.chain.chain import Chain
@@ -21,14 +24,16 @@ from raclette.store.contract import Store
 OWNER = "prune"
 # The pause between the steps of a round.
 PAUSE = 20 * MILLISECOND
-# A sweep begins whenever `keep_blocks / SWEEPS` more blocks are pruned, so the index has stale rows of about that many.
+# A sweep begins each time that another `keep_blocks / SWEEPS` blocks have been pruned. So the index has stale rows for
+# about that many blocks.
 SWEEPS = 8
 
 
 def check_keep_blocks(keep_blocks: int, history: int, windows: Retention = RETENTION) -> None:
-    """Raise ConfigError unless `keep_blocks` is 0 (keep all), or at least the protocols' minimum and `history`.
+    """Raise ConfigError unless `keep_blocks` is 0 (keep all), or at least `windows.keep_min` and `history`.
 
-    `history` is the number of blocks whose states can be queried.
+    `keep_min` is the number of ancestors of a final block that a consensus protocol may look up. `history` is the
+    number of blocks whose states can be queried.
     """
     if keep_blocks and keep_blocks < windows.keep_min:
         raise ConfigError(f"keep_blocks is {keep_blocks}; accepted: at least {windows.keep_min}, or 0 to keep all")
@@ -62,18 +67,24 @@ class PruningHandler:
         """Take one step. If any of its three parts found work, the next `look` schedules another."""
         chain = self._chain
         self._is_running, self._due = False, chain.head.number + chain.retention.round_blocks
+        # The list makes all three parts run, even if the first has found work.
         if any([self._finalise(), self._prune(), self._sweep()]):
             self._due = 0
 
     def _finalise(self) -> bool:
-        """Where the protocol makes no block final, do so at depth `keep`: pruning rules out deeper reorganisations."""
+        """Finalise some blocks that lie at least `keep` below the head; return whether there were any.
+
+        This is only for protocols that never make a block final, such as proof of work. Only final blocks can be
+        pruned, so a node that prunes gives up reorganisations deeper than `keep`.
+        """
         chain = self._chain
         if optional_members(self._port.engine).finalises:
             return False
         number = min(
             chain.head.number - self._keep,
             chain.finalized.number + chain.retention.step_blocks,
-            # Stay close to pruning, since finalising a block deletes its undo records.
+            # Let finality run only so far ahead of pruning. The chain later deletes the undo records (the data to
+            # revert a block) of all newly final blocks in one write, which on a long chain would otherwise be huge.
             chain.first + self._keep + chain.retention.final_ahead,
         )
         header = chain.canonical(number) if number > chain.finalized.number else None
@@ -84,9 +95,11 @@ class PruningHandler:
         engine, below = self._port.engine, self._chain.finalized.number + 1 - self._keep
         if below <= max(1, self._chain.first):
             return False
+        # Some engines need older blocks than the last `keep`, and name the lowest of them.
         if (needed := optional_members(engine).oldest_needed) is not None:
             below = min(below, needed())
-        # A term is the period of one validator set. The header after which each term began is kept.
+        # A term is the period of one validator set, and begins after its `base` block. Those blocks keep their headers
+        # and certificates, which prove each change of validators.
         terms = engine.terms.all if isinstance(engine, TermsEngine) else ()
         return self._chain.prune(below, {term.base.number for term in terms})
 
@@ -99,5 +112,5 @@ class PruningHandler:
             mark("address-index-swept")
             self._swept, self._cursor = first, b""
         self._cursor = sweep_mentions(self._store, self._cursor, first, self._chain.retention.step_rows)
-        # Also after a sweep's last step: the blocks that were pruned meanwhile may call for the next one.
+        # Report work even after a sweep's last step, since the blocks pruned meanwhile may make the next sweep due.
         return True

@@ -49,7 +49,8 @@ class NodeReads(BlockReads):
         self.node_id = node.node_id
         self.chain_id = node.chain.chain_id
         self.ledger: Ledger = node.ledger
-        # The time in ns. A live host sets its own clock, since that of an idle node's last event is seconds old.
+        # Returns the time in ns, by default that of the node's last event. On an idle node that is seconds old, so a
+        # real process replaces this by its own clock.
         self.clock: Callable[[], int] = lambda: node.out.now
         # Entry i is the sum of the rewards of blocks 1 to i * REWARDS_PER_SUM, where rewards depend only on height.
         self._issued = [0]
@@ -79,11 +80,11 @@ class NodeReads(BlockReads):
             return ()
         try:
             claims = self._node.engine.check_certificate(header, certificate)
-        except (InvalidCertificate, NotYet):  # of a committee that is no longer known
+        except (InvalidCertificate, NotYet):  # the engine no longer knows the committee that signed it
             return ()
         if self._node.terms is not None and header.nonce == BORDER:
-            # A border's certificate ends with the approvals of the next validator set, which are not votes for the
-            # block.
+            # The nonce BORDER marks a border. Its claims (signatures) end with the validators' approvals of the next
+            # set, which are not votes for the block.
             claims = claims[: -len(read_border(header, certificate).approvals.signed)]
         return tuple(sorted({claim.author for claim in claims}))
 
@@ -110,7 +111,7 @@ class NodeReads(BlockReads):
         return self._chain.state_or_none(block_hash)
 
     def past(self, block_hash: bytes) -> PastState | None:
-        """Return an old state to reconstruct in another thread; None if `state` and `prove` have it ready."""
+        """Return a handle with which another thread can reconstruct an old state; None if that state is at hand."""
         return self._chain.past(block_hash)
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
@@ -123,6 +124,7 @@ class NodeReads(BlockReads):
 
     def issued(self, number: int) -> int:
         """Return the rewards paid for blocks 1 to `number`, in the ledger's smallest unit."""
+        # An engine with `payments` computes rewards from the branch. For the others, they depend only on the height.
         if optional_members(self._node.engine).payments is not None:
             return self._paid_up_to(number)
         sums, reward = self._issued, self._node.engine.reward
@@ -207,17 +209,21 @@ class NodeReads(BlockReads):
         """Return the risks of the protocol and ledger parameters in force, one line each."""
         genesis = self._node.config.genesis
         protocol = find_protocol(genesis.protocol)
+        # A protocol that `enrolls` weights its votes by the stake in the ledger.
         of_ledger = cautions_of(genesis.ledger, genesis.ledger_parameters, enrolls=protocol.enrolls)
         terms, parameters = self.terms(), genesis.protocol_parameters
-        # After term 0, the term's parameters replace those of genesis, if this release can follow the term.
+        # After term 0, the term's parameters replace those of genesis. A `problem` means that this release cannot
+        # follow the term.
         if terms is not None and terms.current.number and not terms.current.problem:
             parameters = terms.current.record.parameters
         return [*protocol.cautions(parameters), *of_ledger]
 
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None if the node is not known to be behind."""
+        # `highest_told` is the greatest height that checked headers or enough peers' claims support.
         progress, current, highest = self._node.sync.progress(), self.head.number, highest_told(self._node)
-        # Without a download, the node is still behind if it lacks the operator's trusted block, or peers are far ahead.
+        # Even without a download, the node is behind if peers are far ahead, or if it lacks `awaited`, the block that
+        # its operator has named as trusted.
         if progress is None and self._node.awaited is not None:
             return SyncProgress(current, current, highest)
         if progress is None and highest - current >= BEHIND_BLOCKS:
@@ -235,6 +241,7 @@ class NodeReads(BlockReads):
     def evidence(self) -> Sequence[dict[str, Any]]:
         """Return the stored evidence of misbehaviour."""
         records = []
+        # A key begins with the accused node's id. A value is the reason, a zero byte, and the proof.
         for key, value in self._node.store.scan(Table.EVIDENCE):
             reason, _, proof = value.partition(b"\0")
             records.append({"accused": "0x" + key[:32].hex(), "reason": reason.decode(), "proof": "0x" + proof.hex()})

@@ -33,6 +33,8 @@ class Signers(Enum):
 def certifies_finality(engine: Engine) -> bool:
     """Return whether the protocol has certificates that make blocks final."""
     members = optional_members(engine)
+    # An engine whose blocks need no certificate may still finalise some by one. It then offers `certifies_rival`, which
+    # judges whether a rival certificate's signers were entitled to decide.
     return engine.needs_certificate or (members.finalises and members.certifies_rival is not None)
 
 
@@ -41,11 +43,13 @@ def rival_claims(engine: Engine, header: Header, certificate: bytes) -> tuple[Cl
     if not isinstance(engine, TermsEngine):
         return engine.check_certificate(header, certificate)
     term, is_known = _signing_term(engine.terms, certificate)
+    # `problem` says why this release cannot follow the term's rules; it is empty if it can.
     if term.problem:
         raise InvalidCertificate("certificate-term", term.problem)
     if not is_known:
-        # FORK-5: assume that the unknown term began with a reset to the same validators. That changes only their order
-        # and the domain, which is the label's last field.
+        # FORK-5: assume that the unknown term began with a reset to the same validators and voting weights (`seats`).
+        # Such a term differs from `term` only in the validators' order, and in the domain, which is the label's last
+        # field.
         record = term.reset_at(term.base, term.record.seats).record
         term = Term(term.protocol, record, term.base, domain=LABEL.unpack_from(certificate)[-1])
     return term.claims(header, certificate)
@@ -60,11 +64,12 @@ def judge_signers(engine: Engine, header: Header, certificate: bytes, own: Heade
     in_charge = engine.terms.at(own.number)
     if term.number == in_charge.number:
         return Signers.IN_CHARGE
-    # Signers of another term count only if nothing but resets at the fork point lead from their term to ours.
+    # Signers of an earlier term count only if every term from theirs up to ours was ended by a reset at the last common
+    # block. `borders[n]` is the end of term n.
     ends = engine.terms.borders[term.number : in_charge.number]
     if not ends or not all(end.is_reset and end.header.hash == own.parent_hash for end in ends):
         return Signers.UNENTITLED
-    # Of two resets at one block, neither supersedes the other.
+    # An unknown term is taken for the peer's own reset at that block, which has the same standing as ours.
     return Signers.SUPERSEDED if is_known else Signers.IN_CHARGE
 
 

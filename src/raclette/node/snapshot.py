@@ -48,14 +48,17 @@ from raclette.store.contract import Reader, Store, Table
 from raclette.store.row_file import Row, RowReader
 
 KIND, FORMAT = "snapshot", 1
-# What a row counts against a reader's limit beyond its own bytes: its objects and its place in a dictionary.
+# The bytes of memory that a row is assumed to need beyond its key and value, for its objects and dictionary entry.
 ROW_OVERHEAD = 160
 _ORDER = (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES, Table.BODIES, Table.RECEIPTS, Table.STATE)
 _VERIFIER = Ed25519Verifier()
 
 
 class Moment:
-    """A chain at its last certified block, `header`. Create it in the chain's thread; `rows` may run in another."""
+    """The source of a snapshot: a frozen view of a chain at its last certified block, `header`.
+
+    Create it in the chain's thread; `rows` may run in another.
+    """
 
     def __init__(self, chain: Chain, store: Store, terms: Terms) -> None:
         """Choose the block. Raises StoreRefused if no block whose state is kept has a certificate."""
@@ -63,6 +66,7 @@ class Moment:
         header = next((one for one in map(chain.canonical, numbers) if one and chain.certificate(one.hash)), None)
         if header is None:
             raise StoreRefused("the chain has no recent block with a certificate yet, so there is nothing to prove")
+        # `kept` has the numbers of the lowest unpruned block and header. `retention` has the snapshot's size limits.
         self.header, self._kept, self._windows = header, chain.kept, chain.retention
         self.borders = [border for border in terms.borders if border.header.number <= header.number]
         self._reader, self._state = store.snapshot(), chain.entries(header)
@@ -159,6 +163,7 @@ def verify_snapshot(
     check_manifest(reader.manifest, genesis.hash)
     tables = _Tables(reader, bytes_max)
     borders = (Border.decode(value) for _, value in tables.rows(Table.CONSENSUS))
+    # Verify each border in turn, from term 0 on. A reset passes only if the receiver knows it.
     terms = Terms(known.terms.all[:1]).verified(borders, verifier, {*known.resets, *known.terms.borders})
     headers = _linked(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)
     _check_past(terms, headers, known)
@@ -177,6 +182,7 @@ def verify_snapshot(
     blocks = [_whole(header, bodies[header.hash], receipts[header.hash]) for header in recent]
     state = dict(tables.rows(Table.STATE))
     tables.check_end()
+    # Check what a correct state root would not reveal: faults in contract code, storage slots and empty values.
     if problem := next(verify_beyond_root(state), None):
         raise _forged(problem)
     _drop_unproven(state)
@@ -255,7 +261,8 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
         return
     if hashes.get(trusted.number, trusted.hash) != trusted.hash:
         raise PeerFault("other-past", f"its block {trusted.number} is not the trusted {trusted}")
-    # A header does not name its term. Only the headers back to a border show that no change of validators is hidden.
+    # The trusted block must also vouch for the validators, but a header does not name its term. So it must be a term's
+    # base, or the snapshot must have all headers from its term's base up to it, which rules out a hidden border.
     if trusted.number not in bases and not lowest - 1 <= terms.at(trusted.number).base.number < trusted.number <= top:
         raise PeerFault(
             "not-trusted",
@@ -294,6 +301,7 @@ def write_chain(store: Store, snapshot: Snapshot) -> None:
     """Fill a store that has no chain yet, as pruning would have left it (`chain/pruning.py`)."""
     terms, top = snapshot.terms, snapshot.headers[0]
     batch = write_state(store, snapshot.state, snapshot.nodes)
+    # The `domain` of term 0 is the chain id.
     put_genesis(batch, Block(terms.all[0].base), terms.all[0].domain)
     for header in (*(border.header for border in terms.borders), *snapshot.headers):
         batch.put(Table.HEADERS, header.hash, header.encoded)
@@ -310,6 +318,8 @@ def write_chain(store: Store, snapshot: Snapshot) -> None:
         batch.put(Table.RECEIPTS, block.hash, records.encode_receipts(receipts))
         locations = ((key, block.hash + index.to_bytes(4)) for index, key in enumerate(block.transaction_hashes))
         batch.put_all(Table.INDEX, locations)
+    # The top block is the head, the last final block, and the block whose state is on disk (BASE_KEY). No block up to
+    # it has an undo record, so none can be reverted.
     for key in (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
         batch.put(Table.META, key, top.hash)
     batch.put(Table.META, records.UNDO_FROM_KEY, number_key(top.number + 1))

@@ -19,7 +19,8 @@ from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.protocols.terms import Border, TermsEngine
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# Key prefixes of the rows in table META that describe the replaced blocks, and so are not copied.
+# Key prefixes of the rows in table META that describe the replaced blocks, and so are not copied. The last three are
+# those of the block tree, the progress of the address index, and the head's total weight.
 _CHAIN_KEYS = (b"chain/", TREE_PREFIX, REACHED_KEY, WEIGHT_KEY)
 
 
@@ -31,6 +32,7 @@ def read_known(
     `first_block` is block 0. `resets` are the changes of validators that the operator has imposed without a vote.
     `trusted` is a block that the operator knows to be final; the result omits it if the node has reached it.
     """
+    # This opens the database in a node that ignores writes.
     chain, _, engine, _ = open_subject(store, genesis, first_block)
     if not isinstance(engine, TermsEngine):
         raise ConfigError(f"protocol {genesis.protocol} has no snapshots")

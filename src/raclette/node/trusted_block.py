@@ -34,7 +34,7 @@ FIRST_REQUEST = 1 << 62
 # A peer's timeout for the whole proof is PATIENCE, plus PATIENCE_PER_HEADER for each header that it has delivered. Both
 # double whenever a peer times out, at most DOUBLINGS_MAX times.
 PATIENCE, PATIENCE_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
-# Pause after a peer that lacks the block.
+# The pause before the next attempt, after a peer's headers did not lead to the trusted block.
 PAUSE = SECOND
 
 
@@ -72,7 +72,10 @@ class TrustedBlock(NamedTuple):
 
 
 def bypasses_sync(content: object) -> bool:
-    """Return whether a peer's message could bring or decide a block that the proof of the past has not seen."""
+    """Return whether a peer's message must be ignored until the trusted block is reached.
+
+    A consensus message could bring or decide a block that the proof has not checked. Approvals do neither.
+    """
     return isinstance(content, wire.ConsensusMessage) and not isinstance(content.message, Approvals)
 
 
@@ -100,8 +103,9 @@ class PastProof:
         self._peer: bytes | None = None
         self._began, self._doublings, self._request = 0, 0, FIRST_REQUEST
         self._is_paused = False
-        # Peer -> when it was last chosen; and the peers whose answer may still come.
+        # Peer -> when it was last chosen.
         self._tried: dict[bytes, int] = {}
+        # The peers with an unanswered request.
         self.owing: set[bytes] = set()
 
     def allows(self, header: Header) -> bool:
@@ -116,6 +120,7 @@ class PastProof:
             return
         self._tried = {peer: at for peer, at in self._tried.items() if peer in self._links}
         self.owing.intersection_update(self._links)
+        # A peer's status gives its `height`, and its `first` block that is not pruned.
         tips = ((peer, tip) for peer in self._links if (tip := self._links.status(peer)))
         candidates = [
             peer for peer, tip in tips if tip.height >= self.trusted.number and tip.first <= self._base.number + 1
@@ -129,6 +134,7 @@ class PastProof:
     def _ask(self, peer: bytes) -> None:
         self._request += 1
         self.owing.add(peer)
+        # Request the headers that follow the last hash so far, on the branch that leads to the trusted block.
         ask = GetHeaders(
             self._request, (bytes(self._hashes[-HASH_BYTES:]),), HEADERS_PER_REQUEST_MAX, self.trusted.hash
         )
@@ -137,7 +143,11 @@ class PastProof:
         self._out.set_timer(OWNER, "next", max(0, self._began + timeout - self._out.now))
 
     def answered(self, peer: bytes, answer: Headers) -> None:
-        """Take a peer's headers. A peer on another chain is not penalised: it may be deceived, or the trust wrong."""
+        """Take a peer's headers.
+
+        A peer on another chain is not penalised: it may have been deceived itself, or the operator's block may be
+        wrong.
+        """
         if peer != self._peer or answer.request != self._request:
             return
         self.owing.discard(peer)

@@ -16,7 +16,7 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.receipt import Receipt
 from raclette.chain.rewards import Reward
 
-if TYPE_CHECKING:  # a development chain starts without these
+if TYPE_CHECKING:  # so that a development chain starts without importing these
     from raclette.node.health.conditions import Facts
     from raclette.protocols.terms import Proposal, Terms
 
@@ -62,9 +62,9 @@ class HeightEvidence(NamedTuple):
     # The height shown by certificates, proof of work, the operator's trusted block, a download under way, or the claims
     # of more validators than may be Byzantine.
     known: int
-    # Also counts the height that all peers claim, while no answer of theirs has refuted it.
+    # Like `known`, but at least the height that all peers claim, unless one of them has failed to show its headers.
     believed: int
-    # Also counts the height that all peers claim, refuted or not.
+    # Like `known`, but at least the height that all peers claim, even if they have failed to show it.
     claimed: int
     # Whether a linked peer has reported its height.
     is_heard: bool = True
@@ -95,7 +95,7 @@ class NodeView(Protocol):
     """The node's read side. `header`, `canonical`, `block` and `receipts` raise Pruned below `first`."""
 
     node_id: bytes
-    # Customary tip in wei per gas, also while blocks have room.
+    # The tip, in wei per gas, that is customary on this chain even while blocks are not full.
     usual_tip: int
     ledger: Ledger
     # True if RPC's "pending" block must reflect the whole mempool at once; False allows a slightly stale one.

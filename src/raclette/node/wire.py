@@ -27,7 +27,7 @@ from raclette.primitives.errors import DecodeError
 TRANSACTIONS_PER_FRAME_MAX = 1_000
 # Most ids in one announcement (32 bytes each).
 IDS_PER_FRAME_MAX = 4_000
-# Widest total weight we read: 2**256 hashes is the most a 256-bit target can ask for, times 2**64 blocks.
+# The most bytes of a chain's total weight: enough for 2**64 blocks of the greatest possible work, 2**256 hashes.
 WEIGHT_BYTES_MAX = 40
 HASH_BYTES = 32
 # Most validators in a peer's list of its neighbours: a node keeps fewer links than that.
@@ -35,15 +35,15 @@ NEIGHBOURS_MAX = 2_048
 # The greatest `Status.evidence_age_ms`. It means that the sender was never confirmed to be current.
 NO_EVIDENCE_MS = 2**32 - 1
 
-# First byte of a frame -> its content, for responses, which are accepted only after a request. Protobuf writes fields
-# in the order of their numbers, each after its number and wire type 2.
+# Maps the first byte of each kind of answer to its field name, so that an unrequested answer can be refused unparsed.
+# That byte is protobuf's tag of the field: its number, followed by three bits with the wire type 2.
 ANSWERS = {
     bytes((Frame.DESCRIPTOR.fields_by_name[name].number << 3 | 2,)): name
     for name in ("headers", "bodies", "block_transactions")
 }
 
-# Payload size -> the bytes before the payload in the frame of a vote. Most frames are votes, and protobuf allocates an
-# arena for each message that it encodes or parses.
+# Payload size -> the bytes that precede a payload of that size in the frame of a vote. With these, votes bypass
+# protobuf, which allocates a memory arena for each message. Most frames are votes.
 _PREFIXES = {size: Frame(engine={"payload": bytes(size)}).SerializeToString()[:-size] for size in range(64, 256)}
 _PREFIX_BY_FRAME_SIZE = {len(prefix) + size: prefix for size, prefix in _PREFIXES.items()}
 
@@ -62,7 +62,10 @@ class Neighbours(NamedTuple):
 
 
 class Status(NamedTuple):
-    """A peer's unverified claim of its chain. `neighbours` is present only where validators lack links."""
+    """A peer's unverified report of its chain.
+
+    It has `neighbours` only if some validators lack a link with each other, so that their votes must be relayed.
+    """
 
     head_hash: bytes
     height: int
@@ -87,13 +90,16 @@ class ConsensusMessage(NamedTuple):
 
 
 class FarAhead(NamedTuple):
-    """An unverified, ignored message about a block far above the head. `block_hash` is set only for gossip."""
+    """The gate's stand-in for a message that it skipped unverified, since it is about a block far above the head.
+
+    `block_hash` is that of a gossiped block, which gossip then counts as seen; otherwise it is empty.
+    """
 
     block_hash: bytes
 
 
 class Stale(NamedTuple):
-    """A vote about a block that has been final here for long: its signature was not checked."""
+    """The gate's stand-in for a vote that it skipped unverified, since its block has long been final here."""
 
 
 class Transactions(NamedTuple):
@@ -152,12 +158,12 @@ def encode_status(status: Status) -> bytes:
     if status.neighbours is not None:
         frame.status.neighbours.ids.extend(sorted(status.neighbours.ids)[:NEIGHBOURS_MAX])
         frame.status.neighbours.all_but = status.neighbours.all_but
-        frame.status.neighbours.SetInParent()
+        frame.status.neighbours.SetInParent()  # marks the field as present even if it is empty
     return frame.SerializeToString()
 
 
 def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> bytes:
-    """Encode a consensus message as a frame."""
+    """Encode a consensus message as a frame. `short_ids` is its block's compact body; `public` marks gossip."""
     if short_ids is None and not public and (prefix := _PREFIXES.get(len(payload))):
         return prefix + payload
     frame = Frame()
