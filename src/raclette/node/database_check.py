@@ -53,7 +53,7 @@ class _ReadOnlyStore:
     def get(self, table: Table, key: bytes) -> bytes | None:
         """Return the stored value, but 0 as the head's weight.
 
-        Only sync uses the weight. A backup lacks it, and a starting node would read all headers to compute it.
+        Only sync uses the weight. If its row is missing, a starting node would read all headers to compute it.
         """
         if key == WEIGHT_KEY and table is Table.META:
             key = HEAD_KEY  # the weight's row is the head's hash and the weight; this has only the hash
