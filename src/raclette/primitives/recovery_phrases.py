@@ -176,6 +176,7 @@ def _word_lists() -> dict[str, tuple[str, ...]]:
 
 def _is_valid(words: Sequence[str]) -> bool:
     """Return whether the phrase is valid in any language; some words belong to two."""
+    eth_account()  # as in `_word_lists`
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 
     if len(words) == BACKUP_LENGTH:
