@@ -2,6 +2,7 @@
 
 import asyncio
 import atexit
+import secrets
 import socket
 import sys
 import threading
@@ -117,7 +118,7 @@ class Tracker:
         )
         async with AsyncExitStack() as ending:
             ending.callback(store.close)
-            random = Random(int.from_bytes(identity.seed[:8], "big"))
+            random = Random(secrets.randbits(64))  # peers see its choices, so it must not depend on the key
             # No member of an earlier run knows a port that the system chooses now.
             limits = TrackerLimits() if self._where[1] else TrackerLimits(rejoin_time=0)
             machine = TrackerMachine(store, chain.chain_id, NeighbourPolicy.parse("all"), random, limits)

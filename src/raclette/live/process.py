@@ -7,6 +7,7 @@ directory server of peers. A *term* is the period of one validator set, and a *b
 change of validators that operators order without a vote. TERM-n are rules of spec/terms.md.
 """
 
+import secrets
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -397,7 +398,8 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
             ping_interval=int(config.tracker.ping_interval_s * SECOND), records_max=config.tracker.records_max
         )
         policy = NeighbourPolicy.parse(config.tracker.neighbours)
-        random = Random(int.from_bytes(seed[:8], "big"))  # for the choice of neighbours and for retry jitter
+        # For the choice of neighbours and for retry jitter. Peers see these, so they must not depend on the key.
+        random = Random(secrets.randbits(64))
         machine = TrackerMachine(store, chain.chain_id, policy, random, limits)
         transport = TlsTransport(
             seed,
