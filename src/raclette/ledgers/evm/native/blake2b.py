@@ -1,8 +1,9 @@
 """BLAKE2b compression for the compiled EVM's precompile (EIP-152). Source: RFC 7693, section 3.
 
-These functions are compiled to machine code (`raclette.primitives.kernel`): u64 wraps around, and a list is a set of
-separate variables. A round costs only one gas and must take no longer than a gas of other work, so the 16 words are
-such variables and the ten distinct rounds are unrolled.
+These functions are compiled to machine code (`raclette.primitives.kernel`): u64 wraps around, each element of a list
+becomes a variable of its own, and `unrolled(n)` is a `range(n)` that the compiler unrolls. A round costs only one gas,
+so it must be as fast as other work of that price. Hence the 16 words are variables, and the ten distinct rounds are
+unrolled.
 """
 
 from __future__ import annotations

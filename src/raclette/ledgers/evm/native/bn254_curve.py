@@ -3,6 +3,9 @@
 These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.curve` is the Python
 reference. `words` and `to` are the memory addresses of input and output, where a point is two big-endian 32-byte words,
 both zero for infinity. Intermediate values are in Montgomery form: `enter` converts to it, and `leave` back.
+
+`add`, `subtract`, `multiply` and `invert` work modulo PRIME, and ONE is 1 in Montgomery form. Loads and stores are
+little-endian, hence `swap_bytes`.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ from raclette.ledgers.evm.native.bn254_field import ONE, PRIME, add, enter, inve
 from raclette.ledgers.evm.precompiles.bn254 import field
 from raclette.primitives.kernel import fill, inline, leading_zeros, load256, store256, swap_bytes, u64, u256
 
-_ORDER = field.ORDER
+_ORDER = field.ORDER  # the number of points on the curve, a prime
 
 
 def is_point(x: u256, y: u256) -> bool:
@@ -31,7 +34,7 @@ def add_points(words: u64, to: u64) -> bool:
     bx, by = swap_bytes(load256(words + 64)), swap_bytes(load256(words + 96))
     if not is_point(ax, ay) or not is_point(bx, by):
         return False
-    fill(to, 0, 64)
+    fill(to, 0, 64)  # start with 64 zero bytes, the point at infinity
     if ax == 0 and ay == 0:
         _put(to, bx, by)
     elif bx == 0 and by == 0:
@@ -82,10 +85,10 @@ def _multiply(px: u256, py: u256, scalar: u256) -> tuple[u256, u256, u256]:
     """
     x, y = px, py
     z: u256 = ONE
-    bit = 255 - u64(leading_zeros(scalar))
+    bit = 255 - u64(leading_zeros(scalar))  # the highest set bit, which the initial value accounts for
     while bit > 0:
         bit -= 1
-        # Double (x, y, z).
+        # Double (x, y, z). `scaled_x` is the old x over the new denominator, and `slope` the tangent's numerator.
         square = multiply(y, y)
         scaled_x = _quadruple(multiply(x, square))
         slope = multiply(x, x)

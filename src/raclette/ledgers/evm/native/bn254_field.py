@@ -6,7 +6,8 @@ element is six of them at an address: the coefficients of 1, w, w**2 ... w**5, w
 
 The EVM's elliptic-curve precompiles use these functions, which are compiled to machine code
 (`raclette.primitives.kernel`). The Fp12 functions take addresses and store their result at `to`, which may be an
-operand's address. `scratch` allocates on the stack.
+operand's address. `scratch(n)` allocates n bytes on the stack, `unrolled(n)` is an unrolled `range(n)`, and a cast such
+as `u64(x)` keeps the low bits. `fill` and `copy` take their arguments like C's memset and memmove.
 """
 
 from __future__ import annotations
@@ -79,12 +80,13 @@ def leave(a: u256) -> u256:
 
 def invert(a: u256) -> u256:
     """Return 1 / a by Fermat's little theorem, with a 4-bit window; 0 for 0."""
-    powers = scratch(16 * 32)
+    powers = scratch(16 * 32)  # a**0 to a**15, in 32 bytes each
     store256(powers, ONE)
     for index in range(15):
         store256(powers + 32 * index + 32, multiply(load256(powers + 32 * index), a))
     exponent: u256 = PRIME - 2
     result: u256 = ONE
+    # Each step consumes the exponent's four highest bits.
     for _ in range(64):
         for _ in unrolled(4):
             result = multiply(result, result)
@@ -217,7 +219,11 @@ def frobenius(to: u64, a: u64, times: u64) -> None:
 
 
 def invert_fp12(to: u64, a: u64) -> None:
-    """Store 1 / a by norms: a * conjugate has only even powers of w, and its three conjugates multiply into Fp2."""
+    """Store 1 / a, by reducing the problem to an inversion in Fp2.
+
+    `even` = a * conjugate(a) has only even powers of w. Multiplied by `others`, the product of its second and fourth
+    Frobenius images, it gives the norm, which is in Fp2. So 1 / a = conjugate(a) * others / norm.
+    """
     conjugated, even = scratch(FP12_BYTES), scratch(FP12_BYTES)
     second, others = scratch(FP12_BYTES), scratch(FP12_BYTES)
     conjugate_fp12(conjugated, a)
@@ -234,7 +240,11 @@ def invert_fp12(to: u64, a: u64) -> None:
 
 
 def square_of_norm_one(to: u64, a: u64) -> None:
-    """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
+    """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010).
+
+    The element is read as A + B * w + C * w**2, with A, B and C of the form u + v * w**3. `first` and `first_w3` are
+    the u and v of A**2; `second` and `third` belong to B**2 and C**2 in the same way.
+    """
     first, first_w3 = _square_half(load_fp2(a), load_fp2(a + FP2_BYTES * 3))
     second, second_w3 = _square_half(load_fp2(a + FP2_BYTES), load_fp2(a + FP2_BYTES * 4))
     third, third_w3 = _square_half(load_fp2(a + FP2_BYTES * 2), load_fp2(a + FP2_BYTES * 5))

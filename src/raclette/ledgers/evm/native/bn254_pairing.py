@@ -50,12 +50,12 @@ _HALF = (PRIME + 1) // 2 * _RADIX % PRIME
 _LOOP = tuple(digit % 3 for digit in pairing.LOOP)
 _X_DIGITS = tuple(digit % 3 for digit in pairing.X_DIGITS)
 _LOOP_LENGTH, _X_LENGTH = len(_LOOP), len(_X_DIGITS)
-_PAIR_BYTES = 192
+_PAIR_BYTES = 192  # six big-endian words: P's x and y, then Q's x and y, each with its imaginary part first
 
 
 def check_pairing(source: u64, length: u64) -> u64:
     """Return 1 if the pairings of the pairs at `source` multiply to one, 0 if not, and 2 for a bad length or point."""
-    product, factor = scratch(FP12_BYTES), scratch(FP12_BYTES)
+    product, factor = scratch(FP12_BYTES), scratch(FP12_BYTES)  # buffers on the stack
     set_one(product)
     if length % _PAIR_BYTES:
         return 2
@@ -64,7 +64,8 @@ def check_pairing(source: u64, length: u64) -> u64:
         if not _pair(source + _PAIR_BYTES * index, factor):
             return 2
         multiply_fp12(product, product, factor)
-    _raise(product)
+    _raise(product)  # one final exponentiation serves all pairs
+    # Compare the product with one, eight bytes at a time.
     set_one(factor)
     for digit in range(FP12_BYTES // 8):
         if load64(product + 8 * digit) != load64(factor + 8 * digit):
@@ -97,12 +98,12 @@ def _pair(source: u64, factor: u64) -> bool:
 
 
 def _loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
-    """Run Miller's loop; return False if Q is not in the pairing's subgroup.
+    """Run Miller's loop, accumulating its result in `value`; return False if Q is not in the pairing's subgroup.
 
-    The loop ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F is the Frobenius map. That equals -F(F(F(Q))) exactly in the
-    subgroup. A degenerate step gives Z = 0, which persists and also fails.
+    The loop ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F is the Frobenius map. That equals -F(F(F(Q))) if and only if
+    Q is in the subgroup. Adding equal or opposite points gives z = 0, which persists and also fails the check.
     """
-    point = scratch(3 * FP2_BYTES)
+    point = scratch(3 * FP2_BYTES)  # (x, y, z) of the running multiple of Q
     store_fp2(point, qx)
     store_fp2(point + FP2_BYTES, qy)
     store_fp2(point + 2 * FP2_BYTES, u512(ONE))
@@ -126,12 +127,15 @@ def _loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
 
 def _raise_point(x: u512, y: u512) -> tuple[u512, u512]:
     """Apply the Frobenius map to a point of the twist."""
+    # The map multiplies w**k by ROOT_POWERS[k], and the twist's (x, y) stands for (x * w**2, y * w**3).
     return multiply_fp2(conjugate(x), ROOT_POWERS[2]), multiply_fp2(conjugate(y), ROOT_POWERS[3])
 
 
 def _double(value: u64, point: u64, px: u256, py: u256) -> None:
     """Double the point, and multiply `value` by the tangent, taken at (px, py)."""
     x, y, z = load_fp2(point), load_fp2(point + FP2_BYTES), load_fp2(point + 2 * FP2_BYTES)
+    # With e = 3 * _B * z**2, f = 3e, g = (y**2 + f) / 2 and h = 2yz, the doubled point is (xy / 2 * (y**2 - f), g**2 -
+    # 3 * e**2, y**2 * h).
     half_xy = scale(multiply_fp2(x, y), _HALF)
     y2, z2, x2 = square_fp2(y), square_fp2(z), square_fp2(x)
     e = multiply_fp2(add_fp2(z2, add_fp2(z2, z2)), _B)
@@ -149,6 +153,7 @@ def _double(value: u64, point: u64, px: u256, py: u256) -> None:
 def _add(value: u64, point: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
     """Add (qx, qy) to the point, and multiply `value` by the line through both, taken at (px, py)."""
     x, y, z = load_fp2(point), load_fp2(point + FP2_BYTES), load_fp2(point + 2 * FP2_BYTES)
+    # The line's slope is rise / run. The sum is (run * h, rise * (g - h) - run**3 * y, run**3 * z).
     rise, run = subtract_fp2(y, multiply_fp2(qy, z)), subtract_fp2(x, multiply_fp2(qx, z))
     run2 = square_fp2(run)
     run3 = multiply_fp2(run, run2)
@@ -198,7 +203,7 @@ def _raise(value: u64) -> None:
     multiply_fp12(value, a, b)
     frobenius(a, value, 2)
     multiply_fp12(value, a, value)
-    # Hard part.
+    # Hard part. `power_2x` becomes value ** 2X, and `power_6xx` becomes value ** (6 * X**2).
     _power_x(power_2x, value)
     square_of_norm_one(power_2x, power_2x)
     square_of_norm_one(b, power_2x)

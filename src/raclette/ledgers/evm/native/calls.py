@@ -8,6 +8,10 @@ Most functions return a code of `layout`: CONTINUE, an *ending* (how the frame e
 *host*, the Python side, for state or for *room* in a buffer. The instruction is then repeated, so a request must
 precede its first change. Only the requests of `begin` and `finish` come later: after them, execution resumes in
 `finish`.
+
+A buffer of the machine, such as `logs` or `returned` (the return data), is filled up to `…_next` and ends at `…_end`.
+`account_at` returns null for an account that is not loaded, and notes its address for ASK_ACCOUNT. `touch` makes an
+account exist; from EIP-161 on it is deleted again if it is *dead* (empty) after the transaction.
 """
 
 from __future__ import annotations
@@ -83,20 +87,21 @@ from raclette.primitives.kernel import (
 )
 from raclette.primitives.kernel.keccak import keccak
 
-STACK_BYTES = 32 * (STACK_MAX + 8)
+STACK_BYTES = 32 * (STACK_MAX + 8)  # of each frame, with a margin of eight items
 ADDRESS_MASK = 2**160 - 1
 CODE_BYTES_MAX = 24_576  # EIP-170
 INIT_BYTES_MAX = 49_152  # EIP-3860
-NONCE_END = 2**64 - 1  # EIP-2681
+NONCE_END = 2**64 - 1  # EIP-2681: an account with this nonce cannot raise it further
 # Zero bytes after a code: a truncated last PUSH reads them, and the next one acts as STOP.
 PADDING = 64
 
 
 def step(machine: Machine, frame: Frame) -> u64:
     """Execute a call, creation or SELFDESTRUCT; return CONTINUE, the frame's ending or a request to the host."""
+    # An instruction needs STEP_BYTES free in each buffer that it appends to. `is_tight` checks those for the state.
     if is_tight(machine) or machine.logs_next + STEP_BYTES > machine.logs_end:
-        return ask_room(machine, 0)
-    operation = load8(frame.code.text + frame.pc)
+        return ask_room(machine, 0)  # no bytes are needed beyond that reserve
+    operation = load8(frame.code.text + frame.pc)  # `text` points to the bytecode
     match operation:
         case Op.CREATE | Op.CREATE2:
             return _create(machine, frame, operation)
@@ -115,6 +120,7 @@ def code_of(machine: Machine, account: Account) -> u64:
         return CONTINUE
     if not u64(account.code):
         return ask_code(machine, account)
+    # If the code `delegates` (EIP-7702), the code of the account at `target` runs instead and must be loaded too.
     if machine.fork < Fork.PRAGUE or not account.code.delegates:
         return CONTINUE
     delegate = account_at(machine, account.code.target)
@@ -160,6 +166,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
         return WRITE_PROTECTED
     base = top - 96 if with_value else top - 64
     gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)
+    # Grow the memory over the input, then the output. `expand` returns the new size and the gas left, or NO_GAS.
     size, gas = expand(machine, frame.memory, frame.memory_size, end_of(load256(base - 32), load256(base - 64)), gas)
     if gas != NO_GAS:
         size, gas = expand(machine, frame.memory, size, end_of(load256(base - 96), load256(base - 128)), gas)
@@ -205,7 +212,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
         child.caller = frame.caller
         child.value = frame.value
     if child.depth > DEPTH_MAX or (value != 0 and frame.account.balance < value):
-        return _leave(machine, frame, child, 0)  # the call fails, but the caller goes on
+        return _leave(machine, frame, child, 0)  # 0: the call fails, but the caller goes on
     if operation == Op.CALL and value != 0:
         _tell(machine, TRANSFER, frame.address, target, value)
         transfer(machine, frame.account, account, value)
@@ -215,10 +222,10 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
 
 
 def _tell(machine: Machine, kind: u64, sender: u256, receiver: u256, value: u256) -> None:
-    """Record a value transfer among the logs, so that a failed call reverts it, too."""
+    """Record a value transfer or creation for the receipt. It is kept among the logs, so a revert drops it too."""
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(sender)
-    head.topics = MOVE + kind
+    head.topics = MOVE + kind  # more topics than any log has, which marks the entry as a transfer
     head.length = 0
     body_at = machine.logs_next + LogHead.size
     store256(body_at, swap_bytes(receiver))
@@ -258,7 +265,7 @@ def _enter(machine: Machine, frame: Frame, gas: u64) -> Frame:
     child.memory = frame.memory + frame.memory_size
     mark(machine, child)
     machine.frame = child
-    machine.returned_next = machine.returned
+    machine.returned_next = machine.returned  # clears the return data
     return child
 
 
@@ -270,12 +277,13 @@ def mark(machine: Machine, frame: Frame) -> None:
 
 
 def begin(machine: Machine, target: u256) -> u64:
-    """Start the new frame. It ends at once without code; most precompiles are requested from the host."""
+    """Start the new frame, which calls the address `target`. A frame without code ends at once."""
     frame = machine.frame
     if is_precompile(machine, target):
         ending = run_precompile(machine, frame, u64(target))
         if ending:
             return finish(machine, ending)
+        # This precompile has no compiled version, so pass its address, gas and input to the host.
         machine.wanted = target
         machine.call_gas = frame.gas
         machine.call_data = frame.data
@@ -290,17 +298,18 @@ def begin(machine: Machine, target: u256) -> u64:
 
 
 def finish(machine: Machine, ending: u64) -> u64:
-    """End the running frame: keep or revert its changes and resume the caller. `frame` is 0 after the outermost.
+    """End the running frame: keep or revert its changes and resume the caller.
 
-    `pending` keeps the ending while the host enlarges a region.
+    After the outermost frame, `machine.frame` is null. If the host must first enlarge a buffer, `machine.pending` keeps
+    the ending, with which this function is then called again.
     """
     frame = machine.frame
     machine.pending = ending
     if frame.output_length + STEP_BYTES > machine.returned_end - machine.returned:
         return ask_room(machine, frame.output_length)
     if frame.creates and (ending in (STOPPED, RETURNED)):
-        # A thousand creations may end one after the other, with no other step between.
-        # Code needs twice its length, because of its map of jump destinations.
+        # Check for room again: a thousand nested creations may end in a row, with no other check between them. Code
+        # needs twice its length, because of its map of jump destinations.
         if is_tight(machine) or machine.codes + 2 * frame.output_length + STEP_BYTES > machine.codes_end:
             return ask_room(machine, 2 * frame.output_length)
         ending = _keep_code(machine, frame, 0 if ending == STOPPED else frame.output_length)
@@ -423,9 +432,11 @@ def begin_creation(machine: Machine, creator: Account, source: u64, length: u64)
     frame.code = lay_code(frame.memory, source, length)
     frame.memory += room_of(length)
     account = frame.account
+    # An address with a nonce, code or storage is taken; `blank` means that the storage is known to be empty.
     if account.nonce or has_code(account) or (account.exists and not account.blank):  # EIP-684, EIP-7610
         return finish(machine, ADDRESS_TAKEN)
     touch(machine, account)
+    # `created`, like `destroyed`, holds the number of the transaction in which that happened.
     change64(machine, address_of(account.created), machine.transaction)
     if machine.fork >= Fork.SPURIOUS:
         change64(machine, address_of(account.nonce), 1)
@@ -435,7 +446,7 @@ def begin_creation(machine: Machine, creator: Account, source: u64, length: u64)
 
 def address_by_nonce(creator: u256, nonce: u64) -> u256:
     """Return the last 20 bytes of keccak256(rlp([creator, nonce]))."""
-    buffer = scratch(64)
+    buffer = scratch(64)  # 64 bytes on the stack
     nonce_bytes: u64 = 0
     while nonce_bytes < 8 and nonce >> (8 * nonce_bytes) != 0:
         nonce_bytes += 1
@@ -443,14 +454,14 @@ def address_by_nonce(creator: u256, nonce: u64) -> u256:
     nonce_rlp_bytes = 1 if is_one_byte else nonce_bytes + 1
     store8(buffer, 0xC0 + 21 + nonce_rlp_bytes)  # RLP prefix of the list
     store8(buffer + 1, 0x94)  # RLP prefix of a 20-byte string
-    store256(buffer + 2, swap_bytes(creator << 96))
+    store256(buffer + 2, swap_bytes(creator << 96))  # the shift puts the 20 address bytes first
     if is_one_byte:
         store8(buffer + 22, nonce if nonce else 0x80)
     else:
         store8(buffer + 22, 0x80 + nonce_bytes)
         for index in range(nonce_bytes):
             store8(buffer + 23 + index, nonce >> (8 * (nonce_bytes - 1 - index)))
-    keccak(buffer, 22 + nonce_rlp_bytes, buffer)
+    keccak(buffer, 22 + nonce_rlp_bytes, buffer)  # (input, its length, output)
     return u256(swap_bytes(load256(buffer))) & ADDRESS_MASK
 
 
@@ -544,6 +555,6 @@ def _destruct(machine: Machine, frame: Frame) -> u64:
         if account.destroyed != machine.transaction:
             change64(machine, address_of(account.destroyed), machine.transaction)
             if fork < Fork.LONDON:
-                machine.refund += 24_000
+                machine.refund += 24_000  # the gas refund for SELFDESTRUCT, which EIP-3529 removed
     frame.output_length = 0
     return finish(machine, STOPPED)

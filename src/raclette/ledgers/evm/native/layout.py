@@ -19,13 +19,13 @@ ASK_CODE = 2  # `wanted` is the code hash of the account `about`
 ASK_SLOT = 3  # `wanted` is a key in the storage of `about`
 ASK_BLOCK_HASH = 4  # `wanted` is a block's number
 ASK_PRECOMPILE = 5  # `wanted` is its address; the call_… fields hold the input, then the result
-ASK_ROOM = 6  # one of the regions is nearly full; `wanted` bytes are needed beyond that
+ASK_ROOM = 6  # one of the regions is nearly full; `wanted` bytes are needed beyond the usual reserve
 # Codes that only pass between kernels.
 CONTINUE = 7  # no request is needed; execution goes on
 ENTER = 8  # `loop` has reached a call, creation or SELFDESTRUCT, which `calls` executes
 
-# *Endings*: how a call frame ends. They must be above all codes before them. The host turns failures into error
-# strings.
+# *Endings*: how a call frame ends. The kernels recognise one by `code >= STOPPED`, so the codes above must stay
+# smaller. The host turns failures into error strings.
 STOPPED = 16
 RETURNED = 17
 REVERTED = 18
@@ -35,10 +35,10 @@ STACK_UNDERFLOW = 21
 STACK_OVERFLOW = 22
 INVALID_JUMP = 23
 WRITE_PROTECTED = 24
-OUT_OF_BOUNDS = 25
+OUT_OF_BOUNDS = 25  # RETURNDATACOPY read past the end of the return data
 ADDRESS_TAKEN = 26
 CODE_TOO_LARGE = 27
-INVALID_CODE = 28
+INVALID_CODE = 28  # a new contract's code begins with 0xef (EIP-3541)
 PRECOMPILE_FAILED = 29
 INITCODE_TOO_LARGE = 30
 CREATION_NOT_PERMITTED = 31
@@ -56,7 +56,11 @@ STEP_BYTES = 4_096
 
 
 class Entry(Record):
-    """Key of an account or slot in the hash table. Accounts have group 0, slots their `Account.storage`."""
+    """Key of a cached account or storage slot in the hash table `Machine.index`.
+
+    `key` is the address or the slot's number. `group` is 0 for an account, and for a slot the `Account.storage` of its
+    owner, which keeps apart the equally numbered slots of different accounts.
+    """
 
     key: u256
     group: u64
@@ -104,7 +108,7 @@ class Slot(Entry):
     value: u256
     original: u256
     initial: u256
-    since: u64
+    since: u64  # number of the last transaction that read or wrote it
     warm: u64  # number of the transaction that last warmed it (EIP-2929)
     known: u64  # flag: `value` and `initial` are loaded
 
@@ -150,7 +154,7 @@ class Frame(Record):
     output_length: u64
     result: u64  # offset in the caller's memory to which the output is copied
     result_length: u64
-    static: u64
+    static: u64  # flag: state changes are forbidden (STATICCALL)
     creates: u64  # flag: it runs init code
     depth: u64
     # Checkpoint for a revert: bytes of journal, gas refund and bytes of logs when the frame began.
@@ -255,8 +259,8 @@ class Machine(Order):
     # What the host is asked, and what it answers
     wanted: u256
     about: u256
-    call_gas: u64
-    call_data: u64
+    call_gas: u64  # gas available to a precompile; in the answer, the gas left
+    call_data: u64  # pointer to its input; in the answer, to its output
     call_length: u64
     call_ending: u64
     answered: u64  # the ASK_* code that the host has just answered, else 0

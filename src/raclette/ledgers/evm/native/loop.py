@@ -84,7 +84,7 @@ ADDRESS_MASK = 2**160 - 1
 
 @inline
 def _save(frame: Frame, pc: u64, gas: u64, top: u64, memory_size: u64) -> None:
-    """Write the loop's registers back to the frame."""
+    """Write the loop's *registers*, its local copies of these fields, back to the frame."""
     frame.pc = pc
     frame.gas = gas
     frame.top = top
@@ -92,7 +92,7 @@ def _save(frame: Frame, pc: u64, gas: u64, top: u64, memory_size: u64) -> None:
 
 
 def _why_not(rule: u64, stack_bytes: u64) -> u64:
-    """Return the error for an opcode that the fork lacks or that violates the stack limits."""
+    """Return the error for an opcode that the fork lacks or that violates the stack limits in its `rule` (below)."""
     if (rule >> 32) & 0xFFFF == 0xFFFF:
         return INVALID_OPCODE
     return STACK_UNDERFLOW if stack_bytes < (rule >> 32) & 0xFFFF else STACK_OVERFLOW
@@ -214,12 +214,13 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(first, leading_zeros(load256(first)))
             case Op.KECCAK256:
                 offset, count = load256(first), load256(second)
+                # `expand` grows the memory to the range's end and charges for that; NO_GAS means that it failed.
                 memory_size, gas = expand(machine, memory, memory_size, end_of(offset, count), gas)
                 price = GAS_KECCAK_WORD * words_of(u64(count))
                 if gas == NO_GAS or gas < price:
                     return OUT_OF_GAS
                 gas -= price
-                digest = scratch(32)
+                digest = scratch(32)  # a temporary buffer of 32 bytes
                 keccak(memory + u64(offset), u64(count), digest)
                 store256(second, swap_bytes(load256(digest)))
                 top = first
@@ -229,7 +230,9 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.BALANCE | Op.EXTCODESIZE | Op.EXTCODEHASH:
                 if is_tight(machine):
                     _save(frame, pc, gas_before, top, memory_size)
-                    return ask_room(machine, 0)
+                    return ask_room(machine, 0)  # 0: no bytes are needed beyond the usual reserve
+                # If the account is not loaded, this returns null and notes the address for the request. `slot_at` does
+                # the same for a storage slot.
                 account = account_at(machine, load256(first) & ADDRESS_MASK)
                 if not u64(account):
                     _save(frame, pc, gas_before, top, memory_size)
@@ -246,7 +249,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 elif operation == Op.EXTCODESIZE:
                     store256(first, u256(account.code.length) if has_code(account) else 0)
                 else:
-                    store256(first, 0 if is_dead(account) else account.code_hash)
+                    store256(first, 0 if is_dead(account) else account.code_hash)  # dead: absent or empty
             case Op.ORIGIN:
                 store256(top, machine.sender)
                 top += WORD
@@ -267,6 +270,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     source, source_length = bytecode, code_length
                 offset, count = load256(second), load256(top - 96)
                 if operation == Op.RETURNDATACOPY:
+                    # The latest nested call's output lies between these two pointers.
                     source, source_length = machine.returned, machine.returned_next - machine.returned
                 memory_size, gas = expand(machine, memory, memory_size, end_of(load256(first), count), gas)
                 price = GAS_COPY_WORD * words_of(u64(count))
@@ -282,7 +286,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(top, u256(code_length))
                 top += WORD
             case Op.GASPRICE:
-                store256(top, machine.price)
+                store256(top, machine.price)  # the effective price in wei per gas
                 top += WORD
             case Op.EXTCODECOPY:
                 if is_tight(machine):
@@ -302,7 +306,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     return OUT_OF_GAS
                 gas -= price
                 if count != 0:
-                    source, source_length = memory, 0
+                    source, source_length = memory, 0  # without code, only zeros are copied and any pointer will do
                     if has_code(account):
                         source, source_length = account.code.text, account.code.length
                     copy_padded(memory + u64(load256(second)), source, source_length, load256(top - 96), u64(count))
@@ -317,7 +321,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     # An entry is two words: the block number plus one (0 if unused), and the hash.
                     cache_entry = machine.hashes + 64 * (u64(number) & 0xFF)
                     if load256(cache_entry) != number + 1:
-                        machine.wanted = number
+                        machine.wanted = number  # the request's argument
                         _save(frame, pc, gas_before, top, memory_size)
                         return ASK_BLOCK_HASH
                     block_hash = load256(cache_entry + 32)
@@ -407,6 +411,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top = second
             case Op.JUMP:
                 target = load256(first)
+                # `jumps` has one byte for each byte of code, which is 1 at a valid JUMPDEST.
                 if target >= u256(code_length) or not load8(frame.code.jumps + u64(target)):
                     return INVALID_JUMP
                 pc = u64(target)
@@ -443,7 +448,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = transient_at(machine, frame.account, load256(first))
-                change256(machine, address_of(slot.value), load256(second))
+                change256(machine, address_of(slot.value), load256(second))  # a write that a revert undoes
                 top = second
             case Op.MCOPY:
                 to, offset, count = load256(first), load256(second), load256(top - 96)
@@ -470,6 +475,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top += WORD
             case _ if operation in PUSHES:
                 width = operation - Op.PUSH0
+                # Read 32 bytes, which the code's padding allows, and keep the first `width` of them.
                 store256(top, swap_bytes(load256(bytecode + pc + 1)) >> (256 - 8 * width))
                 pc += width
                 top += WORD
@@ -490,6 +496,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 price = GAS_LOG_BYTE * u64(count)
                 if gas_left == NO_GAS or gas_left < price:
                     return OUT_OF_GAS
+                # The log buffer must have room for the data; the reserve STEP_BYTES covers header and topics.
                 if machine.logs_next + u64(count) + STEP_BYTES > machine.logs_end:
                     _save(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, u64(count))

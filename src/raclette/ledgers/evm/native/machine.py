@@ -56,6 +56,7 @@ from raclette.primitives.kernel import keccak
 
 _CURVE = (bn254_field, bn254_curve, bn254_pairing)
 _KERNELS = (words, keccak, memory, state, blake2b, *_CURVE, precompiles, loop, calls, message)
+# The `Result.error` for each ending; None means success.
 _ENDINGS = {
     layout.STOPPED: None,
     layout.RETURNED: None,
@@ -110,6 +111,7 @@ class Kernels:
         """Load the kernels from the cache, or compile them in about three seconds. Raises CodeUnavailable."""
         code = MachineCode("evm", _identity(), lambda: translate(_KERNELS))
         pointer, integer = ctypes.c_void_p, ctypes.c_uint64
+        # The arguments are the kernel's name, its result type and its parameter types.
         self.credit = code.function("credit", integer, pointer, ctypes.c_char_p)
         self.transact = code.function("transact", integer, pointer, ctypes.c_char_p)
         self.reindex = code.function("reindex", None, pointer, pointer, integer)
@@ -126,7 +128,7 @@ def _identity() -> str:
 def is_compiled() -> bool:
     """Return whether the kernels are cached on this computer, so that they load in milliseconds."""
     try:
-        return is_kept("evm", _identity())
+        return is_kept("evm", _identity())  # looks in the cache on disk
     except CodeUnavailable:
         return False
 
@@ -147,7 +149,7 @@ def _rules_of(fork: Fork) -> Region:
     for index, opcode in enumerate(opcodes_of(fork)):
         rule = 0xFFFF << 32  # this impossible minimum marks an opcode that the fork lacks
         if opcode is not None:
-            max_items = STACK_MAX - max(0, opcode.leaves - opcode.takes)
+            max_items = STACK_MAX - max(0, opcode.leaves - opcode.takes)  # items pushed minus items popped
             rule = opcode.gas | 32 * opcode.takes << 32 | 32 * max_items << 48
         region.write(region.address + 8 * index, rule.to_bytes(8, "little"))
     return region
@@ -155,7 +157,7 @@ def _rules_of(fork: Fork) -> Region:
 
 @cache
 def _terms_of(fork: Fork) -> tuple[int, ...]:
-    """Return the fork's surcharges for a cold account and a cold slot, and its last precompile."""
+    """Return the fork's surcharges for a cold account and a cold slot, and its last consecutive precompile."""
     has_cold_access = fork >= Fork.BERLIN
     precompiles = map(int.from_bytes, precompiles_of(fork))
     return (
@@ -176,6 +178,8 @@ def _analyse_code(code_hash: bytes, code: bytes) -> Region:
         length = len(code)
         region = Region(Code.size + 2 * length + calls.PADDING)
         text = region.address + Code.size
+        # The fields are hash, delegation target, length, pointers to bytecode and jump map, and the delegation flag.
+        # `analyse` fills in the jump map and any delegation (EIP-7702).
         head = _CODE.pack(word(int.from_bytes(code_hash)), bytes(32), length, text, text + length + calls.PADDING, 0)
         region.write(region.address, head + code)
         kernels().analyse(region.address)
@@ -201,7 +205,8 @@ class NativeMachine:
             environment = environment._replace(base_fee=0)
         self._kernels = kernels()
         self._fork = fork
-        # The machine keeps its table alive: of two that threads build at once, the cache keeps only one.
+        # The kernels hold only the table's address, so this reference keeps it alive. The cache does not suffice: if
+        # two threads build the table at once, it keeps only one copy.
         self._rules = _rules_of(fork)
         self._environment = environment
         self._reader = reader
@@ -243,6 +248,8 @@ class NativeMachine:
 
     def transact(self, message: Message) -> Result | Refusal:
         """Execute one transaction after those before it, its fee included."""
+        # `flaw` is a refusal that holds in any state, `packed` the transaction in the kernels' layout, and `created`
+        # the address of the contract that it would create.
         _, flaw, packed, created = order_of(message, self._fork)
         # A `free` message is a call without a fee, which takes none of the block's gas.
         refusal = flaw or (None if message.free else self._check_against_block(message))
@@ -279,11 +286,17 @@ class NativeMachine:
         """Make a fee-free system call at the start of a block (EIP-2935, EIP-4788)."""
         account = self._reader.account(to)
         if account is not None and account.code_hash != EMPTY_CODE_HASH:
-            self._run(self._kernels.transact, pack(Message(SYSTEM_ADDRESS, 0, to, 0, data, SYSTEM_GAS, free=True)))
+            self._run(
+                self._kernels.transact,
+                pack(Message(SYSTEM_ADDRESS, nonce=0, to=to, value=0, data=data, gas=SYSTEM_GAS, free=True)),
+            )
 
     def credit(self, address: bytes, amount: int) -> None:
         """Mint money to an account, for a block reward or withdrawal."""
-        self._run(self._kernels.credit, pack(Message(SYSTEM_ADDRESS, 0, address, amount, b"", 0, free=True)))
+        self._run(
+            self._kernels.credit,
+            pack(Message(SYSTEM_ADDRESS, nonce=0, to=address, value=amount, data=b"", gas=0, free=True)),
+        )
 
     # Requests of the kernels
 
@@ -306,6 +319,7 @@ class NativeMachine:
             # `wanted` is the request's argument; `about` is the account that owns a requested slot or code.
             wanted, about = _REQUEST.unpack_from(shared.control.bytes, _REQUEST_AT)
             if status == layout.ASK_ROOM:
+                # Enlarge the buffers that are nearly full. `reindex` refills the hash table if that grows.
                 shared.make_room(number(wanted), self._kernels.reindex)
             elif status == layout.ASK_PRECOMPILE:
                 self._call_precompile(_address(wanted))
@@ -332,7 +346,7 @@ class NativeMachine:
         account = self._loaded[address] = self._reader.account(address)
         if account is None:
             return bytes(32), _EMPTY_HASH, 0, 0, 1
-        # Storage matters only at addresses where a contract could be created.
+        # Existing storage prevents a contract creation (EIP-7610). Look for it only if no nonce or code does so anyway.
         is_creatable = not account.nonce and account.code_hash == EMPTY_CODE_HASH
         has_empty_storage = is_creatable and not self._reader.has_storage(address)
         return word(account.balance), account.code_hash[::-1], account.nonce, 1, int(has_empty_storage)
@@ -348,13 +362,14 @@ class NativeMachine:
             outcome = gas, self._memory.put_answer(output), len(output), layout.RETURNED
         else:
             outcome = 0, 0, 0, layout.OUT_OF_GAS if gas < 0 else layout.PRECOMPILE_FAILED
-        _CALL.pack_into(control, _CALL_AT, *outcome, layout.ASK_PRECOMPILE)
+        _CALL.pack_into(control, _CALL_AT, *outcome, layout.ASK_PRECOMPILE)  # the last field names the request
 
     # What has changed
 
     def changes(self) -> Changes:
         """Return all differences from the parent's state, sorted by address."""
-        # Changed slots by the storage number (`Account.storage`) that links them to their account.
+        # `gather` runs a kernel that lists the changed slots or accounts as packed records. The slots are grouped by
+        # the storage number (`Account.storage`) that links them to their account.
         storages: dict[int, dict[int, int]] = {}
         for storage, slot, value in _SLOT.iter_unpack(self._memory.gather(self._kernels.gather_slots)):
             storages.setdefault(storage, {})[number(slot)] = number(value)
@@ -365,10 +380,11 @@ class NativeMachine:
             address = key[12:]
             before, slots = self._loaded[address], storages.get(storage, {})
             after = AccountRecord(nonce, number(balance), code_hash) if exists else None
-            is_wiped = bool(wiped) and before is not None
+            is_wiped = bool(wiped) and before is not None  # deleted in this block, so its stored slots must go
             if after != before or slots or is_wiped:
                 changed[address] = AccountChange(after, slots, is_wiped)
-            # An account whose code was removed still has the pointer.
+            # Collect new code. `code` points to a `Code` record and can outlast the code's removal, so test the hash
+            # too.
             if not code or after is None or code_hash == EMPTY_CODE_HASH:
                 continue
             if before is None or before.code_hash != code_hash:
@@ -389,6 +405,7 @@ def _read_logs(data: bytes) -> tuple[tuple[Log, ...], tuple[Move, ...]]:
     while offset < len(data):
         address, topic_count, length = _LOG.unpack_from(data, offset)
         start = offset + _LOG.size
+        # For a move, this field holds MOVE plus its kind, and two words follow: receiver and value.
         if topic_count >= layout.MOVE:
             offset = start + 64
             receiver, value = data[start + 12 : start + 32], int.from_bytes(data[start + 32 : offset])

@@ -45,7 +45,7 @@ def expand(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tupl
     cost = _price(new_size >> 5) - _price(size >> 5)
     if gas < cost:
         return size, NO_GAS
-    fill(memory + size, 0, new_size - size)
+    fill(memory + size, 0, new_size - size)  # zero the new bytes, which an earlier frame may have used
     return new_size, gas - cost
 
 
@@ -66,8 +66,9 @@ def copy_padded(to: u64, source: u64, length: u64, offset: u256, count: u64) -> 
 @inline
 def word_at(source: u64, length: u64, offset: u256) -> u256:
     """Return the zero-padded word at `offset` in the `length` bytes at `source`."""
+    # `load256` reads little-endian, and the EVM's data is big-endian, hence `swap_bytes`.
     if length >= 32 and offset <= u256(length - 32):
         return u256(swap_bytes(load256(source + u64(offset))))
-    padded = scratch(32)
+    padded = scratch(32)  # a buffer of 32 bytes on the stack
     copy_padded(padded, source, length, offset, 32)
     return u256(swap_bytes(load256(padded)))

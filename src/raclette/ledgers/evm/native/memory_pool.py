@@ -12,8 +12,8 @@ from raclette.ledgers.evm.native.layout import STEP_BYTES, Frame, Machine
 from raclette.ledgers.evm.native.regions import Region
 from raclette.ledgers.evm.schedule import DEPTH_MAX, HASHES_KEPT
 
-# Limit on the EVM memory and init code of all call frames of a transaction. A thousand million gas could not fill it:
-# 1,024 frames with 21,600 words each, and 100 kB for code.
+# Limit on the EVM memory and init code of all call frames of a transaction. The highest gas limit, 10**9, cannot fill
+# it: spread over 1,024 frames, it buys each 21,600 words of 32 bytes, which leaves each over 100 kB for init code.
 MEMORY_BYTES_MAX = 1 << 30
 _HASHES_BYTES = 64 * HASHES_KEPT  # each cached block hash takes 32 bytes, and 32 for its block number
 # Initial sizes. Regions grow on demand; those above _KEPT_BYTES_MAX are not reused.
@@ -23,7 +23,7 @@ LINE_BYTES = 1 << 18
 _KEPT_BYTES_MAX = 1 << 24
 # Free bytes that `make_room` ensures beyond those requested. STEP_BYTES is what one instruction requires.
 SPARE_BYTES = 4 * STEP_BYTES
-_IDLE_MAX = 4
+_IDLE_MAX = 4  # capacity of the pool
 # Per-process secret of the index's hash function, against collision attacks; derived from Python's own hash seed.
 _SECRET = hash("the index of accounts and slots") & (1 << 64) - 1
 
@@ -41,10 +41,12 @@ class MachineMemory:
     """
 
     def __init__(self) -> None:
+        # Depths run from 0 to DEPTH_MAX, and a call that is too deep gets one more frame before it fails.
         self.control = Region(Machine.size + _HASHES_BYTES + Frame.size * (DEPTH_MAX + 2))
         self.address = self.control.address
         self._stacks = Region(STACK_BYTES * (DEPTH_MAX + 2))
         self._memory = Region(MEMORY_BYTES_MAX)
+        # The lines are the undo log, the list of touched accounts, the event logs and the latest call's return data.
         self._lines = {name: Region(LINE_BYTES) for name in ("journal", "touched", "logs", "returned")}
         self._chunks = {name: [Region(CHUNK_BYTES)] for name in ("arena", "codes")}
         self._index = Region(INDEX_BYTES)
@@ -67,10 +69,11 @@ class MachineMemory:
     def give_back(self) -> None:
         """Return the memory to the pool."""
         if len(idle) < _IDLE_MAX:
-            self._memory.forget(_KEPT_BYTES_MAX)
+            self._memory.forget(_KEPT_BYTES_MAX)  # returns the pages beyond this size to the operating system
             idle.append(self)
 
     def _clean(self) -> None:
+        """Reset the record, the cached block hashes and the index, so that nothing of the previous block is found."""
         if not self._initial_record:
             self._lay_out()
             self._initial_record = bytes(self.control.bytes[: Machine.size])
@@ -87,7 +90,7 @@ class MachineMemory:
         for name, line in self._lines.items():
             if line.size > _KEPT_BYTES_MAX:
                 line = self._lines[name] = Region(LINE_BYTES)
-            self._point_to_line(name, line, 0)
+            self._point_to_line(name, line, used=0)
         for name, chunks in self._chunks.items():
             del chunks[1:]
             self._point_to_last_chunk(name)
@@ -173,5 +176,6 @@ class MachineMemory:
         self.set(**values)
 
     def _point_to_last_chunk(self, name: str) -> None:
+        """Let the kernels allocate from the newest chunk. They advance the field `name` to the next free address."""
         chunk = self._chunks[name][-1]
         self.set(**{name: chunk.address, f"{name}_end": chunk.address + chunk.size})

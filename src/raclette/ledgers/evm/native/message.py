@@ -7,6 +7,10 @@ code and funds are not checked.
 When state is not loaded or a buffer lacks room, a function returns a request (ASK_*) to the *host*, the Python side.
 The host answers and calls `transact` again, which re-enters the current phase, until it returns DONE or a *refusal*: a
 code for why the transaction is invalid. Source: Yellow Paper, section 6; EIP-1559, 3529, 3651, 7623, 7702.
+
+`account_at` returns null for an account that is not loaded, and notes its address for the request. A *warm* account or
+slot is cheaper to access (EIP-2929). A `Delegation` is an authorization of EIP-7702, by which its signer, the
+*authority*, makes its account run another account's code.
 """
 
 from __future__ import annotations
@@ -76,7 +80,7 @@ GAS_PER_AUTHORITY_KNOWN = 12_500  # EIP-7702: refund for an authorization whose 
 @exported
 def transact(machine: Machine, order: Order) -> u64:
     """Run a transaction until it ends or needs the host. `order` must not move in the meantime."""
-    take_answer(machine)
+    take_answer(machine)  # stores the host's answer to the previous request, if there was one
     while True:
         status = CONTINUE
         match machine.phase:
@@ -101,7 +105,7 @@ def transact(machine: Machine, order: Order) -> u64:
 def credit(machine: Machine, order: Order) -> u64:
     """Mint `value` to the account `to`, as a transaction without a call."""
     take_answer(machine)
-    if is_tight(machine):
+    if is_tight(machine):  # a buffer is nearly full
         return ask_room(machine, 0)
     account = account_at(machine, order.to)
     if not u64(account):
@@ -114,8 +118,10 @@ def credit(machine: Machine, order: Order) -> u64:
 
 def _begin(machine: Machine) -> None:
     """Reset the per-transaction state."""
+    # Marks such as `warm`, `touched` and `destroyed` hold a transaction's number, so a new number expires them all.
     machine.transaction += 1
     machine.refund = 0
+    # Empty the undo log, the touched accounts, the logs and the return data; `…_next` is a buffer's write position.
     machine.journal_next = machine.journal
     machine.touched_next = machine.touched
     machine.logs_next = machine.logs
@@ -142,7 +148,7 @@ def _accept(machine: Machine, order: Order) -> None:
 def _check(machine: Machine) -> u64:
     """Load the accounts that the transaction names, validate it and charge the fee."""
     needed = STEP_BYTES + NAMED_BYTES * (machine.access_count + machine.delegation_count)
-    if lacks(machine, needed):
+    if lacks(machine, needed):  # a buffer has fewer free bytes than that
         return ask_room(machine, needed)
     sender, to = account_at(machine, machine.sender), account_at(machine, machine.to)
     if not u64(sender):
@@ -225,6 +231,7 @@ def _warm_up(machine: Machine, sender: Account) -> None:
         account = account_at(machine, access.address)
         warm_up(machine, account)
         if access.is_slot:
+            # Find or add the slot's cache entry. Its value is loaded only when an instruction needs it.
             slot = Slot(find(machine, access.slot, account.storage))
             if not u64(slot):
                 slot = Slot(add(machine, access.slot, account.storage, Slot.size))
@@ -245,9 +252,9 @@ def _delegate(machine: Machine) -> None:
             continue
         if authority.exists:
             machine.refund += GAS_PER_AUTHORITY_KNOWN
-        touch(machine, authority)
+        touch(machine, authority)  # creates the account if necessary, and marks it as changed
         authority.nonce += 1
-        if delegation.address == 0:
+        if delegation.address == 0:  # the zero address revokes a delegation
             authority.code_hash = EMPTY_HASH
             authority.code = Code(0)
         else:
@@ -270,7 +277,7 @@ def _call_first(machine: Machine) -> u64:
     """Set up and start the outermost frame; return CONTINUE or a request to the host."""
     to = account_at(machine, machine.to)
     if not machine.creates:
-        status = code_of(machine, to)
+        status = code_of(machine, to)  # a request, unless the code to run is already loaded
         if status != CONTINUE:
             return status
     frame = Frame(machine.frames)
@@ -291,11 +298,11 @@ def _call_first(machine: Machine) -> u64:
         return begin_creation(machine, sender, machine.data, machine.data_length)
     frame.data = machine.data
     frame.data_length = machine.data_length
-    frame.code = runs(machine, to)  # follows a delegation
+    frame.code = runs(machine, to)  # the account's code, or that of its delegate; null if there is none
     if u64(frame.code) and to.code.delegates and machine.fork >= Fork.PRAGUE:
         warm_up(machine, account_at(machine, to.code.target))
     transfer(machine, sender, to, machine.value)
-    return begin(machine, machine.to)
+    return begin(machine, machine.to)  # deals with a precompile or an account without code; `_run` executes code
 
 
 def _run(machine: Machine) -> u64:
@@ -307,7 +314,7 @@ def _run(machine: Machine) -> u64:
             if status == ENTER:  # a call, creation or SELFDESTRUCT
                 status = step(machine, machine.frame)
         if status >= STOPPED:  # codes from STOPPED on say how the frame ended
-            status = finish(machine, status)
+            status = finish(machine, status)  # keeps or reverts the frame's changes, and returns to its caller
         if status != CONTINUE:
             return status
     machine.phase = SETTLEMENT
@@ -324,13 +331,14 @@ def _pay(machine: Machine) -> None:
     max_refund = used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
     machine.gas_most = machine.floor if used < machine.floor else used  # the gas before refunds
     used -= max_refund if machine.refund > max_refund else machine.refund
-    if used < machine.floor:  # EIP-7623
+    if used < machine.floor:  # the minimum charge for the transaction's data (EIP-7623)
         used = machine.floor
     machine.gas_used = used
     if not machine.free:
         sender = account_at(machine, machine.sender)
         set_balance(machine, sender, sender.balance + u256(machine.gas - used) * machine.price)
         beneficiary = account_at(machine, machine.beneficiary)
+        # On a chain that does not burn the base fee, the beneficiary receives it too.
         tip = machine.price - (machine.base_fee if machine.burns else 0)
         set_balance(machine, beneficiary, beneficiary.balance + u256(used) * tip)
 
@@ -355,5 +363,5 @@ def _remove(account: Account) -> None:
     account.nonce = 0
     account.balance = 0
     account.code_hash = EMPTY_HASH
-    account.wiped = 1
+    account.wiped = 1  # tells the host to delete the stored slots
     account.blank = 1  # slots now read as zero without a request to the host

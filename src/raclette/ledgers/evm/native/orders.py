@@ -17,6 +17,7 @@ from raclette.ledgers.evm.native.layout import Access, Delegation
 from raclette.ledgers.evm.native.layout import Order as Layout
 from raclette.ledgers.evm.native.regions import packer, word
 
+# The `struct.Struct` of each record, from its first to its last field. It pads a 20-byte address to a word.
 _HEAD = packer(Layout, "sender", "data_length")[1]
 _ACCESS = packer(Access, "address", "is_slot")[1]
 _DELEGATION = packer(Delegation, "chain_id", "nonce")[1]
@@ -44,10 +45,10 @@ def order_of(message: Message, fork: Fork) -> Order:
 def _make_order(message: Message, fork: Fork) -> Order:
     refusal = flaw(message, fork)
     if refusal is not None:
-        return Order(fork, refusal, b"", None)
+        return Order(fork, flaw=refusal, packed=b"", created=None)
     created = None if message.to else created_address(message.sender, message.nonce)
     packed = pack(message, created, most_wei(message), intrinsic_gas(message, fork), floor_gas(message, fork))
-    return Order(fork, None, packed, created)
+    return Order(fork, flaw=None, packed=packed, created=created)
 
 
 def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsic: int = 0, floor: int = 0) -> bytes:
@@ -70,10 +71,10 @@ def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsi
         message.gas,
         intrinsic,
         floor,
-        message.to is None,
-        message.free,
-        message.unlocked,
-        message.may_create,
+        message.to is None,  # the transaction creates a contract
+        message.free,  # no fee, and no check of the sender's nonce, code or funds
+        message.unlocked,  # the sender may be a contract (for development)
+        message.may_create,  # CREATE and CREATE2 are permitted
         blob_gas(message),
         len(accesses) // Access.size,
         len(delegations) // Delegation.size,
@@ -95,5 +96,6 @@ def _pack_accesses(message: Message) -> Iterator[bytes]:
 def _pack_delegations(message: Message) -> Iterator[bytes]:
     """Yield the EIP-7702 authorizations, except those with a bad signature or a nonce or chain ID out of range."""
     for chain_id, address, nonce, authority in message.authorizations or ():
+        # `authority` is the recovered signer. NONCE_END is 2**64 - 1, the nonce that cannot be raised.
         if authority is not None and nonce < NONCE_END and chain_id.bit_length() <= 256:
             yield _DELEGATION.pack(word(chain_id), authority[::-1], address[::-1], nonce)

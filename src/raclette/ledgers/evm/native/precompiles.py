@@ -17,8 +17,8 @@ from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.primitives.kernel import fill, load8, load32, scratch, store8, swap_bytes, u32, u64
 
 _IDENTITY, _EC_ADD, _EC_MUL, _PAIRING, _BLAKE2 = 4, 6, 7, 8, 9
-_BLAKE2_BYTES = 213
-_PAIR_BYTES = 192
+_BLAKE2_BYTES = 213  # the only valid input length (EIP-152)
+_PAIR_BYTES = 192  # one pair of points in the pairing's input (EIP-197)
 
 
 def _prices(number: int, data: bytes = b"") -> tuple[int, ...]:
@@ -35,19 +35,19 @@ _EC_MUL_GAS = _prices(_EC_MUL)
 _PAIRING_GAS = _prices(_PAIRING)
 _ONE_PAIR_GAS = _prices(_PAIRING, bytes(_PAIR_BYTES))
 # Minimum gas of the precompiles with numbers below _COUNT, at index fork * _COUNT + number.
-_COUNT = 18
+_COUNT = 18  # the consecutively numbered precompiles end at 17
 _MIN_GAS = tuple(price for prices in zip(*map(_prices, range(_COUNT)), strict=True) for price in prices)
 
 
 def _price(fork: u64, number: u64, data: u64, length: u64) -> u64:
     match number:
-        case 4:
+        case 4:  # _IDENTITY
             return _IDENTITY_GAS[fork] + words_of(length) * (_ONE_WORD_GAS[fork] - _IDENTITY_GAS[fork])
-        case 6:
+        case 6:  # _EC_ADD
             return _EC_ADD_GAS[fork]
-        case 7:
+        case 7:  # _EC_MUL
             return _EC_MUL_GAS[fork]
-        case 8:
+        case 8:  # _PAIRING
             return _PAIRING_GAS[fork] + length // _PAIR_BYTES * (_ONE_PAIR_GAS[fork] - _PAIRING_GAS[fork])
         case _:  # _BLAKE2 costs one gas per round
             return _rounds(data) if length == _BLAKE2_BYTES else 0
@@ -70,7 +70,8 @@ def run_precompile(machine: Machine, frame: Frame, number: u64) -> u64:
     frame.gas -= price
     # The output goes straight to the buffer for return data, which is always larger than 64 bytes.
     frame.output = machine.returned
-    frame.output_length = 64
+    frame.output_length = 64  # the size of a curve point, and of BLAKE2's state
+    # Addition and multiplication read up to 128 bytes. Copy these to a buffer on the stack, padded with zeros.
     padded_input = scratch(128)
     copy_padded(padded_input, data, length, 0, 128)
     is_valid: bool = True

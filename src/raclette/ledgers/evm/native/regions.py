@@ -11,7 +11,8 @@ import sys
 
 from raclette.primitives.kernel import Field, Record
 
-# Without it, Linux refuses to fork a process whose regions exceed the memory. Python names it from 3.13 on.
+# This flag maps memory without reserving swap space. Without it, Linux refuses to fork a process whose regions exceed
+# the computer's memory. `mmap` has the constant only from Python 3.13 on; 0x4000 is its value on Linux.
 _NO_RESERVE = getattr(mmap, "MAP_NORESERVE", 0x4000 if sys.platform == "linux" else 0)
 # Pages are allocated on first access, so an unused large region costs nothing.
 _FLAGS = getattr(mmap, "MAP_PRIVATE", 0) | getattr(mmap, "MAP_ANONYMOUS", 0) | _NO_RESERVE
@@ -31,7 +32,7 @@ class Region:
     @staticmethod
     def allot(size: int) -> mmap.mmap | memoryview:
         """Map anonymous memory."""
-        if sys.platform == "win32":  # it counts all pages against the paging file
+        if sys.platform == "win32":  # Windows takes no flags, and counts even unused pages against the paging file
             return mmap.mmap(-1, size)
         return mmap.mmap(-1, size, flags=_FLAGS)
 

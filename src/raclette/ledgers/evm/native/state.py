@@ -46,10 +46,11 @@ from raclette.primitives.kernel import (
 # This bit is set in the group of a transient slot (EIP-1153).
 TRANSIENT = 2**63
 ALWAYS = 2**64 - 1  # `Account.warm` of a precompile: warm in every transaction
-# This precompile stays touched after running out of gas, as once happened on mainnet (EIP-161, addendum).
+# Address of the one account whose `touch` a revert does not undo. Ethereum keeps this exception because mainnet once
+# deleted that precompile's empty account after a call to it ran out of gas (EIP-161, addendum).
 RIPEMD160 = 3
-P256VERIFY = 0x100  # EIP-7951
-# EIP-2929: the cold access is charged separately.
+P256VERIFY = 0x100  # EIP-7951: the only precompile outside the consecutive addresses 1 to `machine.precompiles`
+# Gas for overwriting a non-zero slot since EIP-2929, which charges the cold access separately.
 GAS_WRITE_WARM = GAS_WRITE - GAS_COLD_SLOT
 # A journal entry has the memory address (8 bytes), a flag for a 256-bit rather than 64-bit write (8), and the old
 # value.
@@ -62,7 +63,7 @@ def _place_of(machine: Machine, key: u256, group: u64) -> u64:
     secret = machine.secret
     low = _fold(u64(key) ^ secret, u64(key >> 64) ^ group ^ rotate_left(secret, 16))
     high = _fold(u64(key >> 128) ^ rotate_left(secret, 32), u64(key >> 192) ^ rotate_left(secret, 48))
-    return (low ^ high) & machine.mask
+    return (low ^ high) & machine.mask  # the number of buckets, a power of two, minus one
 
 
 @inline
@@ -83,7 +84,7 @@ def find(machine: Machine, key: u256, group: u64) -> u64:
 
 
 def add(machine: Machine, key: u256, group: u64, size: u64) -> u64:
-    """Add a zeroed entry. The caller has checked `is_tight`."""
+    """Add a zeroed entry of `size` bytes and return its address. The caller has checked for room (`is_tight`)."""
     entry = Entry(machine.arena)
     machine.arena += size
     fill(u64(entry), 0, size)
@@ -113,7 +114,7 @@ def reindex(machine: Machine, old: u64, count: u64) -> None:
 
 @inline
 def is_tight(machine: Machine) -> bool:
-    """Return whether a region lacks the room for one step, so that the host must enlarge it."""
+    """Return whether a region lacks the room for one instruction, so that the host must enlarge it."""
     return lacks(machine, STEP_BYTES)
 
 
@@ -185,6 +186,7 @@ def gather_accounts(at: u64, end: u64, to: u64) -> u64:
             continue
         at += Account.size
         if account.changed:
+            # The host expects address and code hash in big-endian order.
             output = WrittenAccount(to)
             output.address = swap_bytes(account.key)
             output.balance = account.balance
@@ -193,7 +195,7 @@ def gather_accounts(at: u64, end: u64, to: u64) -> u64:
             output.code = u64(account.code)
             output.exists = account.exists
             output.storage = account.storage
-            output.wiped = account.wiped
+            output.wiped = account.wiped  # it was deleted in this block, with its storage
             to += WrittenAccount.size
     return to
 
@@ -207,7 +209,7 @@ def gather_slots(at: u64, end: u64, to: u64) -> u64:
             at += Account.size
             continue
         at += Slot.size
-        if slot.value != slot.initial and slot.group < TRANSIENT:
+        if slot.value != slot.initial and slot.group < TRANSIENT:  # `initial` is the value before the block
             output = WrittenSlot(to)
             output.storage = slot.group
             output.key = slot.key
@@ -229,8 +231,8 @@ def take_answer(machine: Machine) -> None:
             account.nonce = machine.answer_nonce
             account.balance = machine.answer
             account.code_hash = machine.answer_hash
-            account.blank = machine.answer_blank
-            machine.storages += 1
+            account.blank = machine.answer_blank  # its storage is known to be empty
+            machine.storages += 1  # a new group for its slots
             account.storage = machine.storages
             if is_precompile(machine, machine.wanted):
                 account.warm = ALWAYS
@@ -242,6 +244,7 @@ def take_answer(machine: Machine) -> None:
             slot.initial = machine.answer
             slot.known = 1
         case 4:  # ASK_BLOCK_HASH
+            # The cache has 256 entries of 64 bytes, indexed by the block number modulo 256.
             cache_entry = machine.hashes + 64 * (u64(machine.wanted) & 0xFF)
             store256(cache_entry, machine.wanted + 1)  # the block number plus one, since 0 marks an unused entry
             store256(cache_entry + 32, machine.answer)
@@ -278,6 +281,7 @@ def account_at(machine: Machine, address: u256) -> Account:
 @inline
 def visit(machine: Machine, account: Account) -> u64:
     """Warm an account; return the additional gas if it was cold (EIP-2929)."""
+    # Cold means not yet accessed in this transaction. Its extra gas, `cold_account`, is 0 before the Berlin fork.
     if machine.cold_account == 0 or account.warm >= machine.transaction:
         return 0
     change64(machine, address_of(account.warm), machine.transaction)
@@ -341,7 +345,7 @@ def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
     slot = Slot(find(machine, key, account.storage))
     if u64(slot) == 0:
         slot = Slot(add(machine, key, account.storage, Slot.size))
-    if slot.known == 0:
+    if slot.known == 0:  # its value is not loaded yet
         if account.blank == 0:  # the unloaded slots of a blank account are known to be zero
             machine.wanted = key
             machine.about = account.key
@@ -349,7 +353,7 @@ def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
         slot.known = 1
     if slot.since != machine.transaction:
         slot.since = machine.transaction
-        slot.original = slot.value
+        slot.original = slot.value  # the value at the start of the transaction, on which SSTORE's gas depends
     return slot
 
 
@@ -366,15 +370,16 @@ def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas:
     """Execute SSTORE; return the remaining gas, or NO_GAS."""
     cold_gas = visit_slot(machine, slot)
     if cold_gas:
-        cold_gas += GAS_WARM  # a write's fixed gas includes no warm access
+        cold_gas += GAS_WARM  # `visit_slot` assumes that the fixed gas covered a warm access, but SSTORE has none
     fork = machine.fork
     current, original = slot.value, slot.original
+    # These forks charge for a transaction's net change of the slot. Petersburg, which lies between them, does not.
     if fork >= Fork.ISTANBUL or fork == Fork.CONSTANTINOPLE:
         cost = _cost_of_write(machine, current, original, value) + cold_gas
     else:
         cost = GAS_WRITE_NEW if current == 0 and value != 0 else GAS_WRITE
         if current != 0 and value == 0:
-            machine.refund += 15_000
+            machine.refund += 15_000  # for clearing a slot
     if gas < cost:
         return NO_GAS
     if current != value:
@@ -397,6 +402,7 @@ def _cost_of_write(machine: Machine, current: u256, original: u256, value: u256)
         if value == 0:
             machine.refund += clear_refund
         return reset_gas
+    # An earlier write of this transaction has paid for changing the slot, so only the refunds need correcting.
     if original != 0:
         if current == 0:
             machine.refund -= clear_refund

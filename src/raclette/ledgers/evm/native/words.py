@@ -26,7 +26,7 @@ from raclette.primitives.kernel import (
     u512,
 )
 
-ONES = 2**64 - 1
+ONES = 2**64 - 1  # the largest digit
 # Initial approximations of a reciprocal, indexed by the divisor's highest nine bits.
 _GUESSES = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
 
@@ -93,6 +93,7 @@ def divide(place: u64, digits: u64, divisor: u256) -> u256:
             quotient_digit -= 1
         store64(at, quotient_digit)
         at -= 8
+    # The lowest digits now hold the normalised remainder, and the quotient lies above them.
     rest = _take_rest(place, divisor_digits) >> shift
     _move_down(place, digits, divisor_digits)
     return rest
@@ -132,7 +133,7 @@ def _estimate(at: u64, top: u64, second: u64, inverse: u64) -> u64:
     addition, `rest < top` means that the remainder has overflowed a digit, which ends the correction.
     """
     high, middle, low = load64(at), load64(at - 8), load64(at - 16)
-    if high >= top:
+    if high >= top:  # the quotient of the top digits would not fit a digit, so start from the largest one
         estimate, rest = ONES, middle + top
         if rest < top:
             return estimate
@@ -187,11 +188,11 @@ def quotient(left: u256, right: u256) -> u256:
     """Return left // right; 0 for a divisor of 0."""
     if right == 0:
         return 0
-    if (left | right) >> 64 == 0:
+    if (left | right) >> 64 == 0:  # both fit one digit, which the processor divides directly
         return u256(u64(left) // u64(right))
     if left < right:
         return 0
-    buffer = scratch(80)
+    buffer = scratch(80)  # bytes for a word's 4 digits, the extra one that `divide` needs, and a margin
     store256(buffer, left)
     divide(buffer, 4, right)
     return load256(buffer)
@@ -229,7 +230,8 @@ def remainder_signed(left: u256, right: u256) -> u256:
 
 
 def _remainder_wide(left: u512, digits: u64, right: u256) -> u256:
-    buffer = scratch(112)
+    """Return left % right, where `left` has at most `digits` digits and `right` is not zero."""
+    buffer = scratch(112)  # 64 bytes for `left`, then 48 zeroed ones for the extra digit of `divide` and a margin
     store256(buffer, u256(left))
     store256(buffer + 32, u256(left >> 256))
     fill(buffer + 64, 0, 48)
@@ -243,7 +245,7 @@ def sum_modulo(left: u256, right: u256, modulus: u256) -> u256:
     total = u512(left) + u512(right)
     if total < u512(modulus):
         return u256(total)
-    return _remainder_wide(total, 5, modulus)
+    return _remainder_wide(total, 5, modulus)  # a sum has up to 257 bits, or 5 digits
 
 
 def product_modulo(left: u256, right: u256, modulus: u256) -> u256:
@@ -253,7 +255,7 @@ def product_modulo(left: u256, right: u256, modulus: u256) -> u256:
     product = u512(left) * u512(right)
     if product < u512(modulus):
         return u256(product)
-    return _remainder_wide(product, 8, modulus)
+    return _remainder_wide(product, 8, modulus)  # a product has up to 512 bits, or 8 digits
 
 
 def power(base: u256, exponent: u256) -> u256:
