@@ -15,7 +15,7 @@ class Code:
 
     def __init__(self, raw: bytes) -> None:
         self.raw = raw
-        self.padded = raw + bytes(33)
+        self.padded = raw + bytes(33)  # the operand of a final PUSH32, and one STOP (opcode 0)
 
     @cached_property
     def jumps(self) -> frozenset[int]:

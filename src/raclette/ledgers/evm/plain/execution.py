@@ -4,6 +4,8 @@ Waiting frames are kept in a list, so a call depth of 1,024 needs no recursion i
 
 This is part of the EVM interpreter in plain Python. A `Frame` runs one call's opcodes until it returns either its
 `CallResult` or a nested `Call`. The *world* is the journalled state that all frames share.
+
+A `CallResult` is (error, remaining gas, output); its error is None on success.
 """
 
 from raclette.chain.receipt import CREATE, CREATE2, TRANSFER, Move
@@ -12,7 +14,7 @@ from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame, Transactio
 from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 from raclette.ledgers.evm.schedule import GAS_CODE_BYTE
 
-# EIP-3541: kept free for other formats of code.
+# EIP-3541: a new contract's code may not begin with this byte, which is reserved for other formats.
 _RESERVED_PREFIX = b"\xef"
 # A `Move` records a nested call's value transfer or contract creation for the receipt.
 _MOVE_KINDS = {"CALL": TRANSFER, "CREATE": CREATE, "CREATE2": CREATE2}
@@ -27,7 +29,7 @@ class _Precompiled(Frame):
         price_of, function = self.context.precompiles[self.call.code_address]
         gas_left = self.gas - price_of(self.call.data)
         if gas_left < 0:
-            return CallResult("out-of-gas", 0, b"")
+            return CallResult(error="out-of-gas", gas=0, output=b"")
         output = function(self.call.data)
         return CallResult("bad-input", 0, b"") if output is None else CallResult(None, gas_left, output)
 
@@ -42,7 +44,7 @@ class _NotStarted(Frame):
 
 
 def execute(context: TransactionContext, call: Call, watcher: ExecutionObserver | None = None) -> CallResult:
-    """Execute a call. A failed call changes nothing."""
+    """Execute a call; a failed one changes nothing. A `watcher` is told of each call's start and end, for tracing."""
     frames: list[Frame] = []
     outcome: Call | CallResult = call
     while True:
@@ -58,7 +60,7 @@ def execute(context: TransactionContext, call: Call, watcher: ExecutionObserver 
             watcher.leave(frame, result)
         if not frames:
             return result
-        frames[-1].resume(frame.call, result)
+        frames[-1].resume(frame.call, result)  # hands unused gas, output and status to the caller
         outcome = frames[-1].run()
 
 
@@ -70,12 +72,14 @@ def _enter(context: TransactionContext, call: Call) -> Frame:
     world = context.world
     if call.depth and (call.creates or (call.kind == "CALL" and call.value)):
         world.moves.append(Move(_MOVE_KINDS[call.kind], call.sender, call.address, call.value))
-    if call.paid:
+    if call.paid:  # false for DELEGATECALL, whose code sees a value that is not transferred again
         world.debit(call.sender, call.value)
         world.credit(call.address, call.value)
     if call.creates:
+        # SELFDESTRUCT must know which accounts this transaction created (EIP-6780). `put` is a write that can be
+        # undone.
         world.put(world.created, call.address, True)
-        if context.fork >= Fork.SPURIOUS:  # EIP-161
+        if context.fork >= Fork.SPURIOUS:  # EIP-161: a contract's nonce begins at 1
             world.change(call.address, nonce=1)
     return frame
 

@@ -45,7 +45,7 @@ class Call(NamedTuple):
     gas: int
     depth: int = 0
     paid: bool = True
-    static: bool = False
+    static: bool = False  # state changes are forbidden (STATICCALL)
     output_at: int = 0
     output_size: int = 0
     obstacle: str | None = None
@@ -82,8 +82,8 @@ class TransactionContext:
     """Context shared by all frames of a transaction. `steps` is indexed by opcode."""
 
     fork: Fork
-    prices: Prices
-    environment: Environment
+    prices: Prices  # the gas prices and limits of this hard fork
+    environment: Environment  # the block's values that contracts can read
     world: World
     steps: tuple[Step, ...]
     precompiles: Mapping[bytes, Precompile]
@@ -112,7 +112,8 @@ class Frame:
         self.stack: list[int] = []
 
     def run(self) -> Call | CallResult:
-        """Carry out opcodes until the call ends, or waits for another."""
+        """Execute opcodes; return the result when the call ends, or a nested `Call` that must run first."""
+        # The padded code ends in zeros (STOP), so `pc` needs no bounds check.
         code, steps, stack = self.code.padded, self.context.steps, self.stack
         outcome: Outcome = None
         try:
@@ -126,7 +127,7 @@ class Frame:
                 self.pc += 1
                 outcome = operation(self, stack)
         except Halt as halt:
-            return CallResult(halt.reason, 0, b"")
+            return CallResult(error=halt.reason, gas=0, output=b"")
         return outcome
 
     def resume(self, call: Call, ending: CallResult) -> None:
@@ -176,13 +177,13 @@ class Frame:
         """Mark an address or (address, slot) as accessed; return whether it was cold, which costs more (EIP-2929)."""
         if self.context.fork < Fork.BERLIN or self.world.warm[key]:
             return False
-        self.world.put(self.world.warm, key, True)
+        self.world.put(self.world.warm, key, True)  # journalled, so a revert makes the key cold again
         return True
 
     def charge_access(self, address: bytes) -> None:
         """Warm an account and charge the additional gas if it was cold."""
         if self.warm(address):
-            self.charge(GAS_COLD_ACCOUNT - GAS_WARM)
+            self.charge(GAS_COLD_ACCOUNT - GAS_WARM)  # the price of a warm access has already been charged
 
     def require(self, holds: bool, reason: str) -> None:
         """Raise Halt with `reason` unless the condition holds."""

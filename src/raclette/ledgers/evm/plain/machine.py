@@ -47,7 +47,7 @@ class PlainMachine:
     """EVM interpreter in plain Python. Implements `raclette.ledgers.evm.contract.Machine`."""
 
     is_quick = False  # not compiled, unlike the native machine
-    flaw = staticmethod(flaw)
+    flaw = staticmethod(flaw)  # lets the ledger check a transaction without creating a machine
 
     def __init__(
         self,
@@ -69,6 +69,7 @@ class PlainMachine:
         self._gas_left = environment.gas_limit
         self._watcher = watcher
         self._precompiles = precompiles or precompiles_of(fork)
+        # The dispatch table, indexed by opcode. `watched` wraps each entry so that it first reports to the watcher.
         steps = steps_of(fork)
         self._steps = steps if watcher is None else watched(steps, opcodes_of(fork), watcher)
 
@@ -93,7 +94,7 @@ class PlainMachine:
         refusal = obstacle(message, fork, environment, sender, world.code(message.sender).raw, self._gas_left)
         if refusal is not None:
             return refusal
-        world.begin()
+        world.begin()  # resets what lasts for one transaction: journal, logs, refund and accessed addresses
         price = min(message.max_fee, environment.base_fee + message.max_priority_fee)
         cost = message.gas * price + blob_gas(message) * environment.blob_base_fee
         world.change(message.sender, nonce=sender.nonce + 1, balance=sender.balance - cost)
@@ -103,8 +104,9 @@ class PlainMachine:
         result = self._call(message, price)
         used, before_refunds = self._gas_used(message, result)
         world.credit(message.sender, (message.gas - used) * price)
+        # On a chain that does not burn the base fee, the beneficiary receives it along with the tip.
         world.credit(environment.beneficiary, used * (price - environment.base_fee if environment.burns else price))
-        world.finish()
+        world.finish()  # deletes self-destructed accounts, and touched ones that are empty
         self._gas_left -= used
         return self._result(message, result, used, before_refunds)
 
@@ -116,8 +118,8 @@ class PlainMachine:
         if message.value > sender.balance:
             world.credit(message.sender, message.value - sender.balance)
         if message.authorizations:
-            # The sender may have signed one of them, for the nonce after this call's (EIP-7702). Without any, the nonce
-            # stays: contracts of a genesis file are created by such calls.
+            # An authorization that the sender signed itself is valid only for its raised nonce (EIP-7702). Other free
+            # calls leave the nonce alone, because they also set up the contracts of a genesis state.
             world.change(message.sender, nonce=sender.nonce + 1)
         self._warm_up(message)
         for authorization in message.authorizations or ():
@@ -129,14 +131,14 @@ class PlainMachine:
     def _result(self, message: Message, result: CallResult, used: int, before_refunds: int) -> Result:
         world, succeeded = self._world, result.error is None
         created = created_address(message.sender, message.nonce) if message.to is None and succeeded else None
-        logs, moves = tuple(world.logs), tuple(world.moves)
+        logs, moves = tuple(world.logs), tuple(world.moves)  # moves are internal transfers and creations
         return Result(succeeded, used, result.output, logs, created, result.error, moves, before_refunds)
 
     def _gas_used(self, message: Message, result: CallResult) -> tuple[int, int]:
         """Return the gas charged, and the gas before refunds."""
         used = message.gas - result.gas
         refund = min(self._world.refund, used // self._prices.refund_divisor)
-        floor = floor_gas(message, self._fork)
+        floor = floor_gas(message, self._fork)  # the minimum charge for the transaction's data (EIP-7623)
         return max(used - refund, floor), max(used, floor)
 
     def system_call(self, to: bytes, data: bytes) -> None:
@@ -144,9 +146,9 @@ class PlainMachine:
         code = self._world.code(to)
         if code.raw:
             self._world.begin()
-            self._warm_up(Message(SYSTEM_ADDRESS, 0, to, 0, data, SYSTEM_GAS))
-            call = Call("CALL", SYSTEM_ADDRESS, to, to, code, data, 0, SYSTEM_GAS)
-            execute(self._context(SYSTEM_ADDRESS, 0), call, self._watcher)
+            self._warm_up(Message(SYSTEM_ADDRESS, nonce=0, to=to, value=0, data=data, gas=SYSTEM_GAS))
+            call = Call("CALL", SYSTEM_ADDRESS, to, code_address=to, code=code, data=data, value=0, gas=SYSTEM_GAS)
+            execute(self._context(SYSTEM_ADDRESS, price=0), call, self._watcher)
             self._world.finish()
 
     def credit(self, address: bytes, amount: int) -> None:
@@ -175,7 +177,7 @@ class PlainMachine:
         )
 
     def _warm_up(self, message: Message) -> None:
-        """Warm the addresses and slots that the transaction names (EIP-2929, EIP-2930, EIP-3651)."""
+        """Mark the transaction's addresses and slots as warm, so that access is cheaper (EIP-2929, 2930, 3651)."""
         if self._fork < Fork.BERLIN:
             return
         warm = self._world.warm
@@ -190,7 +192,11 @@ class PlainMachine:
                 warm[address, int.from_bytes(slot)] = True
 
     def _authorize(self, authorization: Authorization) -> None:
-        """Apply an authorization if valid (EIP-7702). It persists even if the transaction fails."""
+        """Apply an authorization if valid (EIP-7702). It persists even if the transaction fails.
+
+        It makes the account of its signer, `authority`, run the code at `address`. `authority` is None if the signature
+        is invalid.
+        """
         world, (_, address, nonce, authority) = self._world, authorization
         if authority is None or authorization_flaw(authorization, self._environment.chain_id):
             return
@@ -212,6 +218,8 @@ class PlainMachine:
             to = created_address(message.sender, message.nonce)
             obstacle = "address-taken" if world.is_taken(to) else None
             world.warm[to] = True
+            # The transaction's data runs as init code, with empty call data. With an `obstacle`, the call fails at
+            # once.
             call = Call("CREATE", message.sender, to, to, Code(data), b"", message.value, gas, obstacle=obstacle)
             return execute(context, call, self._watcher)
         code = world.code(to)
@@ -219,5 +227,5 @@ class PlainMachine:
         if delegate is not None:
             world.warm[delegate] = True
             code = world.code(delegate)
-        call = Call("CALL", message.sender, to, to, code, data, message.value, gas)
+        call = Call("CALL", message.sender, to, code_address=to, code=code, data=data, value=message.value, gas=gas)
         return execute(context, call, self._watcher)

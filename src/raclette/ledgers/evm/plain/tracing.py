@@ -26,7 +26,7 @@ class ExecutionObserver(Protocol):
 def watched(
     steps: tuple[Step, ...], opcodes: tuple[Opcode | None, ...], watcher: ExecutionObserver
 ) -> tuple[Step, ...]:
-    """Wrap the steps so that each is reported to the watcher first."""
+    """Wrap the steps so that each is reported to the watcher first. Both tables are indexed by the opcode's byte."""
 
     def wrap(step: Step, opcode: Opcode | None) -> Step:
         def operation(frame: Frame, stack: list[int]) -> Outcome:
@@ -37,6 +37,6 @@ def watched(
             return step.operation(frame, stack)
 
         # The wrapper checks gas and stack itself, so that the watcher also sees an opcode that fails these checks.
-        return Step(operation, 0, 0, STACK_MAX)
+        return Step(operation, gas=0, least=0, most=STACK_MAX)
 
     return tuple(map(wrap, steps, opcodes))

@@ -27,8 +27,9 @@ from raclette.primitives.hashing import keccak256
 Key = TypeVar("Key")
 Value = TypeVar("Value")
 
-EMPTY = AccountRecord(0, 0, EMPTY_CODE_HASH)
-# This precompile stays touched after running out of gas, as once happened on mainnet (EIP-161, addendum).
+EMPTY = AccountRecord(nonce=0, balance=0, code_hash=EMPTY_CODE_HASH)
+# Address of the one account whose `touch` a revert does not undo. Ethereum keeps this exception because mainnet once
+# deleted that precompile's empty account after a call to it ran out of gas (EIP-161, addendum).
 _RIPEMD160 = (3).to_bytes(20)
 
 
@@ -60,13 +61,17 @@ class Checkpoint(NamedTuple):
 
 
 class World:
-    """Accounts, code and storage of a block, and the current transaction's substate (Yellow Paper, 6.1: A)."""
+    """Accounts, code and storage of a block, and the current transaction's substate (Yellow Paper, 6.1: A).
+
+    The substate is what lasts for only one transaction; `begin` lists it. `reader` supplies the state before the block.
+    """
 
     def __init__(self, fork: Fork, reader: Reader) -> None:
-        self._has_empty_accounts = fork < Fork.SPURIOUS  # EIP-161
-        self.accounts: Table[bytes, AccountRecord | None] = Table(reader.account)
+        self._has_empty_accounts = fork < Fork.SPURIOUS  # from that fork on, empty means absent (EIP-161)
+        self.accounts: Table[bytes, AccountRecord | None] = Table(reader.account)  # None if absent
         self._storage: dict[bytes, Table[int, int]] = {}
         self._reader = reader
+        # Both are keyed by code hash: all code in use, prepared for execution, and the bytes of code set in this block.
         self._codes: Table[bytes, Code] = Table(lambda code_hash: stored_code(reader.code(code_hash)))
         self._codes[EMPTY_CODE_HASH] = NO_CODE
         self._new_codes: dict[bytes, bytes] = {}
@@ -90,7 +95,7 @@ class World:
         self.touched: Table[bytes, bool] = Table(_false)
         self.created: Table[bytes, bool] = Table(_false)
         self.destroyed: Table[bytes, bool] = Table(_false)
-        self.transient: Table[tuple[bytes, int], int] = Table(_zero)  # EIP-1153
+        self.transient: Table[tuple[bytes, int], int] = Table(_zero)  # transient storage by (address, slot), EIP-1153
 
     def put(self, table: Table[Key, Value], key: Key, value: Value) -> None:
         """Set an entry and journal its old value."""
@@ -204,6 +209,7 @@ class World:
         for address in sorted(changed.keys() | self._storage.keys() | self._wiped):
             account = self.accounts[address]
             before = self.accounts.loaded[address]
+            # `wiped` tells the caller to delete the slots that the account had before the block.
             wiped = address in self._wiped and before is not None
             slots = self._storage[address].changed() if address in self._storage else {}
             if address in changed or slots or wiped:

@@ -28,7 +28,7 @@ def steps_of(fork: Fork) -> tuple[Step, ...]:
     which pops `takes` items and pushes `leaves`.
     """
     return tuple(
-        Step(_invalid, 0, 0, STACK_MAX)
+        Step(_invalid, gas=0, least=0, most=STACK_MAX)
         if opcode is None
         else Step(_OPERATIONS[opcode.name], opcode.gas, opcode.takes, STACK_MAX + opcode.takes - opcode.leaves)
         for opcode in opcodes_of(fork)

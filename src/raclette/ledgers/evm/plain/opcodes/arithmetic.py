@@ -1,4 +1,4 @@
-"""Arithmetic, comparison and bit opcodes: modulo 2**256, signed as two's complement (Yellow Paper, H.2: 0s, 10s).
+"""Arithmetic, comparison and bit opcodes: modulo 2**256, signed as two's complement (Yellow Paper, H.2).
 
 Each function implements the EVM opcode of its name on a stack of 256-bit words, whose top is the first operand.
 `Frame.run` has already checked the stack's size and charged the fixed gas.
@@ -72,6 +72,7 @@ def signextend(_: Frame, stack: list[int]) -> None:
     last, word = stack.pop(), stack.pop()
     if last < 31:
         sign = 1 << (8 * last + 7)
+        # Keep the bits up to the sign bit. Flipping that bit and subtracting it gives their signed value.
         word = (((word & (2 * sign - 1)) ^ sign) - sign) & WORD_MAX
     stack.append(word)
 

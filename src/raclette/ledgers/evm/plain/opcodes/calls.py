@@ -1,4 +1,4 @@
-"""Call and creation opcodes, with their gas costs and gas forwarding (Yellow Paper, H.2: f0s).
+"""Call and creation opcodes, with their gas costs and gas forwarding (Yellow Paper, H.2).
 
 Each EVM opcode here returns a `Call`, which `execution` runs while the calling frame waits. `Frame.run` has already
 checked the stack's size and charged the fixed gas. A call's *obstacle* is the reason why it cannot start: unlike a
@@ -23,9 +23,9 @@ from raclette.ledgers.evm.schedule import (
 
 
 def _call(frame: Frame, _: list[int]) -> Outcome:
-    gas, to, value, *ranges = frame.pop(7)
+    gas, to, value, *ranges = frame.pop(7)  # seven stack items, top first
     if value:
-        frame.require_writable()
+        frame.require_writable()  # halts the frame within a static call
     address = address_of(to)
     return _prepare_call(frame, "CALL", gas, ranges, frame.call.address, address, address, value)
 
@@ -48,7 +48,7 @@ def _static_call(frame: Frame, _: list[int]) -> Outcome:
     """Call with state changes forbidden, also in nested calls (EIP-214)."""
     gas, to, *ranges = frame.pop(6)
     address = address_of(to)
-    return _prepare_call(frame, "STATICCALL", gas, ranges, frame.call.address, address, address, 0)
+    return _prepare_call(frame, "STATICCALL", gas, ranges, frame.call.address, address, address, value=0)
 
 
 def _prepare_call(
@@ -62,7 +62,7 @@ def _prepare_call(
     world, fork, transfers_value = frame.world, frame.context.fork, kind != "DELEGATECALL"
     data = frame.read(input_at, input_size)
     frame.expand_memory(output_at, output_size)
-    frame.charge_access(code_address)
+    frame.charge_access(code_address)  # extra gas for the transaction's first access to the account (EIP-2929)
     code = _resolve_code(frame, code_address)
     sent = value if transfers_value else 0
     if sent:
@@ -70,11 +70,12 @@ def _prepare_call(
     # EIP-161: a call without value creates no account. A dead account is an absent or empty one.
     if kind == "CALL" and world.is_dead(address) and (value or fork < Fork.SPURIOUS):
         frame.charge(GAS_NEW_ACCOUNT)
+    # Before this fork (EIP-150) the requested gas is not capped, and a caller that asks for too much runs out of gas.
     if fork >= Fork.TANGERINE:
         gas = min(gas, _forwardable_gas(frame))
     frame.charge(gas)
     if sent:
-        gas += STIPEND
+        gas += STIPEND  # a callee that receives value gets this gas on top of what is forwarded
     return Call(
         kind,
         sender,
@@ -99,6 +100,7 @@ def _resolve_code(frame: Frame, address: bytes) -> Code:
     delegate = delegate_of(code.raw) if frame.context.fork >= Fork.PRAGUE else None
     if delegate is None:
         return code
+    # The fixed gas covers only one account, so the delegate's costs a whole access of its own.
     frame.charge(GAS_WARM)
     frame.charge_access(delegate)
     return frame.world.code(delegate)
@@ -118,7 +120,7 @@ def _obstacle(frame: Frame, sent: int) -> str | None:
 
 def _create(frame: Frame, _: list[int]) -> Outcome:
     value, offset, size = frame.pop(3)
-    return _prepare_creation(frame, "CREATE", value, offset, size, None)
+    return _prepare_creation(frame, "CREATE", value, offset, size, salt=None)
 
 
 def _create2(frame: Frame, _: list[int]) -> Outcome:
@@ -130,8 +132,10 @@ def _create2(frame: Frame, _: list[int]) -> Outcome:
 def _prepare_creation(frame: Frame, kind: str, value: int, offset: int, size: int, salt: int | None) -> Outcome:
     """Charge for a creation and build the call of its init code, which is in memory. `salt` is None for CREATE."""
     frame.require_writable()
+    # A chain can restrict which senders' transactions may deploy contracts.
     frame.require(frame.context.may_create, "creation-not-permitted")
     world, prices, creator = frame.world, frame.context.prices, frame.call.address
+    # Init code is priced per 32-byte word. CREATE2 also pays for hashing it to derive the address.
     frame.charge(words(size) * (prices.initcode_word + (0 if salt is None else GAS_KECCAK_WORD)))
     initcode = frame.read(offset, size)
     frame.require(prices.initcode_max is None or size <= prices.initcode_max, "initcode-size")  # EIP-3860
@@ -142,8 +146,9 @@ def _prepare_creation(frame: Frame, kind: str, value: int, offset: int, size: in
     obstacle = _obstacle(frame, value) or ("nonce-max" if nonce > NONCE_MAX else None)
     if obstacle is None:
         world.change(creator, nonce=nonce + 1)
-        frame.warm(address)
+        frame.warm(address)  # counts as accessed from now on, even if the creation fails (EIP-2929)
         obstacle = "address-taken" if world.is_taken(address) else None
+    # The new address is both the call's account and its code address, and the call data is empty.
     return Call(
         kind, creator, address, address, Code(initcode), b"", value, gas, frame.call.depth + 1, obstacle=obstacle
     )

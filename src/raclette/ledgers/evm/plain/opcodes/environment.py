@@ -1,7 +1,10 @@
-"""Opcodes that read the call, other accounts and the block, and KECCAK256 (Yellow Paper, H.2: 20s to 40s).
+"""Opcodes that read the call, other accounts and the block, and KECCAK256 (Yellow Paper, H.2).
 
 Each function implements an EVM opcode; `Frame.run` has already checked the stack's size and charged the fixed gas. The
 copying opcodes pop the memory offset, the source offset and the size, in that order.
+
+`frame.call` holds the call's inputs, `frame.context` the transaction's values, its `environment` those of the block,
+and `frame.world` the accounts. `frame.read` and `frame.copy` access the memory, and charge gas for growing it.
 """
 
 from collections.abc import Callable
@@ -43,7 +46,7 @@ def _keccak256(frame: Frame, stack: list[int]) -> None:
 
 def _balance(frame: Frame, stack: list[int]) -> None:
     address = address_of(stack.pop())
-    frame.charge_access(address)
+    frame.charge_access(address)  # extra gas for the transaction's first access to the account (EIP-2929)
     stack.append(frame.world.account(address).balance)
 
 
@@ -81,13 +84,14 @@ def _ext_code_hash(frame: Frame, stack: list[int]) -> None:
 
 
 def _return_data_copy(frame: Frame, stack: list[int]) -> None:
-    """Copy return data; reading past its end fails instead of padding (EIP-211)."""
+    """Copy the latest nested call's output; reading past its end halts the frame instead of padding (EIP-211)."""
     target, offset, size = stack.pop(), stack.pop(), stack.pop()
     frame.copy(frame.returned, target, offset, size)
     frame.require(offset + size <= len(frame.returned), "return-data")
 
 
 def _block_hash(frame: Frame, stack: list[int]) -> None:
+    """Push the hash of one of the previous 256 blocks (HASHES_KEPT); 0 for any other number."""
     number, current = stack.pop(), frame.context.environment.number
     is_known = max(current - HASHES_KEPT, 0) <= number < current
     stack.append(int.from_bytes(frame.context.block_hash(number)) if is_known else 0)

@@ -2,6 +2,9 @@
 
 Before an operation runs, `Frame.run` has checked the stack's size, charged the fixed gas and moved `frame.pc` past the
 opcode. A halting operation returns a `CallResult`: (error or None, remaining gas, output).
+
+`frame.read(offset, size)` and `frame.expand_memory` grow the memory as needed and charge gas for that. `frame.require`
+fails the call with the given error unless its condition holds.
 """
 
 from raclette.ledgers.evm.plain.frame import CallResult, Frame, Operation
@@ -13,7 +16,7 @@ def _push(size: int) -> Operation:
     def operation(frame: Frame, stack: list[int]) -> None:
         start = frame.pc
         frame.pc = end = start + size
-        stack.append(int.from_bytes(frame.code.padded[start:end]))
+        stack.append(int.from_bytes(frame.code.padded[start:end]))  # zeros follow the code's end
 
     return operation
 
@@ -64,7 +67,7 @@ def _copy_memory(frame: Frame, stack: list[int]) -> None:
 
 def _jump(frame: Frame, stack: list[int]) -> None:
     target = stack.pop()
-    frame.require(target in frame.code.jumps, "bad-jump")
+    frame.require(target in frame.code.jumps, "bad-jump")  # `jumps` has the offsets of the JUMPDEST instructions
     frame.pc = target
 
 

@@ -25,15 +25,16 @@ from raclette.ledgers.evm.schedule import (
 def _load(frame: Frame, stack: list[int]) -> None:
     address, slot = frame.call.address, stack.pop()
     if frame.warm((address, slot)):
-        frame.charge(GAS_COLD_SLOT - GAS_WARM)
+        frame.charge(GAS_COLD_SLOT - GAS_WARM)  # the fixed gas has covered a warm access
     stack.append(frame.world.slots(address)[slot])
 
 
 def _store(frame: Frame, stack: list[int]) -> None:
-    frame.require_writable()
+    frame.require_writable()  # halts the frame within a static call
     context, world, address = frame.context, frame.world, frame.call.address
     slot, new = stack.pop(), stack.pop()
-    # EIP-2200: a frame with no more than the stipend may not write, whatever the write costs.
+    # EIP-2200: a frame with no more than the stipend (the 2,300 gas that come with a value transfer) may not write,
+    # whatever the write costs.
     frame.require(context.fork < Fork.ISTANBUL or frame.gas > STIPEND, "out-of-gas")
     cold_gas = GAS_COLD_SLOT if frame.warm((address, slot)) else 0
     current = world.slots(address)[slot]
@@ -55,7 +56,7 @@ def _net_price(fork: Fork, original: int, current: int, new: int, clear_refund: 
 
     `original` is the slot's value at the start of the transaction. A negative refund takes back an earlier one.
     """
-    read_gas = GAS_WARM if fork >= Fork.BERLIN else 800 if fork >= Fork.ISTANBUL else 200
+    read_gas = GAS_WARM if fork >= Fork.BERLIN else 800 if fork >= Fork.ISTANBUL else 200  # the price of SLOAD
     write_gas = GAS_WRITE - GAS_COLD_SLOT if fork >= Fork.BERLIN else GAS_WRITE
     if current == new:
         return read_gas, 0
@@ -78,6 +79,7 @@ def _load_transient(frame: Frame, stack: list[int]) -> None:
 
 def _store_transient(frame: Frame, stack: list[int]) -> None:
     frame.require_writable()
+    # The slot is popped first, then the value. `put(table, key, value)` is a write that a revert undoes.
     frame.world.put(frame.world.transient, (frame.call.address, stack.pop()), stack.pop())
 
 
@@ -102,10 +104,10 @@ def _self_destruct(frame: Frame, stack: list[int]) -> CallResult:
     beneficiary, balance = address_of(stack.pop()), world.account(address).balance
     if frame.warm(beneficiary):
         frame.charge(GAS_COLD_ACCOUNT)
-    # Creating the beneficiary's account costs gas (EIP-150); since EIP-161 only if it receives money.
+    # A dead (absent or empty) beneficiary costs the gas of a new account (EIP-150); since EIP-161 only if it is paid.
     if fork >= Fork.TANGERINE and world.is_dead(beneficiary) and (balance or fork < Fork.SPURIOUS):
         frame.charge(GAS_NEW_ACCOUNT)
-    world.moves.append(Move(SELF_DESTRUCT, address, beneficiary, balance))
+    world.moves.append(Move(SELF_DESTRUCT, address, beneficiary, balance))  # lists the transfer in the receipt
     world.credit(beneficiary, balance)
     world.debit(address, balance)
     if fork < Fork.CANCUN or world.created[address]:
@@ -114,7 +116,7 @@ def _self_destruct(frame: Frame, stack: list[int]) -> CallResult:
         if not world.destroyed[address]:
             world.refund += frame.context.prices.refund_selfdestruct
             world.put(world.destroyed, address, True)
-    return CallResult(None, frame.gas, b"")
+    return CallResult(error=None, gas=frame.gas, output=b"")
 
 
 OPERATIONS: dict[str, Operation] = {
