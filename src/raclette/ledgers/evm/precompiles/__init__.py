@@ -13,6 +13,8 @@ from raclette.ledgers.evm.precompiles.contract import Precompile, flat
 from raclette.ledgers.evm.precompiles.kzg import verify_point
 
 # Precompiles by address, under the hard fork that introduced or changed them. Later entries override earlier ones.
+# Each is (gas function, implementation). `flat` takes a constant price; `per_word` and `pairing_gas` take a base price
+# and a price per 32 bytes or per pair of points.
 _TABLE: dict[Fork, dict[int, Precompile]] = {
     Fork.FRONTIER: {
         0x01: Precompile(flat(3_000), signatures.recover),

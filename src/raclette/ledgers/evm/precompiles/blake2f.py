@@ -75,6 +75,7 @@ def compress(data: bytes) -> bytes | None:
         a, b, c, d = _mix(a, b, c, d, column_x, column_y)
         a, b, c, d = _mix(a, _rotate_row(b, 1), _rotate_row(c, 2), _rotate_row(d, 3), diagonal_x, diagonal_y)
         b, c, d = _rotate_row(b, 3), _rotate_row(c, 2), _rotate_row(d, 1)
+    # The new state is the old one (`upper`, `lower`) xor both halves of the working state.
     return b"".join(
         (row >> _STRIDE_BITS * column & _WORD_MASK).to_bytes(8, "little")
         for row in (upper ^ a ^ c, lower ^ b ^ d)
@@ -88,7 +89,10 @@ def _rotate_row(row: int, places: int) -> int:
 
 
 def _mix(a: int, b: int, c: int, d: int, x: int, y: int) -> tuple[int, int, int, int]:
-    """Mix all four columns, each with two block words (RFC 7693, 3.1: G)."""
+    """Mix all four columns, each with two block words (RFC 7693, 3.1: G).
+
+    Each pair of shifts rotates all four words to the right, by 32, 24, 16 and 63 bits in turn.
+    """
     a = (a + b + x) & _WORDS_MASK
     d ^= a
     d = (d >> 32 | d << 32) & _WORDS_MASK

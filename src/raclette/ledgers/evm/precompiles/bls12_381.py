@@ -69,7 +69,7 @@ def _unpad_exact(data: bytes, size: int) -> bytes:
 
 
 def _add(group: type[Point], size: int) -> Callable[[bytes], bytes]:
-    """Build the addition precompile, which needs no subgroup check."""
+    """Build the addition precompile. EIP-2537 omits its subgroup check, hence the `unchecked` decoder."""
 
     def run(data: bytes) -> bytes:
         points = _unpad_exact(data, 2 * size)
@@ -96,6 +96,7 @@ def _msm(group: type[Point], size: int) -> Callable[[bytes], bytes]:
 
 
 def _check_pairing(data: bytes) -> bytes:
+    """Return 1 in 32 bytes if the pairings of the input's (G1, G2) pairs multiply to one, else 0."""
     pieces = _pieces(data, _PAIR_BYTES)
     g1_points = [G1Point.from_xy_bytes_be(_unpad(piece[:_G1_BYTES])) for piece in pieces]
     g2_points = [G2Point.from_xy_bytes_be(_unpad(piece[_G1_BYTES:])) for piece in pieces]
@@ -122,6 +123,8 @@ def _or_none(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
     return guarded
 
 
+# (gas function, implementation) by address, with the prices of EIP-2537; `flat` is a constant price. The last two map a
+# field element to a point of G1 and of G2.
 PRECOMPILES = {
     0x0B: Precompile(flat(375), _or_none(_add(G1Point, _G1_BYTES))),
     0x0C: Precompile(_msm_gas(_G1_BYTES, _G1_MUL_GAS, _G1_DISCOUNTS), _or_none(_msm(G1Point, _G1_BYTES))),

@@ -21,8 +21,9 @@ _TAU = G2Point.from_compressed_bytes(
 )
 # The generators of the two groups.
 _G1, _G2 = G1Point(), G2Point()
+# The order of both groups, which is the modulus for z and y.
 _ORDER = 0x73EDA753299D7D483339D80809A1D80553BDA402FFFE5BFEFFFFFFFF00000001
-_VERSION = b"\x01"
+_VERSION = b"\x01"  # replaces the first byte of a commitment's SHA-256 to give its versioned hash
 # Output on success: the number of field elements in a blob, and their modulus.
 _SUCCESS_OUTPUT = (4096).to_bytes(32) + _ORDER.to_bytes(32)
 
@@ -41,6 +42,7 @@ def verify_point(data: bytes) -> bytes | None:
     except ValueError:
         return None
     # The equation, rearranged: p(tau) + z * quotient(tau) - y = tau * quotient(tau).
+    # `multiexp_unchecked` sums points times scalars; `pairing_check` tests that the pairings multiply to one.
     left = polynomial + G1Point.multiexp_unchecked([quotient, _G1], [Scalar.from_be_bytes(z), -Scalar.from_be_bytes(y)])
     return _SUCCESS_OUTPUT if GT.pairing_check([left, -quotient], [_G2, _TAU]) else None
 

@@ -1,7 +1,8 @@
 """Modular exponentiation precompile (EIP-198). Its input is three lengths, then base, exponent and modulus.
 
 The lengths take 32 bytes each, so the base starts at offset 96. The gas formulas are named after their hard forks.
-Short input is padded with zeros, but only after the call has been paid for.
+Short input is padded with zeros. The stated lengths can be huge, so the gas functions, which run before payment, read
+only the lengths and the exponent's first 32 bytes.
 """
 
 from collections.abc import Callable
@@ -26,7 +27,7 @@ def _powmod() -> Callable[[int, int, int], SupportsInt]:
 
 def power(data: bytes) -> bytes:
     """Return base ** exponent % modulus, with the length of the modulus."""
-    base_size, exponent_size, modulus_size = numbers(data, 3)
+    base_size, exponent_size, modulus_size = numbers(data, count=3)  # the first three 32-byte integers
     if not modulus_size:
         return b""
     base = _number(data, 96, base_size)
@@ -58,14 +59,14 @@ def gas_byzantium(data: bytes) -> int:
         complexity = longest**2 // 4 + 96 * longest - 3_072
     else:
         complexity = longest**2 // 16 + 480 * longest - 199_680
-    return complexity * _iteration_count(data, base_size, exponent_size, 8) // 20
+    return complexity * _iteration_count(data, base_size, exponent_size, per_byte=8) // 20
 
 
 def gas_berlin(data: bytes) -> int:
     """Return the gas by EIP-2565."""
     base_size, exponent_size, modulus_size = numbers(data, 3)
     words = (max(base_size, modulus_size) + 7) // 8
-    return max(200, words**2 * _iteration_count(data, base_size, exponent_size, 8) // 3)
+    return max(200, words**2 * _iteration_count(data, base_size, exponent_size, per_byte=8) // 3)
 
 
 def gas_osaka(data: bytes) -> int:
@@ -74,7 +75,7 @@ def gas_osaka(data: bytes) -> int:
     longest = max(base_size, modulus_size)
     words = (longest + 7) // 8
     complexity = 16 if longest <= 32 else 2 * words**2
-    return max(500, complexity * _iteration_count(data, base_size, exponent_size, 16))
+    return max(500, complexity * _iteration_count(data, base_size, exponent_size, per_byte=16))
 
 
 def _iteration_count(data: bytes, base_size: int, exponent_size: int, per_byte: int) -> int:

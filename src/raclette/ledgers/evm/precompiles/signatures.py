@@ -16,8 +16,8 @@ _P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 def recover(data: bytes) -> bytes:
     """Return the signer's address as a word, or empty bytes (Yellow Paper, appendix E: ECREC)."""
-    digest, v, r, s = numbers(data, 4)
-    if v not in (27, 28):
+    digest, v, r, s = numbers(data, count=4)  # short input is padded with zeros
+    if v not in (27, 28):  # 27 plus the recovery bit
         return b""
     try:
         return recover_address(digest.to_bytes(32), r, s, v - 27).rjust(32, b"\0")
@@ -27,7 +27,8 @@ def recover(data: bytes) -> bytes:
 
 def verify_p256(data: bytes) -> bytes:
     """Return the word 1 for a valid secp256r1 signature, else empty bytes (EIP-7951)."""
-    # Imported on first use, since that takes 20 ms and few chains need it. A failed import must raise.
+    # Imported on first use, since that takes 20 ms and few chains need it. A failed import must raise: treating it as
+    # an invalid signature would make this node disagree with the others.
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives.asymmetric import ec, utils
     from cryptography.hazmat.primitives.hashes import SHA256

@@ -1,7 +1,7 @@
 """BN254 (alt_bn128) precompiles: point addition, scalar multiplication and pairing check (EIP-196, EIP-197).
 
-Implemented here because py-ecc takes 1.6 s for a pairing of 79,000 gas, a hundred times longer. This code is the
-reference for the compiled versions in the interpreter `evm.native`.
+The library py-ecc is not used: it takes 1.6 s for a pairing of 79,000 gas, a hundred times as long as this code, which
+is also the reference for the compiled versions in the interpreter `evm.native`.
 
 Inputs and outputs consist of 32-byte words. A pairing takes a point of the curve (group G1, two words) and a point of
 its *twist* over the extension field Fp2 (group G2, four words).
@@ -19,7 +19,7 @@ _PAIR_BYTES = 192
 
 
 def _point(x: int, y: int) -> Point:
-    """Validate a point; zeros mean infinity. Raises ValueError."""
+    """Validate a point; zeros mean infinity, for which None is returned. Raises ValueError."""
     if x >= PRIME or y >= PRIME or not (curve.is_on_curve(x, y) or x == y == 0):
         raise ValueError("not on the curve")
     return (x, y) if x or y else None
@@ -42,7 +42,7 @@ def _encode(point: Point) -> bytes:
 
 def add(data: bytes) -> bytes | None:
     """Add two points; return None for invalid input."""
-    ax, ay, bx, by = numbers(data, 4)
+    ax, ay, bx, by = numbers(data, count=4)  # the first words as integers; short input is padded with zeros
     try:
         return _encode(curve.add(_point(ax, ay), _point(bx, by)))
     except ValueError:

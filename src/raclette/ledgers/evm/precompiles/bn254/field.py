@@ -1,7 +1,7 @@
 """Arithmetic in BN254's extension fields Fp2 and Fp12, for the EVM's pairing precompile.
 
 An `Fp2` (a, b) is a + b*i with i * i = -1. An `Fp12` is six `Fp2`: the coefficients of 1, w, w**2 ... w**5, where w**6
-= 9 + i. Results are reduced; arguments may be negative or a few times the prime.
+= 9 + i. Results are reduced modulo PRIME; arguments may be negative or a few times the prime.
 
 Source: Beuchat et al., High-Speed Software Implementation of the Optimal Ate Pairing over Barreto-Naehrig Curves
 (Pairing 2010).
@@ -72,7 +72,7 @@ ROOT_POWERS = _root_powers()
 
 def multiply_fp12(a: Fp12, b: Fp12) -> Fp12:
     """Return a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
-    real, imaginary = [0] * 11, [0] * 11
+    real, imaginary = [0] * 11, [0] * 11  # coefficients of w**0 to w**10
     for a_degree, (a0, a1) in enumerate(a):
         if not (a0 or a1):
             continue
@@ -101,7 +101,8 @@ def frobenius(a: Fp12, times: int = 1) -> Fp12:
 def invert_fp12(a: Fp12) -> Fp12:
     """Return 1 / a. Raises ValueError for zero.
 
-    a * conjugate has only even powers of w, and the product of its three conjugates is in Fp2, which is easy to invert.
+    `even` = a * conjugate(a) has only even powers of w. Multiplied by its two other conjugates, it gives the norm,
+    which is in Fp2 and easy to invert. So 1 / a = conjugate(a) * other_conjugates / norm.
     """
     conjugated = conjugate_fp12(a)
     even = multiply_fp12(a, conjugated)
@@ -133,10 +134,10 @@ def square_of_norm_one(a: Fp12) -> Fp12:
 
 
 def _square_fp4(a: Fp2, b: Fp2) -> tuple[Fp2, Fp2]:
-    """Square a + b * w**3, without reduction."""
+    """Return (u, v) such that (a + b * w**3)**2 = u + v * w**3, without reducing modulo PRIME."""
     a0, a1 = a
     b0, b1 = b
-    c0, c1 = (b0 + b1) * (b0 - b1), 2 * b0 * b1
+    c0, c1 = (b0 + b1) * (b0 - b1), 2 * b0 * b1  # b**2, which is multiplied by w**6 = 9 + i below
     return (
         ((a0 + a1) * (a0 - a1) + 9 * c0 - c1, 2 * a0 * a1 + 9 * c1 + c0),
         (2 * (a0 * b0 - a1 * b1), 2 * (a0 * b1 + a1 * b0)),

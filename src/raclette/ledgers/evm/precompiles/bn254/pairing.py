@@ -29,6 +29,7 @@ from raclette.ledgers.evm.precompiles.bn254.field import (
     subtract,
 )
 
+# A point (x, y) of the twist. An Fp2 (a, b) is a + b*i; an Fp12 lists the Fp2 coefficients of 1, w ... w**5.
 Twist: TypeAlias = tuple[Fp2, Fp2]
 
 # The constant term of the twist's equation.
@@ -62,6 +63,7 @@ def _negate(point: Twist) -> Twist:
 
 def _frobenius(point: Twist) -> Twist:
     """Apply the Frobenius map to a point of the twist."""
+    # Raising to the power of the field's prime conjugates an Fp2 element, and multiplies w**k by ROOT_POWERS[k].
     return multiply(conjugate(point[0]), ROOT_POWERS[2]), multiply(conjugate(point[1]), ROOT_POWERS[3])
 
 
@@ -83,6 +85,7 @@ def is_in_subgroup(point: Twist) -> bool:
     order is the greatest common divisor of this expression's norm and the number of points on the twist.
     """
     try:
+        # Compute (6X + 2) * point + F(point) - F(F(point)), which must equal -F(F(F(point))).
         total = point
         for digit in LOOP:
             total, _ = _add_with_slope(total, total)
@@ -126,6 +129,7 @@ def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
             advance(index, multiples[index])
             if digit:
                 advance(index, twist_point if digit > 0 else _negate(twist_point))
+    # The optimal ate pairing ends with two more lines: for the twist point's Frobenius image, and minus its second.
     for index, (_, twist_point) in enumerate(pairs):
         mapped = _frobenius(twist_point)
         advance(index, mapped)
@@ -134,7 +138,7 @@ def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
 
 
 def _power_x(value: Fp12) -> Fp12:
-    """Raise an element of norm one to the power X."""
+    """Raise to the power X. `value` must have passed the easy part below, which makes inverting and squaring cheap."""
     result, inverse = value, conjugate_fp12(value)
     for digit in X_DIGITS:
         result = square_of_norm_one(result)
