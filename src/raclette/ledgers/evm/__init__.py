@@ -20,11 +20,13 @@ if TYPE_CHECKING:
 
 traits = Traits(
     "accounts and names as in bank, and Ethereum's smart contracts",
-    model="accounts",
+    model="accounts",  # transactions have the format of `bank`, the ledger with accounts and payments only
     contracts=True,
-    open_registry=True,
+    open_registry=True,  # accounts without stake may enter the validator registry
+    # A new genesis states these parameters: the newest fork, and block headers with that fork's fields.
     recommended={"fork": NEWEST.name.lower(), "forkFields": True},
-    unsimulated=("fork",),
+    unsimulated=("fork",),  # the genesis of a simulation omits this recommended parameter
+    # Commands that `raclette up` suggests; `people` are the names of one or two accounts.
     examples=lambda _, people: [
         f"raclette send {people[-1]} 1 --message hi",
         "raclette contract deploy Token Emmental EMM",

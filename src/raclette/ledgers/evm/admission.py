@@ -3,7 +3,8 @@
 `flaw` checks the transaction alone, `obstacle` checks it against block and state. Both return a reason code or None.
 `authorization_flaw` and `authority_obstacle` divide the checks of an EIP-7702 authorization in the same way.
 
-A message's `surcharge` is extra gas for a request to the ledger's name directory or validator registry.
+A `Message` is a transaction as the EVM receives it. Its `surcharge` is extra gas for a request to the ledger's name
+directory or validator registry. Its `authorizations` and `blobs` are None unless the transaction's type has them.
 
 Source: Ethereum Yellow Paper, 6.2, and the EIPs named.
 """
@@ -37,7 +38,7 @@ def intrinsic_gas(message: Message, fork: Fork) -> int:
     zeros = message.data.count(0)
     gas = GAS_TRANSACTION + message.surcharge
     gas += zeros * GAS_ZERO_BYTE + (len(message.data) - zeros) * prices.data_byte
-    if message.to is None:
+    if message.to is None:  # a contract creation, whose data is init code, priced per 32-byte word
         gas += prices.creation + prices.initcode_word * ((len(message.data) + 31) >> 5)
     for _, slots in message.access_list:
         gas += GAS_ACCESS_ADDRESS + GAS_ACCESS_SLOT * len(slots)
@@ -83,12 +84,14 @@ def flaw(message: Message, fork: Fork, code_max: int = 0) -> Refusal | None:
         return "insufficient-funds"
     if message.gas < max(intrinsic_gas(message, fork), floor_gas(message, fork)):
         return "intrinsic-gas"
+    # A set-code transaction (EIP-7702) may not create a contract, and needs at least one authorization.
     if message.authorizations is not None and (message.to is None or not message.authorizations):
         return "no-creation" if message.to is None else "no-authorizations"
     return None if message.blobs is None else _flaw_of_blobs(message, prices.blobs_per_transaction)
 
 
 def _flaw_of_blobs(message: Message, blobs_max: int) -> Refusal | None:
+    """Check a blob transaction (EIP-4844): it needs a receiver, and 1 to `blobs_max` hashes of the known version."""
     blobs = message.blobs or ()
     if message.to is None:
         return "no-creation"
@@ -132,6 +135,7 @@ def explain(reason: str, message: Message, fork: Fork, code_max: int = 0) -> str
         "type-not-supported": f"transaction type not supported: the next block has the rules of {fork.name.lower()}",
         "no-creation": "input string too short for common.Address, decoding into (types.SetCodeTx).To",
         "no-authorizations": "set code tx must have at least one authorization tuple",
+        # This reason is Raclette's own: the chain restricts who may deploy contracts.
         NOT_PERMITTED: explain_refusal(message.sender, DEPLOY),
     }
     return texts.get(reason, reason)
@@ -139,9 +143,9 @@ def explain(reason: str, message: Message, fork: Fork, code_max: int = 0) -> str
 
 def authorization_flaw(authorization: Authorization, chain_id: int) -> str | None:
     """Return in words why this chain skips an authorization (EIP-7702) in every state, or None."""
-    if authorization.authority is None:
+    if authorization.authority is None:  # no signer could be recovered
         return "its signature is invalid"
-    if authorization.chain_id not in (0, chain_id):
+    if authorization.chain_id not in (0, chain_id):  # 0 stands for any chain
         return "it is signed for another chain"
     return "its nonce is too large" if authorization.nonce > NONCE_MAX else None
 

@@ -30,13 +30,16 @@ _CODE_HASH = keccak256(bytes.fromhex(HISTORY_CODE[2:]))
 
 
 def history_alloc(parameters: Mapping[str, Any]) -> dict[str, Mapping[str, str]]:
-    """Return the contract as a genesis `alloc`, if this `config.ledger` reaches Prague. Raises ConfigError."""
+    """Return the contract as a genesis `alloc`; empty if the chain never activates Prague. Raises ConfigError.
+
+    `parameters` is `config.ledger` of the genesis file. Its entry `fork` names one fork or gives a schedule of forks.
+    """
     newest_fork = timetable_of(parameters.get("fork", ASSUMED_FORK.name)).forks[0]
     return {HISTORY: {"code": HISTORY_CODE}} if newest_fork >= Fork.PRAGUE else {}
 
 
 def without_history(accounts: Mapping[str, Any]) -> dict[str, Any]:
-    """Return another chain's accounts without the standard contract, whose hashes are wrong on any other chain."""
+    """Drop the contract from an `alloc` copied from another chain, since it stores that chain's block hashes."""
     return {address: entry for address, entry in accounts.items() if not _is_history(address, entry)}
 
 
@@ -62,12 +65,13 @@ def record_parent(context: BlockContext, state: StateWriter) -> bool:
     non-standard code, or the block is genesis or has a parent hash of zero.
     """
     account = read_account(state, HISTORY_ADDRESS)
-    if account.code_hash == EMPTY_CODE_HASH:
+    if account.code_hash == EMPTY_CODE_HASH:  # the chain lacks the contract, so the call would do nothing
         return True
     if account.code_hash != _CODE_HASH or context.number == 0 or not any(context.parent_hash):
         return False
     key, value = history_entry(context.number - 1, context.parent_hash)
     if state.get(key) != value:
         state.set(key, value)
+        # An account's record says whether it has storage, and this may be the contract's first slot.
         state.set(HISTORY_ADDRESS, encode_account(account, has_storage=True))
     return True

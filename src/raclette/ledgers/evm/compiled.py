@@ -28,7 +28,8 @@ _CURRENT_FOLDER = Path()
 class Compiled(NamedTuple):
     """A contract's creation `code` and interface, with the compiler's `metadata` and `sources` if available.
 
-    `code` is empty if the file has none, or lacks a library's address. `runtime` recognises the deployed contract.
+    `code` is empty if the file has none, or lacks a library's address. `metadata` is solc's JSON about the build,
+    and `sources` maps file names to source texts. `runtime` tests whether code on the chain belongs to this contract.
     """
 
     name: str
@@ -68,6 +69,7 @@ def interface_in(what: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
 
 def _compiled(parsed: ParsedContract, file: str) -> Compiled:
     code = b"" if "__" in parsed.code else _parse_code(parsed.code, file)
+    # Unlinked code cannot be deployed, but can still be recognised: each placeholder matches any address.
     runtime = RuntimePattern.of(parse_unlinked(parsed.code), parse_unlinked(parsed.runtime_code))
     return Compiled(parsed.name, code, _interface(parsed, file), runtime=runtime)
 
@@ -87,6 +89,7 @@ def file_of(what: str, folder: Path) -> Path:
 def _split(what: str, folder: Path) -> tuple[str, str]:
     """Return the file, and the contract's name, which may have colons itself: FILE:src/a.sol:Token."""
     parts = what.split(":")
+    # A path may contain colons too, so take the longest prefix that names an existing file.
     for end in range(len(parts), 0, -1):
         file = ":".join(parts[:end])
         if (folder / file).is_file():
@@ -106,13 +109,14 @@ def _read(folder: Path, file: str) -> list[ParsedContract]:
     try:
         return read_contracts(text, PurePath(file).stem)
     except TextError as error:
-        raise error.within(file) from None
+        raise error.within(file) from None  # the same syntax error, with the file's name added
     except ConfigError as error:
         raise ConfigError(f"{file} {error}") from None
 
 
 def _choose(contracts: list[ParsedContract], name: str, file: str) -> ParsedContract:
     """Return the only contract that `name` matches; an empty name matches all. Raises ConfigError."""
+    # `full_name` includes the source file, as in src/a.sol:Token.
     chosen = [entry for entry in contracts if name in ("", entry.name, entry.full_name)]
     if len(chosen) == 1:
         return chosen[0]
@@ -139,6 +143,8 @@ def contracts_in(text: str, file: str) -> list[Compiled]:
     contracts = []
     for contract in contracts_of(parsed, PurePath(file).stem):
         if contract.code:
+            # `entry` is the contract's JSON object. Only metadata in text form is kept, since the code embeds a hash of
+            # that exact text.
             metadata = contract.entry.get("rawMetadata") or contract.entry.get("metadata") or ""
             metadata = metadata if isinstance(metadata, str) else ""
             contracts.append(_compiled(contract, file)._replace(metadata=metadata, sources=sources))

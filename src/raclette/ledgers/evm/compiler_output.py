@@ -37,9 +37,11 @@ _RUNTIME_PATHS = (
     ("data", "deployedBytecode", "object"),
     ("runtimeBytecode", "bytecode"),
 )
+# solc's text has the heading "======= a.sol:Token =======" for each contract. Each part below it is a line with a label
+# and a line with the value.
 _SOLC_HEADING = re.compile(r"^=======\s*(.*?)\s*=======\s*$", re.MULTILINE)
 _SOLC_PART = re.compile(r"^(Binary|Contract JSON ABI):?\s*\n(.*)$", re.MULTILINE)
-# A library placeholder has 40 characters, like the address that replaces it.
+# Hex code. It may contain placeholders (__…__) of 40 characters, which linking replaces by libraries' addresses.
 _HEX = re.compile(r"(0x)?([0-9a-fA-F\s]|__.{36}__)*+", re.DOTALL)
 # Line beginnings that identify source code.
 _SOURCE = re.compile(
@@ -80,7 +82,7 @@ def read_contracts(text: str, name: str) -> list[ParsedContract]:
     if _SOLC_HEADING.search(stripped):
         return list(_in_solc_text(stripped))
     if _HEX.fullmatch(stripped):
-        return [ParsedContract(name, "", stripped, [])]
+        return [ParsedContract(name, source="", code=stripped, abi=[])]
     if _SOURCE.search(stripped):
         raise ConfigError("is a source: compile it first, and name the file that the compiler wrote")
     raise ConfigError("has no contract; accepted: what solc, Vyper, Foundry or Hardhat write, or bare code")
@@ -90,10 +92,10 @@ def _in_json(text: str, name: str) -> list[ParsedContract]:
     try:
         parsed = parse_json(text)
     except TextError:
-        # Vyper writes one line for each output that it was asked for.
+        # The text may be Vyper's output, with the ABI on the first line and the hex code on the second.
         abi, _, code = text.partition("\n")
         if text[0] == "[" and _HEX.fullmatch(code.strip()):
-            return [ParsedContract(name, "", code.strip(), _abi_of(parse_json(abi)))]
+            return [ParsedContract(name, source="", code=code.strip(), abi=_abi_of(parse_json(abi)))]
         raise
     return contracts_of(parsed, name)
 
@@ -101,12 +103,12 @@ def _in_json(text: str, name: str) -> list[ParsedContract]:
 def contracts_of(parsed: Any, name: str) -> list[ParsedContract]:
     """List the contracts of parsed JSON, as `read_contracts` does. Raises ConfigError."""
     if isinstance(parsed, list):
-        return [ParsedContract(name, "", "", _abi_of(parsed))]
+        return [ParsedContract(name, source="", code="", abi=_abi_of(parsed))]
     if not isinstance(parsed, dict):
         return []
     if parsed.keys() >= {"status", "result"}:
         return _in_explorers_answer(parsed, name)
-    contracts = list(_find_contracts(parsed, name, ""))
+    contracts = list(_find_contracts(parsed, name, source=""))
     if not contracts:
         _check_errors(parsed)
     return contracts
@@ -117,7 +119,7 @@ def _in_explorers_answer(answer: Mapping[str, Any], name: str) -> list[ParsedCon
     result = answer["result"]
     if isinstance(result, str) and not result.lstrip().startswith("["):
         raise ConfigError(f"has an explorer's refusal: {_printable(result)}")
-    return [ParsedContract(name, "", "", _abi_of(result))]
+    return [ParsedContract(name, source="", code="", abi=_abi_of(result))]
 
 
 def _find_contracts(node: Any, name: str, source: str, depth: int = 0) -> Iterator[ParsedContract]:
@@ -131,6 +133,7 @@ def _find_contracts(node: Any, name: str, source: str, depth: int = 0) -> Iterat
     for key, inner in node.items():
         path, _, inner_name = key.rpartition(":")
         # A key is either "src/a.sol:Token", or the two are nested: {"src/a.sol": {"Token": ...}}.
+        # In the nested form, `name` is the source file, except at depth 0, where it is only the default name.
         yield from _find_contracts(inner, inner_name, path or (name if depth and _is_file(name) else source), depth + 1)
 
 

@@ -22,7 +22,7 @@ class Environment(NamedTuple):
 
     `random` is PREVRANDAO (since Paris), which replaced `difficulty`; `blob_base_fee` is wei per blob gas. With `burns`
     the base fee is burnt, as on Ethereum; otherwise the beneficiary gets it. `code_max`, unless 0, replaces the fork's
-    limit of a contract's bytes; only the plain machine of a development chain gets one.
+    limit on a contract's size in bytes; only development chains set it, and only the plain machine honours it.
     """
 
     number: int
@@ -84,7 +84,8 @@ class Message(_Message):
     development, an `unlocked` message may come from a contract and exceed Osaka's gas cap. Without `may_create`, CREATE
     and CREATE2 halt their frame.
 
-    Proposal and validation use the same objects, so an interpreter may cache derived data in `vars(message)`.
+    A node uses the same `Message` object to build a block and to validate it. An interpreter may therefore cache
+    derived data in `vars(message)`.
     """
 
 
@@ -102,7 +103,7 @@ class Result(NamedTuple):
     gas_used: int
     output: bytes
     logs: tuple[Log, ...]
-    created: bytes | None = None
+    created: bytes | None = None  # the new contract's address, if the transaction is a successful creation
     error: str | None = None
     moves: tuple[Move, ...] = ()
     gas_most: int = 0
@@ -148,7 +149,7 @@ Refusal: TypeAlias = str
 
 
 class Changes(NamedTuple):
-    """State changes of a block. `codes` holds the new codes by hash."""
+    """State changes of a block: the changed `accounts` by address, and the new `codes` by hash."""
 
     accounts: Mapping[bytes, AccountChange]
     codes: Mapping[bytes, bytes]

@@ -35,5 +35,8 @@ class _RestrictedMachine:
 
 
 def restrict_creations(machine: Machine, rules: Permissions | None, state: StateReader) -> Machine:
-    """Wrap `machine` to check senders against the holders in `state`, unless the chain does not restrict `deploy`."""
+    """Wrap `machine` to check senders against the holders in `state`, unless the chain does not restrict `deploy`.
+
+    `rules.names` are the permissions that the chain enforces; `rules` is None on a chain without permissions.
+    """
     return machine if rules is None or DEPLOY not in rules.names else _RestrictedMachine(machine, rules, state)

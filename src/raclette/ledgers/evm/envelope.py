@@ -61,7 +61,8 @@ def _recover_authorization(signed: SignedAuthorization) -> Authorization:
     """Recover the signer (`authority`) of chain id, address and nonce; it is None if the signature is invalid."""
     chain_id, address, nonce, y_parity, r, s = signed
     authority = None
-    if s <= LOW_S_MAX:
+    if s <= LOW_S_MAX:  # EIP-2: a signature with s above half the curve's order is invalid
+        # `items()` lists the fields for RLP. The first three are signed; the others are the signature.
         digest = keccak256(_MAGIC + rlp.encode(signed.items()[:3]))
         with suppress(DecodeError):
             authority = recover_address(digest, r, s, y_parity)

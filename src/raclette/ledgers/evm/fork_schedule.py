@@ -3,7 +3,7 @@
     {"homesteadBlock": 0, …, "londonBlock": 0, "shanghaiTime": 0, "cancunTime": 1767225600}
 
 A fork, with all earlier ones, applies from the first block that reaches its number or time. The schedule is stored as
-the ledger's parameter `fork`, so it enters the genesis digest only of chains with contracts.
+`config.ledger.fork` in the genesis file, so it does not affect the genesis digest of a chain without contracts.
 """
 
 import re
@@ -40,7 +40,8 @@ _FORK_BY_KEY = {
 }
 # A value of 0 means that the merge is active from the start.
 _MERGE_KEY = "terminalTotalDifficulty"
-# Forks without effect on contracts: bomb delays, blob limits, and EIP-155, which always applies here.
+# Keys that are accepted but have no effect: the DAO fork, difficulty bomb delays, blob limits, and EIP-155 (replay
+# protection), which always applies here.
 _IGNORED_KEYS = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime", re.IGNORECASE)
 
 
@@ -57,6 +58,7 @@ class ForkSchedule:
 
     def __init__(self, begins: Mapping[Fork, tuple[int, int]]) -> None:
         """Take each fork's first block number and timestamp."""
+        # The chain starts with the newest fork that is active at genesis; no block has an older one.
         first = max((fork for fork, begin in begins.items() if begin == (0, 0)), default=Fork.FRONTIER)
         later = sorted((fork for fork in begins if fork > first), reverse=True)
         self._activations = [*(Activation(fork, *begins[fork]) for fork in later), Activation(first, 0, 0)]
@@ -79,13 +81,14 @@ def timetable_of(said: Any) -> ForkSchedule:
     """
     if not isinstance(said, Mapping):
         return ForkSchedule({fork_called(said, "config.ledger.fork"): (0, 0)})
-    said = respelled(said, _FORK_BY_KEY)
-    # Each key's block number or Unix time.
+    said = respelled(said, _FORK_BY_KEY)  # gives each key the letter case that it has in the table
+    # Each key's block number or Unix time. `quantity` parses a number, and names the setting if it is invalid.
     starts = {key: quantity(said[key], f"config.{key}") for key in _FORK_BY_KEY if said.get(key) is not None}
     for key in said:
         if key not in _FORK_BY_KEY and key != _MERGE_KEY and not _IGNORED_KEYS.fullmatch(key):
             question = did_you_mean(key, _FORK_BY_KEY)
             raise ConfigError(f"config.{key} is unknown; {question}accepted: {', '.join(_FORK_BY_KEY)}")
+    # Each fork's (first block number, first timestamp), with 0 for the one that its key does not give.
     begins: dict[Fork, tuple[int, int]] = {}
     for unit in ("Block", "Time"):
         keys = [key for key in starts if key.endswith(unit)]
@@ -98,6 +101,7 @@ def timetable_of(said: Any) -> ForkSchedule:
     # As in geth, Petersburg by default begins with Constantinople, whose faulty EIP-1283 it removes.
     if Fork.PETERSBURG not in begins and Fork.CONSTANTINOPLE in begins:
         begins[Fork.PETERSBURG] = begins[Fork.CONSTANTINOPLE]
+    # A chain that is merged from the start gets the rules of Paris together with London's, unless a key says when.
     if (
         Fork.LONDON in begins
         and said.get(_MERGE_KEY) is not None

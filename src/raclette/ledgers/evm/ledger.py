@@ -68,11 +68,13 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.rlp import int_to_bytes
 from raclette.primitives.spelling import did_you_mean, parse_hex
 
-# Beyond this much gas a block's frames could need more memory than a machine has: see `native.memory_pool`.
+# Highest gas limit of a block. More gas could pay for more EVM memory than the compiled interpreter reserves
+# (`native.memory_pool`).
 GAS_LIMIT_MAX = 1_000_000_000
-# Before EIP-2929 a block of cheap opcodes could take minutes, and before EIP-3860 init code had no size limit.
+# Highest gas limit of a chain that starts before Shanghai. It is lower because, before EIP-2929, a block of cheap
+# opcodes could take minutes, and before EIP-3860 init code had no size limit.
 OLD_GAS_LIMIT_MAX = 100_000_000
-# A proposer skips at most this many transactions that exceed the block's remaining gas.
+# A proposer stops filling a block once it has skipped this many transactions that exceed the remaining gas.
 PASSED_OVER_MAX = 32
 _PARAMETERS = (
     "allowUnprotected",
@@ -109,7 +111,10 @@ def best_machine() -> MachineFactory:
 
 
 class Evm(SimulatedCalls, Bank):
-    """Ledger of accounts and contracts. Implements `Ledger` and `Adaptive` of `raclette.chain.ledger`."""
+    """Ledger of accounts and contracts. Implements `Ledger` and `Adaptive` of `raclette.chain.ledger`.
+
+    `Adaptive` is the interface of a ledger whose base fee and gas limit can change from block to block.
+    """
 
     name = "evm"
     has_contracts = True
@@ -147,8 +152,8 @@ class Evm(SimulatedCalls, Bank):
             _pop_flag(remaining, "movingBaseFee"),
             _pop_flag(remaining, "burnBaseFee"),
         )
-        # A moving base fee must also fall on an idle chain, so it needs an empty block after 1 s; 0 means never
-        # (`node.consensus.idle`).
+        # A moving base fee must also fall on an idle chain, which takes empty blocks. The node checks every
+        # `idle_seconds` whether one is due (`node.consensus.idle`): each second with a moving fee, else never (0).
         self.idle_seconds = int(self._base_fee_moves)
         self._trader_count = quantity(remaining.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX)
         newest, oldest = self._forks.forks[0], self._forks.forks[-1]
@@ -165,6 +170,7 @@ class Evm(SimulatedCalls, Bank):
         if self.free_gas and self._base_fee_moves:
             raise ConfigError(f"config.ledger.movingBaseFee raises the fee after full blocks; accepted: no {FREE_GAS}")
         lowest_gas_limit = min(gas_limit, self._target_gas_limit)
+        # The most gas that a transaction can ask for and still fit into any block of this chain.
         self.transaction_gas_max = min(lowest_gas_limit, prices_of(newest).gas_per_transaction or lowest_gas_limit)
         self._types = [kind for kind in types_of(newest) if kind != BLOB or self.blobs_per_block]
         # The factory of machines. If None, `best_machine` chooses it on first use.
@@ -181,9 +187,11 @@ class Evm(SimulatedCalls, Bank):
         total = 0
         for owner, (address_text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
             total += _put_account(owner, entry, f"alloc.{address_text}", state)
+            # Enter the account's name and public key into the directory, if the entry has them.
             directory.publish_genesis(owner, entry, f"alloc.{address_text}", state)
         if total > SUPPLY_WEI_MAX:
             raise ConfigError(f"alloc holds more than {SUPPLY_WEI_MAX} wei together")
+        # Add the state entries for the initial validator registry and the initial holders of permissions.
         return self._with_market(state | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc))
 
     def _with_market(self, state: dict[bytes, bytes]) -> dict[bytes, bytes]:
@@ -196,7 +204,12 @@ class Evm(SimulatedCalls, Bank):
         return writable.entries
 
     def _market_machine(self, state: StateReader) -> Machine:
-        return self._machine(self._forks.forks[0], BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
+        """Create a machine to deploy or audit the sample market: the chain's newest fork, in a dummy block."""
+        return self._machine(
+            self._forks.forks[0],
+            BlockContext(number=0, timestamp=0, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_MAX),
+            state,
+        )
 
     def decode(self, raw: bytes) -> Transaction:
         """Decode, recover the sender and run the stateless checks. Raises only Refused.
@@ -214,7 +227,8 @@ class Evm(SimulatedCalls, Bank):
         except DecodeError as error:
             raise Refused(error.reason, str(error)) from None
         message = self._signed_message(sender, detail)
-        # Do not load an interpreter before the first execution, which may never come.
+        # Both functions give the same verdict, but an interpreter's may also prepare the message for execution. None is
+        # loaded just for that, since this process may never execute a block.
         find_flaw = flaw if self._make is None else self._make.flaw
         flaws = [find_flaw(message, fork) for fork in self._forks.forks]
         # A flaw is a reason code. Refuse only if every fork finds one, and report that of the newest fork.
@@ -223,7 +237,9 @@ class Evm(SimulatedCalls, Bank):
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
         fee = min(detail.max_fee, self.base_fee + detail.max_priority_fee)
-        return Transaction(raw, hash_, sender, detail.nonce, fee, detail.gas, (), detail, message)
+        return Transaction(
+            raw, hash_, sender, detail.nonce, fee, detail.gas, conflicts=(), detail=detail, prepared=message
+        )
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
         """Yield the accounts that are called, created, paid, pay, log or move tokens, for the address index.
@@ -257,11 +273,14 @@ class Evm(SimulatedCalls, Bank):
         return message_of(sender, detail, surcharge)
 
     def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
-        """Build the message of a signed transaction, as opposed to a read-only call."""
+        """Build the message of a signed transaction, not of a read-only call. `dev.ledger` overrides this."""
         return self.message(sender, detail)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Check like `bank`, and reject senders with code (EIP-3607). Raises Refused."""
+        """Check a transaction for the mempool like `bank`, and reject senders with code (EIP-3607). Raises Refused.
+
+        The `Standing` holds the sender's next nonce and funds, and the transaction's maximum cost.
+        """
         standing = super().admit(transaction, state)
         message: Message = transaction.prepared
         # A development chain may impersonate any account, even a contract.
@@ -273,11 +292,11 @@ class Evm(SimulatedCalls, Bank):
         return standing
 
     def counts_up(self, transaction: Transaction) -> Iterable[bytes]:
-        """Return the authorities whose nonces the transaction may raise (EIP-7702), for the mempool."""
+        """Return the signers of the transaction's EIP-7702 authorizations, whose nonces it may raise."""
         message: Message = transaction.prepared
         return [entry.authority for entry in message.authorizations or () if entry.authority is not None]
 
-    @enforces_permissions
+    @enforces_permissions  # treats a transaction as invalid if its sender lacks a permission that it needs
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
@@ -289,7 +308,9 @@ class Evm(SimulatedCalls, Bank):
         """
         if transactions == [] and self._execute_idle(context, state):
             return Execution()
-        fork, machine = self.open_block(context, state)
+        fork, machine = self.open_block(context, state)  # also records the parent's hash (EIP-2935)
+        # `registry` buffers this block's changes to directory and roll. With the parameter `rollByStake`, the stakes
+        # before the block decide who may enter a full roll.
         types, registry = types_of(fork), Registry(state, self.chain_id, self.stakes_before(state))
         result = Execution()
         passed_over = 0
@@ -311,7 +332,7 @@ class Evm(SimulatedCalls, Bank):
         if context.reward:
             machine.credit(context.beneficiary, context.reward)
         changes = machine.changes()
-        # The newly minted reward is already in the balances, where it hides as much destroyed money.
+        # The sum of balances fell by the destroyed money and rose by the minted reward, so add the reward back.
         burnt = _balance_decrease(changes, state) + context.reward
         write_changes(changes, state)
         registry.write()
@@ -326,6 +347,8 @@ class Evm(SimulatedCalls, Bank):
         fork = self.fork_of(context, state)
         if context.reward or fork > self._recorded_fork(state):
             return False
+        # From Prague on, even an empty block stores its parent's hash (EIP-2935). `record_parent` does that directly,
+        # or returns False if it takes an interpreter.
         return fork < Fork.PRAGUE or record_parent(context, state)
 
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
@@ -371,6 +394,7 @@ class Evm(SimulatedCalls, Bank):
             context.base_fee,
             context.random,
             chain_id=self.chain_id,
+            # Without blobs the fee stays at its minimum of 1 wei; only a simulated call can override it.
             blob_base_fee=context.blob_base_fee if isinstance(context, SimulatedContext) else 1,
             burns=self._burns_base_fee,
             code_max=self.code_max,
@@ -408,7 +432,7 @@ class Evm(SimulatedCalls, Bank):
         total = 0
         for key, value in entries:
             if directory.is_account_key(key):
-                total += decode_balance(value)[1]
+                total += decode_balance(value)[1]  # of (nonce, balance)
             elif key == BURNT_KEY:
                 total += int.from_bytes(value)
         return total
@@ -422,8 +446,8 @@ class Evm(SimulatedCalls, Bank):
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Return the gas of such a transaction to an account without code."""
-        message = Message(bytes(20), 0, to, 0, data, 0, access_list=access_list)
+        """Return the gas that a transaction with these fields uses under the newest fork if it runs no code."""
+        message = Message(sender=bytes(20), nonce=0, to=to, value=0, data=data, gas=0, access_list=access_list)
         return max(intrinsic_gas(message, NEWEST), floor_gas(message, NEWEST))
 
 

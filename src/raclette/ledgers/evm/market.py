@@ -69,10 +69,12 @@ def minted(count: int) -> int:
 
 def open_market(machine: Machine, count: int) -> None:
     """Deploy the contracts and distribute the tokens to `count` traders and the exchange."""
+    # These are bundled, compiled contracts. Their `interface.creation` and `interface.call` only encode transaction
+    # data, which `_execute` then runs.
     token, exchange = contract_called("Token"), contract_called("Exchange")
     for nonce, names in enumerate(NAMES):
         _execute(machine, MAKER, None, token.interface.creation(token.code, *names), nonce)
-    _execute(machine, MAKER, None, exchange.interface.creation(exchange.code, *TOKENS), 2)
+    _execute(machine, MAKER, None, exchange.interface.creation(exchange.code, *TOKENS), nonce=2)
     for address in TOKENS:
         for owner, amount in [(MAKER, HEAP), *((trader, HOLDING) for trader in traders(count))]:
             _execute(machine, MAKER, address, token.interface.call("mint", owner, amount))
@@ -82,8 +84,11 @@ def open_market(machine: Machine, count: int) -> None:
 
 
 def _execute(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: int = 0) -> bytes:
-    """Execute a call or creation without fee or signature, and return its output. Raises InvariantBroken on failure."""
-    result = machine.transact(Message(sender, nonce, to, 0, data, _GAS, free=True))
+    """Execute a call or creation without fee or signature, and return its output. Raises InvariantBroken on failure.
+
+    If `to` is None, `data` creates a contract, whose address follows from `sender` and `nonce`.
+    """
+    result = machine.transact(Message(sender, nonce, to, value=0, data=data, gas=_GAS, free=True))
     if not isinstance(result, Result) or not result.succeeded:
         raise InvariantBroken(f"a call to the sample market failed: {result}")
     return result.output
@@ -103,7 +108,8 @@ def audit(machine: Machine, count: int) -> list[Holdings]:
 
 
 def swap_asked(transaction: EthereumTransaction) -> bytes | None:
-    """Return the token that a transaction offers to the exchange, or None."""
+    """Return the address of the token that a transaction sells to the exchange; None if it is not a swap."""
+    # `asked` decodes call data into the function (`entry`) and its arguments: swap(token, amount, minimum return).
     call = contract_called("Exchange").interface.asked(transaction.data) if transaction.to == EXCHANGE else None
     return call.values[0] if call is not None and call.entry.name == "swap" else None
 

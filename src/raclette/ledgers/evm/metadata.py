@@ -41,7 +41,10 @@ def digest_of_file(content: bytes) -> bytes | None:
 
 
 def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> dict[str, str]:
-    """Return the `sources` that provably produced the code, under their names in the metadata."""
+    """Return the `sources` that provably produced the code, under their names in the metadata.
+
+    `sources` maps file names to texts. A text is matched by its hash alone, so its given name does not matter.
+    """
     if not is_noted_in(code, metadata):
         return {}
     by_digest = {"0x" + keccak256(text.encode()).hex(): text for text in sources.values()}

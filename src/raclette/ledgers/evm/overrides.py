@@ -20,7 +20,7 @@ class AccountOverride(NamedTuple):
     """Override of an account; None keeps a field.
 
     `storage` changes single slots, or replaces the whole storage if `is_whole`. `moved_to` is the new address of a
-    precompile; `rpc.overrides` turns it into `SimulatedContext.precompiles`.
+    precompile; `suppose` ignores it, and `rpc.overrides` turns it into `SimulatedContext.precompiles`.
     """
 
     nonce: int | None = None
@@ -46,13 +46,15 @@ class SimulatedContext(BlockContext):
     @property
     def random(self) -> bytes:
         """Value of PREVRANDAO."""
+        # `slots=True` replaces the class, which breaks `super()` without arguments.
         return self.chosen or super(SimulatedContext, self).random
 
 
 def suppose(state: StateReader, accounts: Mapping[bytes, AccountOverride]) -> StateWriter:
     """Return an overlay of `state` with the overrides applied. `state` is never written."""
+    # To replace a whole storage, hide its old slots. `slots_of` gives the prefix of their keys in the state.
     hidden_prefixes = frozenset(slots_of(address) for address, account in accounts.items() if account.is_whole)
-    journal = StateJournal(_HiddenStorage(state, hidden_prefixes))
+    journal = StateJournal(_HiddenStorage(state, hidden_prefixes))  # buffers all writes in memory
     codes = {keccak256(account.code): account.code for account in accounts.values() if account.code}
     changes: dict[bytes, AccountChange] = {}
     for address, account in accounts.items():

@@ -22,7 +22,8 @@ from raclette.primitives.keys import checksum_address
 
 # The creator of these contracts: an address without a known private key.
 BUILDER = bytes(13) + b"builder"
-# Enough for teaching examples. A block reserves the limit but counts only the gas used.
+# Gas limits that suffice for teaching examples. A transaction's limit must fit into the block's remaining gas, but only
+# the gas that it uses is deducted from that.
 GAS_PER_CALL = 2_000_000
 GAS_PER_CREATION = 10_000_000
 
@@ -69,7 +70,7 @@ def built_address(place: int) -> bytes:
 
 
 class _EmptyState(StateView):
-    """An empty state."""
+    """State for the interpreter to read, in which no account exists and every block hash is zero."""
 
     def __init__(self) -> None:
         super().__init__(DictState({}))
@@ -80,15 +81,20 @@ def built(creations: Sequence[bytes]) -> dict[str, Any]:
     """Run the creations in order and return their contracts as `alloc`. Raises ConfigError if one fails."""
     if not creations:
         return {}
-    machine = best_machine()(NEWEST, Environment(0, 0, bytes(20), GAS_LIMIT_MAX), _EmptyState())
+    # Create the fastest available EVM interpreter, for a dummy block under the newest hard fork.
+    machine = best_machine()(
+        NEWEST, Environment(number=0, timestamp=0, beneficiary=bytes(20), gas_limit=GAS_LIMIT_MAX), _EmptyState()
+    )
     for nonce, data in enumerate(creations):
-        result = machine.transact(Message(BUILDER, nonce, None, 0, data, GAS_PER_CREATION, free=True))
+        # A `free` message pays no fee. For an invalid message, `transact` returns a reason code instead of a `Result`.
+        result = machine.transact(Message(BUILDER, nonce, to=None, value=0, data=data, gas=GAS_PER_CREATION, free=True))
         if not isinstance(result, Result) or not result.succeeded:
             reason = result.error if isinstance(result, Result) else result
             raise ConfigError(f"contract {nonce} cannot be created: {reason}")
     changes = machine.changes()
     alloc = {}
     for address, change in changes.accounts.items():
+        # Keep only the accounts that received code, including contracts that a constructor created.
         if change.account is not None and change.account.code_hash in changes.codes:
             alloc[checksum_address(address)] = {
                 "balance": str(change.account.balance),

@@ -13,9 +13,10 @@ from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord, Change
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 
-# Total of destroyed money, which still counts towards the supply.
+# Keys of two records that Ethereum's state lacks. The first holds the total of destroyed wei, which an audit of the
+# money supply adds to the balances.
 BURNT_KEY = b"\x0cburnt"
-# The newest fork that has begun, on chains where some begin later than the first block.
+# The second holds the newest hard fork that has begun. It is absent while the chain is on its initial fork.
 FORK_KEY = b"\x0cfork"
 # RLP prefixes a short string with 0x80 plus its length, which gives 0xa0 for a hash.
 _RLP_HASH_PREFIX, _RLP_STRING_PREFIX = b"\xa0", 0x80
@@ -24,6 +25,7 @@ _RLP_HASH_PREFIX, _RLP_STRING_PREFIX = b"\xa0", 0x80
 def encode_account(account: AccountRecord, *, has_storage: bool = False) -> bytes:
     """Encode an account, with a placeholder for its storage root."""
     root = HAS_STORAGE if has_storage else EMPTY_ROOT
+    # The third argument is the record's last two fields, already in RLP.
     return account_record.encode_account(
         account.nonce, account.balance, b"".join((_RLP_HASH_PREFIX, root, _RLP_HASH_PREFIX, account.code_hash))
     )
@@ -38,7 +40,7 @@ def decode_account(record: bytes) -> AccountRecord:
 def read_account(state: StateReader, address: bytes) -> AccountRecord:
     """Return the account, or an empty one."""
     record = state.get(address)
-    return AccountRecord(0, 0, EMPTY_CODE_HASH) if record is None else decode_account(record)
+    return AccountRecord(nonce=0, balance=0, code_hash=EMPTY_CODE_HASH) if record is None else decode_account(record)
 
 
 def read_slot(state: StateReader, address: bytes, slot: int) -> int:
@@ -50,7 +52,7 @@ def decode_word(value: bytes | None) -> int:
     """Decode a slot's value from its RLP; 0 for None. Raises StoreDamaged."""
     if value is None:
         return 0
-    if len(value) == 1:
+    if len(value) == 1:  # RLP encodes a number from 1 to 127 as itself, and zero is never stored
         return value[0]
     if value[0] != _RLP_STRING_PREFIX + len(value) - 1:
         raise StoreDamaged(f"not a word of storage: {value[:40].hex()}")
@@ -68,7 +70,7 @@ def read_code(state: StateReader, code_hash: bytes) -> bytes:
 
 
 class StateView:
-    """Adapter from the chain's state to `contract.Reader`, without block hashes."""
+    """The chain's state as an EVM interpreter reads it (`contract.Reader`). Subclasses add `block_hash`."""
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
@@ -89,18 +91,20 @@ class StateView:
     def has_storage(self, address: bytes) -> bool:
         """Return whether any storage word is non-zero."""
         record = self._state.get(address)
-        # The placeholder remains after the last slot was set to zero, so the keys decide.
+        # The placeholder remains after the last slot was set to zero, so also look for a key with the prefix of this
+        # account's slots (`slots_of`).
         may_have_slots = record is not None and decode_root(record) == HAS_STORAGE
         return may_have_slots and any(self._state.keys(slots_of(address)))
 
 
 def write_changes(changes: Changes, state: StateWriter) -> None:
-    """Put a block's changes into the state."""
+    """Put a block's changes into the state, where setting a key to None deletes it."""
     for code_hash, code in changes.codes.items():
         state.set(code_key(code_hash), code)
     for address, change in changes.accounts.items():
         before = state.get(address)
         has_storage = before is not None and decode_root(before) == HAS_STORAGE
+        # `wiped` means that the account was deleted during the block. Its old slots go, even if it exists again.
         if change.wiped and has_storage:
             for key in state.keys(slots_of(address)):
                 state.set(key, None)

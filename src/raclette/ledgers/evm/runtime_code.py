@@ -36,7 +36,7 @@ class RuntimePattern(NamedTuple):
     is_exact: bool = True
     # Vyper appends the immutables to the runtime code instead of leaving gaps.
     is_vyper: bool = False
-    # Where solc would have put the runtime code in a template that is not exact.
+    # Unless `is_exact`: the offset in `template` after the constructor, where solc puts the runtime code.
     constructor_end: int = 0
 
     @classmethod
@@ -54,19 +54,21 @@ class RuntimePattern(NamedTuple):
         if not self.is_exact:
             return self._follows_constructor(code) or self._ends_creation_code(code)
         if self.is_vyper and (len(code) - len(self.template)) % _WORD_BYTES == 0:
-            code = code[: len(self.template)]
+            code = code[: len(self.template)]  # drop the appended immutables, which are whole words
         return _matches_template(self.template, code)
 
     def _follows_constructor(self, code: bytes) -> bool:
         """Return whether `code` is the part of the creation code that starts right after the constructor."""
-        # Constants and child contracts can follow the runtime code, so only its metadata shows that `code` is whole.
+        # Constants and the code of contracts that this one creates can follow the runtime code, so its length is
+        # unknown. Require that `code` ends in solc's metadata; otherwise a mere prefix would match.
         start = self.constructor_end
         is_whole = _SOLC_END.fullmatch(code[-_SOLC_END_BYTES:]) is not None
         return is_whole and _matches_template(self.template[start : start + len(code)], code)
 
     def _ends_creation_code(self, code: bytes) -> bool:
         """Return whether `code` is a suffix of the creation code."""
-        # A short suffix could be equal by chance, and a suffix that follows metadata belongs to a child contract.
+        # A short suffix could be equal by chance, so it must exceed a quarter of the creation code. If metadata
+        # precedes the suffix, this contract's runtime code has ended, and the suffix is that of a contract it creates.
         return (
             len(code) > len(self.template) // 4
             and _matches_template(self.template[-len(code) :], code)
@@ -106,6 +108,6 @@ def _constructor_end(creation: bytes) -> int:
 
 def _vyper_runtime(creation: bytes) -> bytes:
     """Return the runtime code, which precedes the metadata; empty if the metadata does not give its length."""
-    metadata_bytes = int.from_bytes(creation[-2:])
+    metadata_bytes = int.from_bytes(creation[-2:])  # the metadata ends with its own length
     length = _VYPER_RUNTIME_LENGTH.match(creation[-metadata_bytes:])
     return creation[:-metadata_bytes][-int.from_bytes(length[1] or length[2]) :] if length else b""

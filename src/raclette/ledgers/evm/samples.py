@@ -15,7 +15,8 @@ from raclette.ledgers.samples import Demand
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER, GWEI
 
-# Gas limits for the most expensive case. A block reserves the limit but counts only the gas used.
+# Gas limits for the most expensive case. A transaction's limit must fit into the block's remaining gas, but only the
+# gas that it uses is deducted from that.
 _GAS_TRANSFER, _GAS_SWAP = 80_000, 200_000
 # Shares of token transfers and of swaps, in tenths. The rest are transfers of the chain's own coin.
 _TOKEN_TENTHS, _SWAP_TENTHS = 6, 3
@@ -29,6 +30,7 @@ def sample_token_transfers(
     keys = [sample_key(first_account + index) for index in range(accounts)]
     transfers = []
     for index in range(count):
+        # `call` only encodes the call data; `below(n)` draws an integer from 0 to n - 1.
         data = token.call("transfer", keys[random.below(accounts)].address, 1 + random.below(1_000))
         key, nonce = keys[index % accounts], index // accounts
         transfers.append(
@@ -38,7 +40,10 @@ def sample_token_transfers(
 
 
 def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0) -> list[bytes]:
-    """Sign `count` transactions of the market's first traders in turn, valid in any order that keeps nonces."""
+    """Sign `count` random transactions, which the first `accounts` traders send in turn.
+
+    They are valid in any order in which each sender's nonces ascend.
+    """
     random, nonces = Random(seed), [0] * accounts
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
     keys = [sample_key(index) for index in range(accounts)]
@@ -60,7 +65,7 @@ def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: i
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Sign the calls that `demand` lists, or else random transactions on the sample market."""
+    """Sign the workload that `demand` describes: its listed calls, or else random trades on the sample market."""
     fee = genesis.base_fee
     if genesis.ledger_parameters.get("movingBaseFee"):
         fee = 10 * (fee + GWEI)  # the base fee may rise before the last transaction is executed

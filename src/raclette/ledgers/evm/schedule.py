@@ -1,7 +1,7 @@
 """Gas schedule and opcode table of each fork, from which both interpreters are built.
 
-To report the same error, both check in this order: the opcode exists, stack limits, fixed gas, write permission,
-dynamic gas, then everything else.
+The EVM interpreters are `plain` (Python) and `native` (compiled). To report the same error, both check in this order:
+the opcode exists, stack limits, fixed gas, write permission, dynamic gas, then everything else. A word has 32 bytes.
 
 Source: Ethereum Yellow Paper, appendices G and H, and the EIPs named with each change.
 """
@@ -19,8 +19,8 @@ DEPTH_MAX = 1024
 HASHES_KEPT = 256
 
 GAS_TRANSACTION = 21_000
-GAS_ZERO_BYTE = 4
-GAS_ACCESS_ADDRESS = 2_400  # EIP-2930
+GAS_ZERO_BYTE = 4  # per zero byte of a transaction's data
+GAS_ACCESS_ADDRESS = 2_400  # EIP-2930: per address, and below per slot, of an access list
 GAS_ACCESS_SLOT = 1_900
 GAS_AUTHORIZATION = 25_000  # EIP-7702; half comes back if the account exists
 REFUND_AUTHORIZATION = 12_500
@@ -37,11 +37,11 @@ GAS_MEMORY_WORD = 3
 GAS_COPY_WORD = 3
 GAS_KECCAK_WORD = 6
 GAS_LOG_BYTE = 8
-GAS_WRITE_NEW = 20_000
-GAS_WRITE = 5_000
+GAS_WRITE_NEW = 20_000  # SSTORE that makes a zero slot non-zero
+GAS_WRITE = 5_000  # SSTORE to a slot that is already non-zero
 GAS_CALL_VALUE = 9_000
 GAS_NEW_ACCOUNT = 25_000
-GAS_CODE_BYTE = 200
+GAS_CODE_BYTE = 200  # per byte of code that a creation stores
 # Free gas for a callee that receives value: enough for a log, too little for a write.
 STIPEND = 2_300
 
@@ -65,14 +65,14 @@ class Prices(NamedTuple):
     data_byte: int = 68  # per non-zero byte of a transaction's data
     creation: int = 0  # extra for a transaction that creates a contract
     exp_byte: int = 10  # per byte of EXP's exponent
-    initcode_word: int = 0
+    initcode_word: int = 0  # per word of init code, the code that creates a contract
     code_max: int | None = None
     initcode_max: int | None = None
     refund_clearing: int = 15_000  # for setting a storage slot to zero
     refund_selfdestruct: int = 24_000
     # Refunds are at most the gas used divided by this.
     refund_divisor: int = 2
-    gas_per_transaction: int | None = None
+    gas_per_transaction: int | None = None  # cap on a transaction's gas limit
     blobs_per_transaction: int = 0
 
 
@@ -217,4 +217,5 @@ def prices_of(fork: Fork, code_max: int = 0) -> Prices:
     for since, changed in _PRICES.items():
         if fork >= since:
             prices = prices._replace(**changed)
+    # As in EIP-3860, init code may be twice as long as a contract.
     return prices._replace(code_max=code_max, initcode_max=2 * code_max) if code_max else prices

@@ -34,7 +34,8 @@ from raclette.primitives.keys import checksum_address
 if TYPE_CHECKING:
     from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
-# BN254 and BLAKE2b: in plain Python one uninterruptible call can take minutes, and traces do not show their internals.
+# Addresses of the BN254 and BLAKE2b precompiles. In Python, one call of them can take minutes and cannot be
+# interrupted. Traces do not show their internals, so a traced call can leave them to the compiled interpreter.
 _SLOW_PRECOMPILES = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
 # Gas for a precompile that `delegated` hands to another machine. The traced call has already paid, so this only has to
 # exceed any price.
@@ -65,7 +66,7 @@ def ignores_gas(code: bytes) -> bool:
             return False
         elif opcode in _NO_FALL_THROUGH:
             is_reachable = False
-        offset += 1 + (opcode - PUSHES[0] + 1 if opcode in PUSHES else 0)
+        offset += 1 + (opcode - PUSHES[0] + 1 if opcode in PUSHES else 0)  # also skip the operand of a PUSH
     return True
 
 
@@ -78,7 +79,7 @@ class BlockReader(StateView):
 
 
 def _transact_or_raise(machine: Machine, message: Message, fork: Fork) -> Result:
-    """Execute a message. Raises Refused."""
+    """Execute a message. If the machine returns a reason code instead of a result, raise Refused with geth's text."""
     outcome = machine.transact(message)
     if not isinstance(outcome, Result):
         raise Refused(outcome, explain(outcome, message, fork))
@@ -90,7 +91,9 @@ def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precomp
     machine = cache(make)
 
     def run(address: bytes, data: bytes) -> bytes | None:
-        result = machine().transact(Message(bytes(20), 0, address, 0, data, _PRECOMPILE_GAS, free=True))
+        result = machine().transact(
+            Message(sender=bytes(20), nonce=0, to=address, value=0, data=data, gas=_PRECOMPILE_GAS, free=True)
+        )
         return result.output if isinstance(result, Result) and result.succeeded else None
 
     def delegate_if_slow(address: bytes, precompile: Precompile) -> Precompile:
@@ -102,7 +105,7 @@ def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precomp
 class SimulatedCalls(ABC):
     """Base of `Evm` with its call, simulation and replay methods."""
 
-    permission_rules: Permissions | None
+    permission_rules: Permissions | None  # may restrict who deploys contracts; None on a chain without permissions
     # Unless 0, this replaces the fork's limit on a contract's size in bytes.
     code_max = 0
 
@@ -140,6 +143,7 @@ class SimulatedCalls(ABC):
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
+        # With a gas price, the funds that the sender needs depend on the gas limit, so the limit cannot be lowered.
         if message.to is None or message.max_fee or not self.is_quick or not ignores_gas(self.code(message.to, state)):
             return None
         try:
@@ -171,8 +175,8 @@ class SimulatedCalls(ABC):
         if not strict:
             # The machine does not consume a free message's nonce unless it has authorizations.
             sender = read_account(state, message.sender)
-            after = AccountChange(sender._replace(nonce=max(sender.nonce, message.nonce + 1)), {})
-            write_changes(Changes({message.sender: after}, {}), state)
+            after = AccountChange(sender._replace(nonce=max(sender.nonce, message.nonce + 1)), storage={})
+            write_changes(Changes({message.sender: after}, codes={}), state)
         return result
 
     def play(
@@ -192,6 +196,7 @@ class SimulatedCalls(ABC):
         is_free = not (strict or message.max_fee)
         if not strict:
             message = message._replace(nonce=min(sender.nonce, NONCE_MAX))
+        # The machine would top up the sender of a free message, so check its funds here.
         if is_free and sender.balance < message.value:
             raise Refused("insufficient-funds")
         machine = self._watched_machine(context, state, watcher)
@@ -202,7 +207,7 @@ class SimulatedCalls(ABC):
         if is_free and not message.authorizations:  # with authorizations, the machine has raised the nonce
             sender = read_account(state, message.sender)
             after = sender._replace(nonce=(sender.nonce + 1) % 2**64)
-            write_changes(Changes({message.sender: AccountChange(after, {})}, {}), state)
+            write_changes(Changes({message.sender: AccountChange(after, storage={})}, codes={}), state)
         return result
 
     def open_block(self, context: BlockContext, state: StateWriter) -> tuple[Fork, Machine]:
@@ -229,6 +234,7 @@ class SimulatedCalls(ABC):
 
         fork, reader = self.fork_of(context, state), BlockReader(state, context.block_hash)
         precompiles = delegated(fork, lambda: self.machine(context, state))
+        # The client has moved or removed precompiles: `context.precompiles` maps each address to the standard one.
         if isinstance(context, SimulatedContext) and context.precompiles is not None:
             precompiles = {address: precompiles[original] for address, original in context.precompiles.items()}
         machine = PlainMachine(fork, self.environment(context), reader, watcher, precompiles)
@@ -240,7 +246,7 @@ class SimulatedCalls(ABC):
         """Check and execute a message as `call` describes. Return the result and the machine that holds the changes."""
         message = message._replace(free=True)
         fork = self.fork_of(context, state)
-        reason = flaw(message, fork, self.code_max)
+        reason = flaw(message, fork, self.code_max)  # the checks that need no state
         if reason is not None:
             raise Refused(reason, explain(reason, message, fork, self.code_max))
         if not message.max_fee:

@@ -17,6 +17,7 @@ _INVALID_OPCODE = b"\xfe"
 
 @cache
 def common_contracts() -> Mapping[str, Mapping[str, str]]:
-    """Return the standard contracts as genesis `alloc` entries."""
+    """Return the standard contracts as entries of `alloc`, the initial accounts in a genesis file."""
+    # The bundled contract comes as creation code, but an account stores only the runtime code.
     code = contract_called("Multicall").code.partition(_INVALID_OPCODE)[2]
     return {FACTORY: {"code": _FACTORY_CODE}, MULTICALL: {"code": "0x" + code.hex()}}

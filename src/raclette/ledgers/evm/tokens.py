@@ -13,6 +13,7 @@ from raclette.ledgers.evm.abi import decode
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import keccak256
 
+# A log's first topic is the hash of its event's signature. The last two events are those of ERC-1155.
 _TRANSFER = keccak256(b"Transfer(address,address,uint256)")
 _SINGLE = keccak256(b"TransferSingle(address,address,address,uint256,uint256)")
 _BATCH = keccak256(b"TransferBatch(address,address,address,uint256[],uint256[])")
@@ -31,7 +32,7 @@ class Transfer(NamedTuple):
 
 
 def transfer_in(log: Log) -> Transfer | None:
-    """Decode a log as a token transfer, or return None. Any contract can write such a log."""
+    """Decode a log as a token transfer, or return None. Any contract can emit such a log, so it may be malformed."""
     topics, data = log.topics, log.data
     if len(topics) < 3 or topics[0] not in (_TRANSFER, _SINGLE, _BATCH):
         return None
@@ -60,7 +61,7 @@ def _transfer(standard: int, sender: bytes, receiver: bytes, parts: tuple[tuple[
 
 
 def token_mentions(log: Log, number: int) -> Iterator[Mention]:
-    """Yield index entries for the token, sender and receiver of the transaction's log number `number`.
+    """Yield index entries for a transfer's token, sender and receiver. `number` is the log's index in its receipt.
 
     TOKEN and HOLDER point from the token and from both parties to this log. HAS_HAD lists the tokens that an account
     has ever received, and WAS_HAD_BY the accounts that have ever received a token.
@@ -75,6 +76,7 @@ def token_mentions(log: Log, number: int) -> Iterator[Mention]:
     if receiver != ZERO_ADDRESS:
         yield Mention(HOLDER, receiver, number)
         for token_id, _ in parts:
+            # ERC-1155 keeps a separate balance for each token id, so the id is part of the entry's key.
             id_suffix = token_id.to_bytes(32) if transfer.standard == 1155 and token_id is not None else b""
             yield Mention(HAS_HAD, receiver + token + id_suffix)
             yield Mention(WAS_HAD_BY, token + receiver + id_suffix)

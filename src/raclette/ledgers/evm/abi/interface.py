@@ -43,13 +43,13 @@ class Parameter(NamedTuple):
 class Entry(NamedTuple):
     """A function, event, error or the constructor."""
 
-    kind: str
+    kind: str  # the "type" in the ABI JSON, such as "function" or "event"
     name: str
     inputs: tuple[Parameter, ...]
     outputs: tuple[Parameter, ...] = ()
     # "view" and "pure" functions change nothing, "payable" ones take money.
     mutability: str = "nonpayable"
-    anonymous: bool = False
+    anonymous: bool = False  # an anonymous event omits the first topic, so its logs cannot be identified
 
     @property
     def signature(self) -> str:
@@ -106,7 +106,7 @@ class Interface:
     @property
     def constructor(self) -> Entry:
         """Entry of the constructor; one without inputs if the ABI has none."""
-        default = Entry("constructor", "constructor", ())
+        default = Entry(kind="constructor", name="constructor", inputs=())
         return next((entry for entry in self.entries if entry.kind == "constructor"), default)
 
     def answer(self, name: str, output: bytes) -> Value:
@@ -186,6 +186,7 @@ def _mutability(item: Mapping[str, Any]) -> str:
 
 
 def _parse_parameter(item: Mapping[str, Any]) -> Parameter:
+    # `type_called` validates the type and gives its canonical name, such as uint256 for uint.
     return Parameter(item.get("name", ""), type_called(_type_of(item)).name, item.get("indexed", False))
 
 

@@ -22,6 +22,7 @@ from raclette.primitives.spelling import bare, parse_hex, parse_number
 Find = Callable[[str], Awaitable[bytes]]
 """Resolver from the user's text for an account, such as its name, to the address."""
 
+# The groups are the function's name, and everything from the first parenthesis on.
 _FUNCTION = re.compile(r"(?:function )?([A-Za-z_$][\w$]*) ?(\(.*)")
 # Solidity's keywords between arguments and results.
 _MODIFIERS = re.compile(r"[\w ]*;?")
@@ -29,8 +30,11 @@ _YES_OR_NO = {"true": True, "yes": True, "false": False, "no": False}
 
 
 def function_of(text: str) -> Entry:
-    """Parse a signature such as `balanceOf(address)(uint256)`, or a Solidity declaration. Raises ConfigError."""
-    signature = " ".join(bare(text).split())
+    """Parse a signature such as `balanceOf(address)(uint256)`, or a Solidity declaration. Raises ConfigError.
+
+    The optional second list has the result types. The `Entry` describes the function as a contract's ABI would.
+    """
+    signature = " ".join(bare(text).split())  # `bare` strips surrounding spaces and invisible characters
     match = _FUNCTION.fullmatch(signature)
     inputs, rest = _split_group(match[2]) if match else ("", "")
     modifiers, parenthesis, tail = rest.partition("(")
@@ -57,7 +61,7 @@ def _parameters(group: str) -> tuple[Parameter, ...]:
         return ()
     # Drop the data location and the parameter name.
     kinds = [re.sub(r"(?<=[\w\])]) [\w$ ]+$", "", part) for part in parts]
-    return tuple(Parameter("", type_called(kind.replace(" ", "")).name) for kind in kinds)
+    return tuple(Parameter(name="", type=type_called(kind.replace(" ", "")).name) for kind in kinds)
 
 
 async def values_of(entry: Entry, typed: Sequence[str], find: Find) -> list[Value]:
@@ -82,7 +86,8 @@ async def _parse_value(kind: str, raw: Any, find: Find) -> Value:
             return parse_hex(raw)
         except ValueError as error:
             raise ConfigError(f"{kind}: {error}") from None
-    # Only integer types remain. They also accept an amount with a unit.
+    # Any other type is read as an integer. Text that is not a plain integer may be an amount with a unit, which is
+    # converted to wei.
     number = parse_number(raw)
     return number if isinstance(number, int) else parse_amount(raw, unit="wei")
 
@@ -115,7 +120,7 @@ def plain_value(kind: str, value: Value) -> Any:
 
 
 def shown_value(value: Any) -> str:
-    """Format a value for display; a large integer is also shown in units of 10^18."""
+    """Format a value for display; a large integer is also shown in units of 10^18, the scale of most tokens."""
     if isinstance(value, int) and not isinstance(value, bool) and value >= 10**15:
         return f"{value} ({format_amount(value)} × 10^18)"
     # Not orjson, which refuses integers beyond 64 bits.

@@ -26,8 +26,10 @@ WORD = 32
 _FIXED_SIZES = {"address": 20, "function": 24}
 # Maximum nesting of arrays and tuples, to protect Python's stack.
 _NESTING_MAX = 16
-# Maximum bytes read per byte of input. Values may overlap, but a short input must not expand to fill the memory.
+# Maximum bytes read per byte of input. Many offsets may point to the same tail, so without this limit a short input
+# could decode into values that fill the memory.
 _READ_MAX = 8
+# Each pattern captures a base type and an optional number: uint256 or bytes, and address[3] or address[].
 _ELEMENTARY = re.compile(r"(uint|int|bytes|string)([1-9][0-9]{0,2})?")
 _ARRAY = re.compile(r"(.+)\[([1-9][0-9]{0,8})?\]")
 
@@ -123,7 +125,7 @@ class _FixedBytes(Type):
     def decode(self, reader: _Reader, at: int) -> bytes:
         word = reader.bytes(at, WORD)
         value = word[self._start : self._start + self._count]
-        if self.encode(value) != word:
+        if self.encode(value) != word:  # the padding is not all zeros
             raise DecodeError("abi-range", f"0x{word.hex()} is no {self.name}")
         return value
 
@@ -151,6 +153,8 @@ class _Bytes(Type):
 
 
 class _Array(Type):
+    """An array of `length` items. If `length` is None, a word with the number of items precedes them."""
+
     def __init__(self, item: Type, length: int | None) -> None:
         self.name = f"{item.name}[{length or ''}]"
         self._item, self._length = item, length
@@ -213,7 +217,7 @@ def _decode_group(kinds: Iterable[Type], reader: _Reader, start: int) -> Iterato
 
 @lru_cache(maxsize=1_024)
 def type_called(name: str, nesting: int = 0) -> Type:
-    """Parse a type name. Raises Misuse if it is unknown."""
+    """Parse a type name that lies within `nesting` arrays or tuples. Raises Misuse if it is unknown or too deep."""
     if nesting > _NESTING_MAX:
         raise Misuse(f"a type within more than {_NESTING_MAX} others")
     if array := _ARRAY.fullmatch(name):

@@ -1,7 +1,8 @@
-"""Bundled example contracts, precompiled; `make contracts` rebuilds them.
+"""Bundled example contracts in Solidity, each compiled to a JSON file here; `make contracts` rebuilds them.
 
-`Token` and an `Exchange` of two tokens; `CarelessVault`, the reentrancy attack `Robber` and the safe `Vault`;
-`Multicall`, which libraries expect; `HashChain`, `RayTracer` and `Sieve` for `raclette lab bench evm`.
+`Token` is an ERC-20 token, and `Exchange` trades two of them. `Robber` drains `CarelessVault` by reentrancy, against
+which `Vault` is safe. `Multicall` batches calls for Ethereum's client libraries. `HashChain`, `RayTracer` and `Sieve`
+are the workloads of `raclette lab bench evm`.
 """
 
 import json
