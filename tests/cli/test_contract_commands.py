@@ -119,3 +119,7 @@ def test_call_arguments_are_parsed_from_text() -> None:
 
 def test_list_with_a_large_amount_is_shown():
     assert shown_value([10**20, ["é", True]]) == '[100000000000000000000,["é",true]]'
+
+
+def test_list_with_a_large_amount_is_read():
+    assert list(asyncio.run(values_of(function_of("f(uint[])"), [f"[{10**20 + 1}]"], None))) == [[10**20 + 1]]

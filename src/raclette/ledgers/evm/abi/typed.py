@@ -9,8 +9,6 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-import orjson
-
 from raclette.ledgers.evm.abi import Entry, Value
 from raclette.ledgers.evm.abi.interface import Parameter
 from raclette.ledgers.evm.abi.types import split_types, type_called
@@ -94,8 +92,8 @@ async def _parse_value(kind: str, raw: Any, find: Find) -> Value:
 
 async def _parse_array_or_tuple(kind: str, raw: Any, find: Find) -> Value:
     try:
-        items = orjson.loads(raw) if isinstance(raw, str) else raw
-    except orjson.JSONDecodeError:
+        items = json.loads(raw) if isinstance(raw, str) else raw  # orjson would round integers beyond 64 bits
+    except (ValueError, RecursionError):
         items = None
     if not isinstance(items, list):
         raise ConfigError(f"{raw!r:.80} is no {kind}; accepted: a list in JSON, like '[1, 2]'")
