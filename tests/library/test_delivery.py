@@ -4,6 +4,7 @@ import asyncio
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
@@ -279,8 +280,6 @@ def test_disconnect_takes_the_name_that_a_tracker_gives_to_a_namesake():
 
 
 def test_first_peer_does_not_wait_at_a_tracker_on_a_new_port(monkeypatch):
-    monkeypatch.setattr(peer_links, "REJOIN_SECONDS", PATIENCE_S)
-    with Tracker("127.0.0.1", 0) as tracker, Peer("ann", tracker=tracker.address) as ann:
-        began = time.monotonic()
-        ann.connect(timeout=2 * PATIENCE_S)
-        assert time.monotonic() - began < PATIENCE_S
+    monkeypatch.setattr(peer_links, "REJOIN_SECONDS", 2 * PATIENCE_S)
+    with Tracker("127.0.0.1", 0) as tracker, Peer("ann", tracker=tracker.address) as ann, ThreadPoolExecutor() as pool:
+        assert pool.submit(ann.connect, timeout=2 * PATIENCE_S).exception(PATIENCE_S) is None
