@@ -2,7 +2,7 @@
 import { DIRECTORY, ENTRIES, isName, NOTARY, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
 import { fromHex, reservedAddress, toHex } from "../lib/bytes.js";
 import * as cache from "../lib/cache.js";
-import { subjectOf } from "../lib/election-titles.js";
+import { shortTitle, subjectOf } from "../lib/election-titles.js";
 import { currency } from "../lib/local-amounts.js";
 import { hasCipher, isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
@@ -81,7 +81,7 @@ export class Item {
   repeatedAt;
   /** @type {string | undefined} The sender of an act in the treasury, unless that is a ticket or a new key. */
   author;
-  /** @type {{kind: string, election: string} | undefined} The act in an election. */
+  /** @type {{kind: string, election: string, subject: string} | undefined} The act in an election. */
   act;
   /** @type {(() => string | null) | undefined} */
   #open;
@@ -105,7 +105,8 @@ export class Item {
     if (service === "election") {
       const { kind, election } = subjectOf(transaction);
       // A failed act can have any bytes in place of a name.
-      this.act = { kind, election: isName(election) ? election : "?" };
+      const act = { kind, election: isName(election) ? election : "?" };
+      this.act = { ...act, subject: shortTitle(act) };
       this.kind = kindInElection(kind, this.isOwn);
       this.peer = null;
     } else if (service && this.isOwn) {

@@ -1,5 +1,4 @@
 // The titles of an account's transactions. A title has the past tense only if a block has executed the action.
-import { shortTitle } from "../lib/election-titles.js";
 import { t } from "../lib/texts.js";
 
 /** @import {Item} from "./history.js" */
@@ -54,7 +53,7 @@ export function headingOf(item) {
   if (item.kind === "payment" || item.kind === "message") return null;
   if (item.act) {
     const done = item.kind === "enrolment" ? t("Invited to vote") : DONE_IN_ELECTION[item.act.kind];
-    if (done) return { picture: "vote", title: hasSucceeded(item) ? done : shortTitle(item.act) };
+    if (done) return { picture: "vote", title: hasSucceeded(item) ? done : item.act.subject };
   }
   const { picture, done, subject = NEUTRAL } = KINDS[item.kind] ?? KINDS.call;
   return { picture, title: hasSucceeded(item) ? done : subject };
