@@ -363,7 +363,7 @@ class ChainReads:
         return max(self._base.oldest_state, self.first)
 
     def _old(self, header: Header) -> OldState | None:
-        """Return the state from the per-key history if the block is more than `undo_depth` below the base."""
+        """Return the state from the per-key history for a canonical block more than `undo_depth` below the base."""
         return self._base.old(header) if self._is_settled(header) else None
 
     def _layer(self, header: Header) -> StateLayer | None:

@@ -34,10 +34,11 @@ class TopicLimits:
     seen_max: int = 200_000
     # Seen ids are forgotten at about this age, when no honest peer is still forwarding the item.
     seen_age: int = 10 * MINUTE
-    # A peer is pruned once it has sent this many more duplicates than new items. Plumtree uses 1, which suits a single
-    # source. With many sources, a higher value spares the links that are useful for some of them. Measured with 50
-    # nodes of 8 links and 100 items a round, the value 1 caused 900 grafts and the value 16 fewer than 10, while a node
-    # got about 1.5 copies of each item with both.
+    # A peer is pruned once its *waste* reaches this value. Each duplicate that it sends adds one, each new item
+    # subtracts one (down to 0), and a PRUNE resets the count. Plumtree uses 1, which suits a single source. With many
+    # sources, a higher value spares the links that are useful for some of them. Measured with 50 nodes of 8 links and
+    # 100 items a round, the value 1 caused 900 grafts and the value 16 fewer than 10, while a node got about 1.5 copies
+    # of each item with both.
     waste_max: int = 1
     # Maximum number of duplicate ids in a PRUNE. Its receiver looks up which peers sent it these items, and stops
     # pushing those peers' items over this link.

@@ -19,7 +19,7 @@ if TYPE_CHECKING or sys.platform != "win32":
 
 T = TypeVar("T")
 
-# How long to retry a rename or deletion on Windows while another program, such as a virus scanner, has the file open.
+# How long to retry a file operation on Windows while another program, such as a virus scanner, has the file open.
 HELD_SECONDS_MAX = 5.0
 _HELD_PAUSE_SECONDS = 0.02
 # How a file system says that it lacks a kind of sync. Any other error means that data may be lost.

@@ -1,4 +1,4 @@
-"""Limits of the `coins` ledger, with units and reasons. They are consensus rules, equal on all nodes.
+"""Limits of the `coins` ledger, with units and reasons. All but `OUTPUTS_SHOWN_MAX` are consensus rules.
 
 `coins` is a UTXO ledger: an output has a locking script, and the input that spends it an unlocking one (`script`).
 """

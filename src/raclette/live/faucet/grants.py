@@ -95,7 +95,7 @@ class GrantBook:
                 entries.append((key.removeprefix(GRANTS), Grant.decode(value)))
             except DecodeError as error:
                 raise StoreDamaged(f"table meta, key {key.hex()}: {error}") from error
-        # Request id -> grant, oldest first; `forget_before` relies on this order.
+        # Request id -> grant, oldest first unless the clock is set back; `forget_before` relies on this order.
         self._grants = dict(sorted(entries, key=lambda entry: entry[1].at))
         self._total_by_address: Counter[bytes] = Counter()
         for grant in self._grants.values():

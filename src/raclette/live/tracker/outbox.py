@@ -4,8 +4,9 @@ The tracker is the peer discovery server, and announces who joins and leaves. An
 before its first attempt, and retried with exponential back-off and jitter until it is acknowledged or too old. Its
 *content hash* identifies it, and a receiver may get it more than once.
 
-The outbox sends and writes nothing itself. Its methods take `now` (ns) and return *effects*, which the caller performs
-in order; a `Write` precedes the `Dispatch` that relies on it. `up` and `down` report which peers are connected.
+The outbox sends and writes nothing itself. The methods that take `now` (ns) return *effects*, which the caller
+performs in order; a `Write` precedes the `Dispatch` that relies on it. `up` and `down` report which peers are
+connected.
 """
 
 from collections.abc import Sequence

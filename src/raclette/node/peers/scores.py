@@ -95,8 +95,8 @@ class ScoreLimits:
     ban_at: int = -100
     # One point is forgiven after this long, so the 100 points that lead to a ban fade in under two hours.
     recovery: int = 1 * MINUTE
-    # The length of the first ban, which doubles with each further one up to the maximum. It is long enough to stop a
-    # peer that keeps reconnecting, and short enough for a repaired node to return soon.
+    # The length of the first ban: long enough to stop a peer that keeps reconnecting, and short enough for a repaired
+    # node to return soon. It doubles with each further ban up to the maximum, except in bans for `SUSPICIONS`.
     ban_first: int = 5 * MINUTE
     ban_max: int = 24 * HOUR
     # Bans are counted for doubling until a peer has been clean this long.

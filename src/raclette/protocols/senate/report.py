@@ -13,7 +13,7 @@ from raclette.protocols.senate.statements import Statements, read_extra
 
 
 def read_draw(history: History, header: Header | None) -> Draw | None:
-    """Return a block's seats, quorum and deciding leader; None if the block has no valid certificate.
+    """Return a block's seats, quorum and deciding leader; None if its certificate is missing or does not fit it.
 
     `history` gives read access to the node's chain. If `header` is None, describe the height in progress and its
     current leader.
