@@ -28,15 +28,20 @@ class Persist(NamedTuple):
 
 
 class Broadcast(NamedTuple):
-    """A message to all other connected validators. If this node is its author, it is also relayed to the rest."""
+    """A message to the other validators; nodes that are not validators do not get it.
+
+    It goes directly to the validators that have a link with this node. If this node is its author (its one signer),
+    they relay it to the validators that have none.
+    """
 
     message: Message
 
 
 class Publish(NamedTuple):
-    """A message to all nodes by gossip. The node announces, relays and repairs blocks that the engine accepted.
+    """A message to all nodes, validators or not, by gossip.
 
-    A message without a block is relayed only by engines that publish it again, once each.
+    A receiving node passes a message with a block on by itself, once its engine has accepted the block. It passes any
+    other message on only if its engine returns a `Publish` of it too, which an engine should do only once per message.
     """
 
     message: Message
@@ -45,8 +50,8 @@ class Publish(NamedTuple):
 class Send(NamedTuple):
     """A message to one peer.
 
-    Without a direct link to that peer, a message that this node authored goes to all peers that are reached by relay;
-    any other message is lost.
+    Without a direct link to that peer, a message that this node authored is handed to the linked validators that relay.
+    They pass it on as they would a `Broadcast`, so validators other than `peer` get it too. Any other message is lost.
     """
 
     peer: bytes

@@ -388,6 +388,9 @@ class FaucetSection(Section):
     network_day_max: int = Field(
         default=_FAUCET.network_day_max, ge=1, description="Requests of one network (IPv4 /24, IPv6 /64) in 24 hours."
     )
+    # The amount that the clients of one IP network may receive together, whereas `network_day_max` counts requests.
+    # With 0 the limit is five times `request_max`, but it is waived while the grants to all networks in 24 hours,
+    # including the requested one, total at most half of `day_max` and at most half of the faucet's balance.
     network_max: Amount = Field(
         default="0",
         description="Most per network in 24 hours. 0: five times `request_max`, and more while all grants "

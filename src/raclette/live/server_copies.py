@@ -37,7 +37,9 @@ class Copies(NamedTuple):
     thinned: int = 0  # time at which old uploads were last deleted; until then, the time of the first upload
     problem: str = ""  # why the last attempt failed; it names paths and hosts, so it is only for the operator
     read_back: int = 0  # time at which an upload was last verified by reading it
-    rival: int = 0  # time of the last upload of this chain by another server
+    # A *rival* is another server that uploads this chain to the same repository. This is the time of its latest upload
+    # that names no final block and is within a day of ours, or when we last saw that it has replaced us; 0 for neither.
+    rival: int = 0
     since: int = 0  # time since which there is a repository
     own: tuple[str, ...] = ()  # ids of this server's snapshots in the repository, in order of upload
     lacks: int = 0  # number of a final block that the repository has and this chain lacks; 0 for none
@@ -100,8 +102,8 @@ def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, A
 
     `age_s` is None before the first complete backup. `repository` is None if there is no record of regular backups.
     `lacks` is the number of a final block that the repository has, and the node neither has nor fetches. `rival` says
-    that the repository has another history of this chain: one with that block, or one that was uploaded within a day of
-    our last backup.
+    that the repository has another history of this chain. It is a Boolean: true if `lacks` is set, or if the time
+    `Copies.rival` is within a day of our last backup.
     """
     copies, made_at = read_copies(data_dir), last_copy(data_dir)
     if copies is None and not made_at:

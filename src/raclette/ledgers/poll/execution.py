@@ -1,5 +1,9 @@
 """Validation and execution of the `poll` ledger's actions in open (public) and sealed (commit and reveal) elections.
 
+A *sealed* vote is hidden only until its voter reveals it, although one error message here calls such an election
+"secret". Elections with *secret* ballots, which stay encrypted, are a third kind that `poll.secret` executes. All three
+kinds share one namespace.
+
 Mempool, proposers and validators all call `find_obstacle`. An *obstacle* is the pair (reason code, message) that says
 why an action fails; it is None for an action that succeeds. A failing action costs nothing. The genesis parameter
 `keepFailed` decides whether a block includes it as failed.

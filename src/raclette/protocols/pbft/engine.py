@@ -314,6 +314,9 @@ class PbftEngine(DecidingEngine):
     def ballot(self, message: Message) -> VoteInfo | None:
         """Describe a vote so that the host can count equal ones and deliver them as one `Gathered` event (PBFT-8).
 
+        A *ballot* is this description, not a round number as in Paxos. Votes are equal if they share their position
+        (kind, view, height) and choice. A PRE-PREPARE counts as the primary's PREPARE.
+
         Returns None for other messages, and if the validators' weights are unequal.
         """
         core, committee = self.core, self.core.committee

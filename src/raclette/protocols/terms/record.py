@@ -67,7 +67,9 @@ def _check_settings(settings: bytes) -> None:
 class TermRecord:
     """TERM-1: the validators, weights, parameters and rules of term `number`. Raises ConfigError if malformed.
 
-    `previous` is the id of the term before. `settings` is the result of `encode_parameters`.
+    `previous` is the id of the term before. A term's *id* (`history.Term.id`) is a hash of its signing domain, its
+    first block's parent and, after term 0, its record, so it names one term of one chain. `settings` is the result of
+    `encode_parameters`.
     """
 
     number: int

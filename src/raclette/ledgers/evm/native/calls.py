@@ -6,8 +6,9 @@ These functions are compiled to machine code (`raclette.primitives.kernel`). A r
 
 Most functions return a code of `layout`: CONTINUE, an *ending* (how the frame ended), or a request (ASK_*) to the
 *host*, the Python side, for state or for *room* in a buffer. The instruction is then repeated, so a request must
-precede its first change. Only the requests of `begin` and `finish` come later: after them, execution resumes in
-`finish`.
+precede any write to the frame (gas, `pc`, stack, memory size), the logs or an account, including warming it. `expand`
+may come first: it only zeroes unused memory, and returns the new size and gas without storing them. Only the requests
+of `begin` and `finish` follow such writes: after them, execution resumes in `finish`.
 
 A buffer of the machine, such as `logs` or `returned` (the return data), is filled up to `…_next` and ends at `…_end`.
 `account_at` returns null for an account that is not loaded, and notes its address for ASK_ACCOUNT. `touch` makes an
