@@ -1,6 +1,7 @@
 """Runs a healthy schedule with stretched repair timers, and checks the invariant `efficiency`.
 
-- Each accepted payment is final at every node within the bound of `wait_bound`.
+- Each accepted payment is final at every node within `wait_bound`, plus the time that the protocol's own messages
+  take on the busiest link.
 - No node gives up a leader.
 
 Where blocks are mined, chance decides when the next one comes. There the bound applies to a payment's way into all
@@ -16,12 +17,14 @@ from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
 from raclette.node.consensus.block_reassembly import GOSSIP_GRACE
+from raclette.node.host import Lane
 from raclette.node.sync import SyncLimits
 from raclette.node.sync_handler import STATUS_INTERVAL
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.models import NetworkSpec, RegionTable, assign_regions
+from raclette.sim.network import Frame
 from raclette.sim.simulate import Simulation
 from raclette.sim.topology import FANOUT
 
@@ -118,18 +121,28 @@ def play_healthy(schedule: HealthySchedule, tactic: str, sink: Sink | None = Non
     simulation, is_mined = Simulation(config_of(schedule), sink), find_adapter(schedule.protocol).seals
     world, clients = simulation.world, Clients(simulation, is_mined=is_mined)
     world.timer_delay = stretched
+    # For each node, the nanoseconds for which the protocol's own messages have occupied its link in this episode.
+    occupied = [0] * schedule.places
+
+    def count(frame: Frame) -> None:
+        if frame.lane == Lane.CONSENSUS:
+            bits_per_s = schedule.sites[frame.receiver].mbit_per_s * 10**6
+            occupied[frame.receiver] += 8 * len(frame.payload) * SECOND // bits_per_s
+
+    world.network.on_sent = count
     world.run_until(SECOND)  # the links come up
     breaches, accepted = [], 0
     for number, episode in enumerate(schedule.episodes):
         world.run_until(world.kernel.now + episode.idle_ms * MILLISECOND)
         clients.begin(episode)
+        occupied[:] = [0] * schedule.places
         deadline = world.kernel.now + EPISODE_MAX
         while not clients.is_done and world.kernel.now < deadline:
             world.run_until(world.kernel.now + SECOND // 4)
         accepted += len(clients.payments)
         waits = _waits(clients, schedule.places, world.kernel.now, is_mined=is_mined)
         wait, node, awaited = max(waits, default=(0, 0, ""))
-        if wait > (bound := wait_bound(schedule, episode, clients.payments.values())):
+        if wait > (bound := wait_bound(schedule, episode, clients.payments.values()) + max(occupied)):
             detail = (
                 f"with repair timers {STRETCH} times as long, a node waited {wait // MILLISECOND:,} ms for {awaited} "
                 f"of episode {number}; distances and links allow {bound // MILLISECOND:,} ms"
