@@ -1,7 +1,9 @@
-"""Schedules of the tactic `catching-up`; consecutive seeds step through a table of faulty responses.
+"""Random schedules (test plans) of the hunt's tactics `catching-up` and `meetings`, which test block sync.
 
-The table lists each fault of each sync response once, then the same faults as lasting ones, then other frames and later
-positions. Further passes combine two faults in some returns. The kind of absence rotates independently.
+In `catching-up`, one node falls behind many times. Each absence with the sync after it is a *return*, in which a peer
+sends a faulty response. Consecutive returns, also across runs, step through `TABLE`. After the first pass through the
+table, half of the returns get a second fault. The kind of absence rotates independently.
+A *meeting* is a much cheaper test of the sync state machine alone, against scripted peers.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,9 +22,10 @@ from raclette.sim.harness.adapter import find_adapter
 _STREAM = 115
 # Returns in one run.
 RETURNS = 16
-# Meetings in one run: four of each theme.
+# Meetings in one run: four for each entry of `meetings.draw.THEMES`.
 MEETINGS = 44
-# Seconds of a partition whose sides mine one block a second together; bursts (two blocks each) that one side misses.
+# The (minimum, maximum) length of an initial partition: in seconds if both sides mine, together one block a second;
+# otherwise in bursts of transactions ("goes"), each of which makes two blocks.
 PARTED_S, PARTED_GOES = (30, 70), (8, 20)
 # Responses that sync requests; with the other frames that it depends on, they come first in the table.
 _ASKED = ("headers", "bodies")
@@ -30,12 +33,13 @@ _FIRST = (*_ASKED, STATUS, "block_transactions")
 _OTHERS = tuple(kind for kind in KINDS if kind not in _FIRST)
 
 
-def _round(kinds: Sequence[str], place: int, *, lasting: bool = False) -> Iterator[FaultyResponse]:
-    """Yield every fault of each of these responses, at position `place`."""
+def _round(kinds: Sequence[str], position: int, *, lasting: bool = False) -> Iterator[FaultyResponse]:
+    """Yield every fault (`way`) of each of these kinds of frame, for the frame number `position` of a return."""
     ways = dict.fromkeys(way for kind in kinds for way in ways_of(kind))
-    return (FaultyResponse(kind, way, place, lasting) for way, kind in product(ways, kinds) if way in ways_of(kind))
+    return (FaultyResponse(kind, way, position, lasting) for way, kind in product(ways, kinds) if way in ways_of(kind))
 
 
+# The faults in the order of testing. A `lasting` fault also affects the peer's further frames of that kind.
 TABLE = (
     *_round(_FIRST, 0),
     *_round(_FIRST, 0, lasting=True),
@@ -57,29 +61,29 @@ def draw_meetings(protocol: str, seed: int) -> LateSchedule:
 def draw_late(protocol: str, seed: int) -> LateSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
-    turn = turn_of("catching-up", seed)
-    # An engine that votes is helped by others, too, which hides what sync does wrong. The others must also be a
-    # quorum without it.
+    turn = turn_of("catching-up", seed)  # the serial number of this run within the tactic
+    # The late node is a validator in only one run of four: a validator also catches up through consensus messages,
+    # which hides bugs of sync. The other nodes must be a quorum without it.
     votes = turn % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
-    # A voter must keep its voting record.
+    # A validator must keep its stored votes, so it is only stopped (DOWN) or partitioned (ALONE), and keeps its disk.
     absences = (DOWN, ALONE) if votes else ABSENCES
-    parted = _draw_parted(random, protocol) if votes else ()
-    # One return has no lies but growing delays, first below a deadline. Voters skip it: the retransmissions to them
-    # take long and do not test sync.
-    late = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
-    slow = () if votes else (late,)
-    # A changed signed entry of `data` is a valid entry of another author, so the corruption cannot be detected.
-    able = [name for name in weighted_ledgers(seed) if traits_of(name).model != "entries"]
-    ledger = random.choice(able or [DEFAULT_LEDGER])
+    partition = _draw_parted(random, protocol) if votes else ()
+    # One return has no faulty response but growing link delays (`slow`, in ms), which start within a request's
+    # deadline. A validator skips it, since the retransmissions to it take long and do not test sync.
+    slow_return = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
+    slow = () if votes else (slow_return,)
+    # Omit the ledger `data`: a corrupted entry is a valid entry of another author there, so it cannot be detected.
+    ledgers = [name for name in weighted_ledgers(seed) if traits_of(name).model != "entries"]
+    ledger = random.choice(ledgers or [DEFAULT_LEDGER])
     return LateSchedule(
         protocol=protocol,
         seed=seed,
-        grown=0 if parted else LateSchedule.grown,
+        grown=0 if partition else LateSchedule.grown,  # bursts before the first return
         ledger=ledger,
         votes=votes,
         parameters=find_adapter(protocol).draw_node_parameters(random, plain=random.chance(1, 2)),
         returns=(
-            *parted,
+            *partition,
             *(_draw_return(random, turn * RETURNS + number, absences) for number in range(RETURNS)),
             *slow,
         ),
@@ -87,9 +91,9 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
 
 
 def _draw_parted(random: Random, protocol: str) -> tuple[Return, ...]:
-    """Draw a partition from the first block until there are dozens.
+    """Draw a partition that isolates the late node from genesis until the others have dozens of blocks.
 
-    Both sides grow a branch if a single node can make blocks and the depth of reorganisations is unbounded.
+    Both sides grow a branch if blocks are mined (`seals`) and no rotating committee (`rotates`) finalises them.
     """
     if find_protocol(protocol).seals and not find_adapter(protocol).rotates:
         return (Return(ALONE, apart=random.between(*PARTED_S)),)
@@ -97,18 +101,22 @@ def _draw_parted(random: Random, protocol: str) -> tuple[Return, ...]:
 
 
 def _draw_return(random: Random, number: int, absences: Sequence[str]) -> Return:
-    wrong = TABLE[number % len(TABLE)]
-    wrongs: tuple[FaultyResponse, ...] = (wrong,)
+    """Draw the return with this serial number, with the load under which its faulty frame occurs."""
+    fault = TABLE[number % len(TABLE)]
+    faults: tuple[FaultyResponse, ...] = (fault,)
     if number >= len(TABLE) and random.chance(1, 2):
-        wrongs = (wrong, random.choice(TABLE))
+        faults = (fault, random.choice(TABLE))
     absence = absences[(number + number // len(TABLE)) % len(absences)]
-    is_away = absence in (DOWN, ALONE)
+    keeps_disk = absence in (DOWN, ALONE)
     return Return(
         absence,
-        # An older answer is another one only if there have been blocks since.
-        missed=2 if is_away and wrong.answer in _ASKED else int(is_away or wrong.way == OLDER),
-        # A provable lie is tested without load; a lasting one under load.
-        live=int(wrong.answer in _OF_LOAD or (wrong.lasting and wrong.answer in _ASKED)),
-        deaf=any(wrong.answer == "block_transactions" for wrong in wrongs),
-        wrongs=wrongs,
+        # A node that keeps its disk must miss bursts to have anything to sync. The fault OLDER replays an earlier
+        # answer, which differs from the true one only if blocks were made since.
+        missed=2 if keeps_disk and fault.answer in _ASKED else int(keeps_disk or fault.way == OLDER),
+        # `live` bursts arrive during sync. The penalty for a false answer is checked only without them, so answers of
+        # sync meet load only if their fault is lasting.
+        live=int(fault.answer in _OF_LOAD or (fault.lasting and fault.answer in _ASKED)),
+        # A `deaf` node gets no gossiped transactions, and so must request those of a block.
+        deaf=any(fault.answer == "block_transactions" for fault in faults),
+        wrongs=faults,
     )

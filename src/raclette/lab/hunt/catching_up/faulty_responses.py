@@ -2,6 +2,9 @@
 
 A frame is dropped (perhaps with its link), delayed, repeated, garbled or replaced by an older one. Its lists are
 treated as rows (a header with its certificate, a hash with its body) that are omitted, repeated, swapped or changed.
+
+The hunt's tests of block sync use these faults. A *frame* is one protobuf message between peers, and its *content* is
+the field that is set. A *way* is the name of a corruption.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -14,7 +17,7 @@ from raclette.primitives.randomness import Random
 
 Rows: TypeAlias = list[tuple[Any, ...]]
 
-# The lists of each content that belong together, item by item. Engines' messages have one: the block's short ids.
+# For each content, the parallel lists that form its rows.
 COLUMNS: Mapping[str, tuple[str, ...]] = {
     "headers": ("headers", "certificates"),
     "bodies": ("hashes", "bodies"),
@@ -24,12 +27,14 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
 }
 # Prefix of the outcome's counters of injected faults.
 WRONG = "wrong:"
+# Contents with a consensus message. Their rows are the short transaction ids of the block that they carry.
 ENGINE = ("engine", "public_message")
-STATUS = "status"
+STATUS = "status"  # the content in which a peer reports its head
 # Blocks by which a false status exceeds the real head.
 BOAST_BLOCKS = 1_000
 
-# What becomes of the whole frame, whatever is in it.
+# Faults of a whole frame. In this order, it is dropped, dropped with its link, delayed, duplicated, replaced by an
+# earlier frame of its kind, or has one bit flipped.
 SILENT, GONE, LATE, TWICE, OLDER, GARBLED = "silent", "gone", "late", "twice", "older", "garbled"
 
 
@@ -55,8 +60,8 @@ def _flipped(item: Any, random: Random) -> Any:
         return item + 1
     if not item:
         return item
-    place = random.below(len(item))
-    return item[:place] + bytes((item[place] ^ 1 << random.below(8),)) + item[place + 1 :]
+    index = random.below(len(item))
+    return item[:index] + bytes((item[index] ^ 1 << random.below(8),)) + item[index + 1 :]
 
 
 def _crossed(rows: Rows, _: Random) -> Rows:
@@ -66,14 +71,16 @@ def _crossed(rows: Rows, _: Random) -> Rows:
 
 
 def _renamed(rows: Rows, random: Random) -> Rows:
+    """Corrupt the first column of the last row, which identifies the item."""
     return [*rows[:-1], (_flipped(rows[-1][0], random), *rows[-1][1:])]
 
 
 def _changed(rows: Rows, random: Random) -> Rows:
+    """Corrupt the last column of the last row, such as a body or a certificate."""
     return [*rows[:-1], (*rows[-1][:-1], _flipped(rows[-1][-1], random))]
 
 
-# What can be done to at least one row.
+# Corruptions of a non-empty list of rows, by name.
 OF_ROWS: Mapping[str, Callable[[Rows, Random], Rows]] = {
     "empty": lambda rows, _: [],
     "cut": lambda rows, _: rows[: len(rows) // 2],
@@ -115,6 +122,7 @@ def _belittle(status: Any, _: Random) -> None:
     status.weight = b""
 
 
+# Falsifications of a status, by name; each changes its argument in place.
 OF_STATUS: Mapping[str, Callable[[Any, Random], None]] = {
     "boasted": _boast,
     "invented": _invent,
@@ -130,7 +138,10 @@ def ways_of(kind: str) -> Sequence[str]:
 
 
 def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
-    """Apply a fault to a frame, which may leave it unchanged. `older` is an earlier frame of the same kind."""
+    """Apply a fault to a frame, which may leave it unchanged. `older` is an earlier frame of the same kind.
+
+    The caller handles SILENT, GONE, LATE and TWICE, which affect only the delivery.
+    """
     frame = parse(payload)
     name = frame.WhichOneof("content")
     content = getattr(frame, name)
@@ -142,7 +153,7 @@ def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
         OF_STATUS[way](content, random)
     elif name in ENGINE:
         ids = content.body.short_ids
-        rows: Rows = [(ids[at : at + SHORT_ID_BYTES],) for at in range(0, len(ids), SHORT_ID_BYTES)]
+        rows: Rows = [(ids[offset : offset + SHORT_ID_BYTES],) for offset in range(0, len(ids), SHORT_ID_BYTES)]
         if not rows:
             return payload
         content.body.short_ids = b"".join(row[0] for row in OF_ROWS[way](rows, random))
@@ -152,9 +163,9 @@ def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
         if not rows:
             return payload
         rows = OF_ROWS[way](rows, random)
-        for place, column in enumerate(columns):
+        for index, column in enumerate(columns):
             del column[:]
-            column.extend(row[place] for row in rows)
+            column.extend(row[index] for row in rows)
     return bytes(frame.SerializeToString())
 
 

@@ -1,6 +1,8 @@
-"""Interceptor that corrupts the frames sent to the late node.
+"""Interceptor that corrupts the frames sent to the *late node*, whose sync the hunt's tactic `catching-up` tests.
 
-The sender of the corrupted response counts as Byzantine during this return; all other peers are honest.
+A *return* is one absence of that node and the sync after it. The first peer whose frame is corrupted is the *liar* of
+this return: it counts as Byzantine, and the frames of all other peers stay intact. A `FaultyResponse` names a kind of
+frame (`answer`), a corruption (`way`) and the number of the first frame to corrupt (`place`).
 """
 
 from collections import Counter
@@ -18,31 +20,31 @@ from raclette.sim.world import World
 
 # Delay of a late response; longer than the request's deadline.
 LATE_NS = 6 * SECOND
-# A broken link is up again after this.
+# Time until a broken link is up again.
 AWAY_NS = SECOND
 # Contents that come only if the node asks.
 ANSWERS = ("headers", "bodies", "block_transactions")
-# Ways that leave the hashes of an answer with bodies as they are.
+# Corruptions that falsify the bodies of an answer, but leave its block hashes intact.
 FALSE_BODIES = ("crossed", "changed")
 
 
 class Interceptor:
-    """Frame interceptor, installed as the world's `tamper`."""
+    """The `tamper` hook of a simulated network (`world`). `late` is the index of the late node."""
 
     def __init__(self, world: World, late: int, random: Random) -> None:
-        self.heard: Counter[str] = Counter()
-        # Faults injected in this return, their sender, and the late responses and reconnections still pending.
+        self.heard: Counter[str] = Counter()  # frames to the late node in this return, by kind
+        # How often each fault was injected in this return.
         self.told: Counter[FaultyResponse] = Counter()
         # Those of `told` that the late node skips unread: false bodies of blocks that it no longer waits for.
         self.skipped: Counter[FaultyResponse] = Counter()
-        self.liar = -1
-        self.coming = 0
+        self.liar = -1  # a node index; -1 until a fault is injected
+        self.coming = 0  # delayed responses and reconnections that are still pending
         self._world = world
         self._late = late
         self._random = random
         self._wrongs: tuple[FaultyResponse, ...] = ()
         self._deaf = False
-        self._older: dict[str, bytes] = {}
+        self._older: dict[str, bytes] = {}  # the last intact frame of each kind, for the fault that replays one
         world.tamper = self
 
     def begin(self, wrongs: tuple[FaultyResponse, ...], *, deaf: bool) -> None:
@@ -69,47 +71,50 @@ class Interceptor:
         kind = parse(frame.payload).WhichOneof("content") or ""
         if self._deaf and kind == "transactions":
             return ()
-        place = self.heard[kind]
+        position = self.heard[kind]
         self.heard[kind] += 1
-        for wrong in self._wrongs:
-            if wrong.answer == kind and self._is_due(wrong, place, frame.sender):
-                given = self._twisted(frame, wrong)
-                if given != (frame,):
+        for fault in self._wrongs:
+            if fault.answer == kind and self._is_due(fault, position, frame.sender):
+                replacements = self._apply_fault(frame, fault)
+                if replacements != (frame,):
                     self.liar = frame.sender
-                    self.told[wrong] += 1
-                    self.skipped[wrong] += wrong.way in FALSE_BODIES and self._is_skipped(frame, given)
-                    self._world.note(frame.sender, "wrong", {"kind": frame.kind, "way": wrong.way, "to": self._late})
-                    return given
+                    self.told[fault] += 1
+                    self.skipped[fault] += fault.way in FALSE_BODIES and self._is_skipped(frame, replacements)
+                    self._world.note(frame.sender, "wrong", {"kind": frame.kind, "way": fault.way, "to": self._late})
+                    return replacements
         self._older[kind] = frame.payload
         return (frame,)
 
-    def _is_skipped(self, frame: Frame, given: Sequence[Frame]) -> bool:
+    def _is_skipped(self, frame: Frame, replacements: Sequence[Frame]) -> bool:
         """Return whether the late node waits for none of the bodies that were changed."""
         node = self._world.hosts[self._late].node
-        true, false = (parse(one.payload) for one in (frame, given[0]))
-        if true.WhichOneof("content") != "bodies" or not isinstance(node, Node):
+        original, corrupted = (parse(version.payload) for version in (frame, replacements[0]))
+        if original.WhichOneof("content") != "bodies" or not isinstance(node, Node):
             return False
-        rows = zip(true.bodies.hashes, true.bodies.bodies, false.bodies.bodies, strict=True)
+        rows = zip(original.bodies.hashes, original.bodies.bodies, corrupted.bodies.bodies, strict=True)
         return not any(body != changed and awaits_body(node, block_hash) for block_hash, body, changed in rows)
 
-    def _is_due(self, wrong: FaultyResponse, place: int, sender: int) -> bool:
+    def _is_due(self, fault: FaultyResponse, position: int, sender: int) -> bool:
+        """Return whether to corrupt this frame. A fault is injected once, unless it is `lasting`."""
         if self.liar not in (-1, sender):
             return False
-        return wrong.lasting if self.told[wrong] else place >= wrong.place
+        return fault.lasting if self.told[fault] else position >= fault.place
 
-    def _twisted(self, frame: Frame, wrong: FaultyResponse) -> tuple[Frame, ...]:
-        if wrong.way == SILENT:
+    def _apply_fault(self, frame: Frame, fault: FaultyResponse) -> tuple[Frame, ...]:
+        """Return the frames to deliver now in place of this one."""
+        if fault.way == SILENT:
             return ()
-        if wrong.way == GONE:
+        if fault.way == GONE:  # the frame is lost with its link
             self._break_link(frame.sender)
             return ()
-        if wrong.way == TWICE:
+        if fault.way == TWICE:
             return frame, frame
-        if wrong.way == LATE:
+        if fault.way == LATE:
             self.coming += 1
+            # The event's kind, node and content (0) serve only its ordering and the run's digest.
             self._world.plan(self._world.kernel.now + LATE_NS, Kind.FAULT, self._late, 0, self._arrive, frame)
             return ()
-        payload = change(frame.payload, wrong.way, self._older.get(wrong.answer, b""), self._random)
+        payload = change(frame.payload, fault.way, self._older.get(fault.answer, b""), self._random)
         return (frame if payload == frame.payload else frame._replace(payload=payload),)
 
     def _break_link(self, peer: int) -> None:

@@ -10,24 +10,24 @@ from raclette.node.sync.queue import State
 
 
 def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
-    """Return the non-zero sizes by name, ignoring requests that the `liars` never answered."""
+    """Return the non-zero sizes by name, ignoring answers that the `liars` (ids of Byzantine peers) still owe."""
     sync, blocks = node.sync._sync, node.blocks
-    queue = sync._queue
+    queue = sync._queue  # blocks whose headers are checked, and that are not imported yet
     sizes = {name: size for name, size in sync.stats().items() if name != "peers"}
     sizes |= {
-        "peers followed": int(sync._downloads.main is not None),
+        "peers followed": int(sync._downloads.main is not None),  # the download of a peer's best chain
         "queue.children": len(queue._children),
-        "queue.ahead": queue._ahead,
-        "queue.asked": queue._asked,
+        "queue.ahead": queue._ahead,  # blocks whose body is requested or has arrived
+        "queue.asked": queue._asked,  # blocks whose body is requested
         "queue.bytes": queue._bytes,
-        "queue.decided": queue.decided,
-        "ready": len(sync._ready),
+        "queue.decided": queue.decided,  # blocks that are proven to be final
+        "ready": len(sync._ready),  # blocks whose children wait for the next batch of imports
         "importing": len(node.sync.importing),
-        "assemblies": len(blocks._assemblies),
-        "judging": len(blocks.judging),
-        "requests of peers": sum(abs(known.requests) for known in sync._peers.values()),
+        "assemblies": len(blocks._assemblies),  # compact blocks that lack transactions
+        "judging": len(blocks.judging),  # gossiped blocks that the engine is validating
+        "requests of peers": sum(abs(peer_state.requests) for peer_state in sync._peers.values()),
         "blocks that the engine requests": node.engine.status().get("fetching", 0),
-        "owed": sum(known.owed for peer, known in sync._peers.items() if peer not in liars),
+        "owed": sum(peer_state.owed for peer, peer_state in sync._peers.items() if peer not in liars),
     }
     return {name: size for name, size in sizes.items() if size}
 

@@ -1,4 +1,8 @@
-"""Small simulated network from which one node is repeatedly absent."""
+"""Small simulated network from which one node is repeatedly absent.
+
+The hunt's tactic `catching-up` drives it to test block sync. The absent node is the *late node*, with the index `LATE`.
+A *go* is a burst of `BURST` transactions. Times are virtual nanoseconds.
+"""
 
 from collections.abc import Sequence
 
@@ -12,14 +16,14 @@ from raclette.sim.checkers import NoHonestBan
 from raclette.sim.simulate import SimReport, Simulation
 from raclette.store.memory import MemoryStore
 
-OTHERS = range(LATE)
+OTHERS = range(LATE)  # indexes of the nodes that stay online
 # Polling interval.
 LOOK_NS = 50 * MILLISECOND
-# Links are up again, and what was under way has arrived.
+# Time for links to come up again, and for frames in flight to arrive.
 SETTLED_NS = 3 * LOOK_NS
 # Deadline for executing a burst of transactions.
 GO_NS = 60 * SECOND
-# Cut off for longer than it takes to notice.
+# Least duration of a partition; longer than nodes take to notice a dead link.
 ALONE_NS = 4 * SECOND
 
 
@@ -27,15 +31,16 @@ class LateNetwork:
     """Stepwise driver of a schedule's simulation."""
 
     def __init__(self, schedule: LateSchedule, sink: Sink | None) -> None:
+        # `sink` receives the log; `lemmas` also checks the steps of the protocol's safety proof.
         self.simulation = Simulation(schedule.config(), sink, lemmas=True)
         self.world = self.simulation.world
         # A peer whose frames are corrupted may be banned although it is honest, and a partition may exceed the
         # reorganisation limit.
-        apart = (NoHonestBan.name, CommonPrefix.name)
-        self.simulation.checkers = [one for one in self.simulation.checkers if one.name not in apart]
-        self._orders = iter(self.simulation.clients.transactions)
+        disabled = (NoHonestBan.name, CommonPrefix.name)
+        self.simulation.checkers = [checker for checker in self.simulation.checkers if checker.name not in disabled]
+        self._unsent = iter(self.simulation.clients.transactions)
         self._sent = 0
-        self._copy = MemoryStore(crash_model=True)
+        self._copy = MemoryStore(crash_model=True)  # the late node's outdated disk, which `grow` sets
 
     @property
     def now(self) -> int:
@@ -50,16 +55,16 @@ class LateNetwork:
         return node
 
     def pass_on(self, lasting: int = LOOK_NS) -> None:
-        """Let virtual time pass."""
+        """Advance the simulation by `lasting` ns, then let the checkers test their invariants."""
         self.world.run_until(self.now + lasting)
         for checker in self.simulation.checkers:
             checker.look(self.world)
 
     def go(self, *, wait: bool = True) -> None:
         """Submit a burst of transactions to an online node; with `wait`, run until all online nodes executed it."""
-        node = self._sent // BURST % LATE
+        node = self._sent // BURST % LATE  # the online nodes get the bursts in turn
         for _ in range(BURST):
-            self.world.submit(node, next(self._orders))
+            self.world.submit(node, next(self._unsent))
             self._sent += 1
         end = self.now + GO_NS
         while wait and (self.is_busy or self._is_split()) and self.now < end:
@@ -74,24 +79,25 @@ class LateNetwork:
         return len({self.node(other).chain.head.hash for other in OTHERS}) > 1
 
     def grow(self, goes: int) -> None:
-        """Build the chain before the first return, copying the late node's disk halfway."""
+        """Build the initial chain with `goes` bursts, and keep a copy of the late node's disk from halfway."""
         self.pass_on(SETTLED_NS)
         for number in range(goes):
             if number == goes // 2:
-                self.world.crash(LATE, "clean")
+                self.world.crash(LATE, "clean")  # a stop that loses no write
                 self._copy = self.world.hosts[LATE].store
                 self._restart_from_copy()
             self.go()
 
     def _restart_from_copy(self) -> None:
-        self.world.hosts[LATE].store = self._copy.crash(0)
+        # `crash` returns a new store with the synced contents, so the copy can be used again.
+        self.world.hosts[LATE].store = self._copy.crash(keep=0)
         self.world.restart(LATE)
 
     def leave(self, absence: str, apart: int = 0) -> None:
-        """Take the late node away, then let `apart` ns pass without load."""
+        """Partition the late node (ALONE) or stop it (any other absence), then let `apart` ns pass without load."""
         self._forgive()
         if absence == ALONE:
-            self.world.block(_ways())
+            self.world.block(_late_links())
             self.pass_on(ALONE_NS)
         else:
             self.world.crash(LATE, "clean")
@@ -99,9 +105,9 @@ class LateNetwork:
             self.pass_on(apart)
 
     def come_back(self, absence: str) -> None:
-        """Reconnect or restart the late node."""
+        """Reconnect the late node (ALONE), or restart it on its old disk (OLD), an empty one (FRESH) or its own."""
         if absence == ALONE:
-            self.world.unblock(_ways())
+            self.world.unblock(_late_links())
         elif absence == OLD:
             self._restart_from_copy()
         else:
@@ -125,10 +131,11 @@ class LateNetwork:
         """Let the network settle, and return the simulator's report."""
         self._forgive()
         end = self.now + GO_NS
-        while self.simulation.missing(self.world) and self.now < end:
+        while self.simulation.missing(self.world) and self.now < end:  # `missing` says why the run has not settled
             self.pass_on()
         return self.simulation.finish()
 
 
-def _ways() -> Sequence[tuple[int, int]]:
-    return [way for other in OTHERS for way in ((LATE, other), (other, LATE))]
+def _late_links() -> Sequence[tuple[int, int]]:
+    """Return the late node's links in both directions, as (sender, receiver)."""
+    return [link for other in OTHERS for link in ((LATE, other), (other, LATE))]

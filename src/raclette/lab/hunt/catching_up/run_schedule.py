@@ -2,6 +2,10 @@
 
 Whatever one peer sends, the late node must catch up in bounded time, store no invalid certificate, penalise provable
 lies and nothing else, and release its sync state.
+
+The *late node* (index `LATE`) is the node whose sync this randomised test examines. A *return* is one absence of it and
+the sync that follows. The *liar* is the one peer whose frames the `Interceptor` corrupts in a return. Each check of
+`Returns` gives (checker's name, description) for a violation, or None.
 """
 
 from collections import Counter
@@ -22,7 +26,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.checker import Violation, is_omitted
 
-_STREAM = 113
+_STREAM = 113  # selects this module's random sequence of a seed
 # Time to catch up: several request deadlines, plus the back-off of peers that miss them.
 LEVEL_NS = 40 * SECOND
 # Time to release the sync state afterwards: an unavailable block is requested for 24 seconds.
@@ -31,7 +35,7 @@ TIDY_NS = 30 * SECOND
 ANSWERS_MAX = 300
 # Faults that an honest peer with a slow or broken link can show.
 SLOW = frozenset((SILENT, LATE_ANSWER, GONE))
-# Responses that an honest peer never sends.
+# Responses that an honest peer never sends, as (kind of frame, corruption in `faulty_responses.OF_ROWS`).
 PROVABLE = frozenset(
     (answer, way)
     for answer, ways in {
@@ -48,42 +52,43 @@ class Returns:
     def __init__(self, schedule: LateSchedule, sink: Sink | None) -> None:
         self.network = LateNetwork(schedule, sink)
         self.breaches: list[Breach] = []
-        self.happened: Counter[str] = Counter()
-        self._between = Interceptor(self.network.world, LATE, Random(schedule.seed, _STREAM))
+        self.happened: Counter[str] = Counter()  # statistics for the outcome
+        self._interceptor = Interceptor(self.network.world, LATE, Random(schedule.seed, _STREAM))
         # Peers that have lied to the late node since it started.
         self._liars: set[bytes] = set()
-        # Certificates already verified, each with its block.
-        self._true: set[tuple[bytes, bytes]] = set()
+        # The (block hash, certificate) pairs that are already verified.
+        self._verified: set[tuple[bytes, bytes]] = set()
 
     def play(self, one: Return) -> None:
         """Take the late node away, bring it back, and run the checks."""
-        network, between = self.network, self._between
+        network, interceptor = self.network, self._interceptor
         network.leave(one.absence, one.apart * SECOND)
         for _ in range(one.missed):
-            network.go()
-        between.begin(one.wrongs, deaf=one.deaf)
+            network.go()  # one burst of transactions, which the others execute
+        interceptor.begin(one.wrongs, deaf=one.deaf)
         network.come_back(one.absence)
-        if one.absence != ALONE:
+        if one.absence != ALONE:  # every absence but a partition restarts the node
             self._liars.clear()
         began = network.now
         self._follow(one.live, one.slow * MILLISECOND)
-        why = self._await_level()
-        if not why:
+        violation = self._await_level()
+        if not violation:
             self.happened["slowest-return-ms"] = max(
                 self.happened["slowest-return-ms"], (network.now - began) // MILLISECOND
             )
-            between.rest()
-            if between.liar >= 0:
-                self._liars.add(network.node(between.liar).node_id)
+            interceptor.rest()  # stop injecting faults
+            if interceptor.liar >= 0:
+                self._liars.add(network.node(interceptor.liar).node_id)
             checks = (self._await_tidy, self._find_false, self._find_wronged, lambda: self._find_unblamed(one))
-            why = next((found for check in checks if (found := check()) and not is_omitted(found[0])), None)
-        if why:
-            checker, detail = why
+            # Take the first violation whose checker is not switched off for this hunt.
+            violation = next((result for check in checks if (result := check()) and not is_omitted(result[0])), None)
+        if violation:
+            checker, detail = violation
             self.breaches.append(Breach(checker, f"{detail}; return: {one}", network.now, LATE))
         self.happened["returns"] += 1
-        for wrong, count in between.told.items():
-            self.happened[f"{WRONG}{wrong.answer}/{wrong.way}"] += count
-        between.begin((), deaf=False)
+        for fault, count in interceptor.told.items():  # how often each fault was injected
+            self.happened[f"{WRONG}{fault.answer}/{fault.way}"] += count
+        interceptor.begin((), deaf=False)
 
     def _follow(self, live: int, extra: int) -> None:
         """Submit `live` bursts, each adding `extra` ns of link delay so that adaptive timeouts must adapt again."""
@@ -95,10 +100,11 @@ class Returns:
         network.slow_down(-live * extra)
 
     def _await_level(self) -> tuple[str, str] | None:
+        """Advance the simulation until the late node has caught up; return a violation if that takes too long."""
         end = self.network.now + LEVEL_NS
         while lacking := self._lacking():
-            if self._between.answers > ANSWERS_MAX:
-                return "livelock", f"{lacking}, and keeps requesting: {dict(self._between.heard)}"
+            if self._interceptor.answers > ANSWERS_MAX:
+                return "livelock", f"{lacking}, and keeps requesting: {dict(self._interceptor.heard)}"
             if self.network.now > end:
                 return "catching-up", f"{lacking}, {LEVEL_NS // SECOND} s after its return"
             self.network.pass_on()
@@ -115,9 +121,9 @@ class Returns:
         return f"final to height {chain.finalized.number} of {final}" if chain.finalized.number < final else ""
 
     def _await_tidy(self) -> tuple[str, str] | None:
-        """Wait until the sync state is empty; return a violation after the deadline."""
+        """Wait until the sync state is empty and no delayed frame or reconnection is `coming`, at most `TIDY_NS`."""
         end = self.network.now + TIDY_NS
-        while (left := left_over(self.network.node(), self._liars)) or self._between.coming:
+        while (left := left_over(self.network.node(), self._liars)) or self._interceptor.coming:
             if self.network.now > end:
                 sizes = ", ".join(f"{name} {size}" for name, size in left.items())
                 return "left-over", f"{TIDY_NS // SECOND} s after catching up the node still keeps {sizes}"
@@ -125,13 +131,14 @@ class Returns:
         return None
 
     def _has_points(self, other: int, judge: int = LATE) -> bool:
-        conduct, peer = self.network.node(judge).penalties, self.network.node(other).node_id
-        return conduct.score(peer) < 0 or conduct.banned_for(peer) > 0
+        """Return whether the node `judge` has penalised or banned the node `other`."""
+        penalties, peer = self.network.node(judge).penalties, self.network.node(other).node_id
+        return penalties.score(peer) < 0 or penalties.banned_for(peer) > 0
 
     def _find_wronged(self) -> tuple[str, str] | None:
         """Find a penalty against a node that was honest or merely slow, including the late node."""
-        is_slow = all(wrong.way in SLOW for wrong in self._between.told)
-        honest = [other for other in OTHERS if is_slow or other != self._between.liar]
+        is_slow = all(fault.way in SLOW for fault in self._interceptor.told)
+        honest = [other for other in OTHERS if is_slow or other != self._interceptor.liar]
         for judge, blamed in [pair for other in honest for pair in ((LATE, other), (other, LATE))]:
             if self._has_points(blamed, judge):
                 counts = self.network.node(judge).penalties.counts()
@@ -139,34 +146,41 @@ class Returns:
                 return "honest-blamed", f"n{blamed:02d} is honest but was penalised by n{judge:02d} ({reasons})"
         return None
 
-    def _find_unblamed(self, one: Return) -> tuple[str, str] | None:
-        """Find a liar that kept its points, unless the late node got the blocks in question by other ways."""
-        told, skipped = self._between.told, self._between.skipped
-        proven = [wrong for wrong in told if (wrong.answer, wrong.way) in PROVABLE and told[wrong] > skipped[wrong]]
-        if not proven or one.live or self._has_points(self._between.liar):
+    def _find_unblamed(self, absence: Return) -> tuple[str, str] | None:
+        """Find a liar that was not penalised for a provably false response.
+
+        The late node may have got the blocks in other ways. So bodies that it `skipped` unread do not count, nor do
+        returns with `live` load during sync.
+        """
+        injected, skipped = self._interceptor.told, self._interceptor.skipped
+        proven = [
+            fault for fault in injected if (fault.answer, fault.way) in PROVABLE and injected[fault] > skipped[fault]
+        ]
+        if not proven or absence.live or self._has_points(self._interceptor.liar):
             return None
-        return "liar-unblamed", f"n{self._between.liar:02d} was not penalised for a provably false response"
+        return "liar-unblamed", f"n{self._interceptor.liar:02d} was not penalised for a provably false response"
 
     def _find_false(self) -> tuple[str, str] | None:
         """Find a stored certificate that another node's engine rejects."""
         engine, chain = self.network.node(0).engine, self.network.node().chain
-        holds = self.network.world.verifier.holds
+        verify_signature = self.network.world.verifier.holds
         for number in range(1, chain.finalized.number + 1):
             header = chain.canonical(number)
             certificate = chain.certificate(header.hash) if header is not None else b""
-            if header is None or not certificate or (header.hash, certificate) in self._true:
+            if header is None or not certificate or (header.hash, certificate) in self._verified:
                 continue
             try:
-                is_true = all(map(holds, engine.check_certificate(header, certificate)))
+                is_valid = all(map(verify_signature, engine.check_certificate(header, certificate)))
             except PeerFault:
-                is_true = False
-            if not is_true:
+                is_valid = False
+            if not is_valid:
                 return "false-certificate", f"the node stores an invalid certificate for block {number}"
-            self._true.add((header.hash, certificate))
+            self._verified.add((header.hash, certificate))
         return None
 
 
 def _play_meetings(schedule: LateSchedule, tactic: str) -> Outcome:
+    """Check the size limits of sync's answers, then run the *meetings*: sync alone against scripted peers."""
     happened: Counter[str] = Counter(meetings=len(schedule.meetings))
     breaches: tuple[Breach, ...] = ()
     try:
@@ -188,15 +202,16 @@ def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outco
             return outcome
     run = Returns(schedule, sink)
     run.network.grow(schedule.grown)
-    for one in schedule.returns:
+    for absence in schedule.returns:
         if not run.breaches:
-            run.play(one)
+            run.play(absence)
     report = run.network.finish()
-    found = [Breach(v["checker"], v["detail"], v["time_ms"] * MILLISECOND, v["node"]) for v in report.violations]
+    sim_breaches = [Breach(v["checker"], v["detail"], v["time_ms"] * MILLISECOND, v["node"]) for v in report.violations]
     if run.breaches:
         # The run ended early, so transactions remain unsent.
-        found = [breach for breach in found if breach.checker != "liveness"]
+        sim_breaches = [breach for breach in sim_breaches if breach.checker != "liveness"]
     run.happened["blocks"] = report.height
+    # Checks that were skipped or relaxed.
     run.happened.update(EXCUSED + reason for reason in run.network.simulation.excuses)
     happened = {key: count for key, count in sorted(run.happened.items()) if count}
-    return Outcome(schedule.seed, tactic, (*run.breaches, *found), happened, report.digest)
+    return Outcome(schedule.seed, tactic, (*run.breaches, *sim_breaches), happened, report.digest)

@@ -1,4 +1,8 @@
-"""Schedule of the tactic `catching-up`: each absence of the late node, and the faulty responses on its return."""
+"""Schedule of the tactic `catching-up`: each absence of the late node, and the faulty responses on its return.
+
+A *schedule* is the data that determines one randomised test, here of block sync. The *late node* is the node under
+test. If a run fails, the hunt shrinks its schedule by dropping returns (`parts_field`) and trying `simpler` variants.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -12,13 +16,13 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import HOUR
 from raclette.sim.config import SimConfig, Workload
 
-# Nodes, the late one among them: the fewest of which one may be away and one may lie.
+# Number of nodes, including the late one: the fewest of which one may be away and one may be Byzantine.
 NODES = 4
-LATE = NODES - 1
+LATE = NODES - 1  # the late node's index
 # Transactions of one burst ("go"), sent to one node: the first makes a block, the others together the next one.
 BURST = 3
 ACCOUNTS = 5
-KINDS = (STATUS, *ENGINE, *COLUMNS)
+KINDS = (STATUS, *ENGINE, *COLUMNS)  # the kinds of frame that can be corrupted
 
 # How a node was away: it begins with nothing, has an old copy of its disk, was down, or was cut off and went on alone.
 FRESH, OLD, DOWN, ALONE = "fresh", "old", "down", "alone"
@@ -39,21 +43,22 @@ class Return:
     deaf: bool = False
     slow: int = 0
     apart: int = 0
-    wrongs: tuple[FaultyResponse, ...] = ()
+    wrongs: tuple[FaultyResponse, ...] = ()  # the faults to inject during sync
 
     def __str__(self) -> str:
-        said = ", ".join(map(str, self.wrongs)) or "nothing wrong"
+        faults = ", ".join(map(str, self.wrongs)) or "nothing wrong"
         load = f", {self.live} while it returns" if self.live else ""
         links = f"{', deaf' if self.deaf else ''}{f', {self.slow} ms late' if self.slow else ''}"
         apart = f" for {self.apart} s" if self.apart else ""
-        return f"{self.absence}{apart}, {self.missed} goes missed{load}{links}: {said}"
+        return f"{self.absence}{apart}, {self.missed} goes missed{load}{links}: {faults}"
 
 
 @dataclass(frozen=True)
 class LateSchedule(Schedule):
-    """Returns of the last node, after `grown` initial bursts. Without `votes` that node is an observer.
+    """Returns of the last node, after `grown` initial bursts. Unless it `votes`, that node is no validator.
 
-    The `meetings` come first. With them, a schedule without returns runs no whole node.
+    `meetings` are tests of the sync state machine alone, against scripted peers. They run before the returns; a
+    schedule that has only meetings simulates no network.
     """
 
     protocol: str
@@ -65,7 +70,7 @@ class LateSchedule(Schedule):
     returns: tuple[Return, ...] = ()
     meetings: tuple[Meeting, ...] = ()
     parts_field = "returns"
-    places = NODES
+    places = NODES  # the number of nodes in the run's diagram
 
     def simpler(self) -> Iterator["LateSchedule"]:
         if len(self.meetings) > 1:
@@ -80,8 +85,8 @@ class LateSchedule(Schedule):
             yield replace(self, grown=self.grown // 2)
 
     def config(self) -> SimConfig:
-        """Return the simulation's config. The run submits all transactions itself; none is timed."""
-        goes = self.grown + sum(one.missed + one.live for one in self.returns)
+        """Return the simulation's config. Its workload is due only after a day, since the run submits it itself."""
+        bursts = self.grown + sum(absence.missed + absence.live for absence in self.returns)
         return SimConfig(
             protocol=self.protocol,
             ledger=self.ledger,
@@ -90,9 +95,9 @@ class LateSchedule(Schedule):
             seed=self.seed,
             parameters=self.parameters,
             accounts=ACCOUNTS,
-            # The isolated node mines a branch as long as that of all others.
-            hash_shares=(1,) * LATE + (LATE,) if any(one.apart for one in self.returns) else (),
-            workload=Workload(count=BURST * goes, start=24 * HOUR),
+            # Give the isolated node half of the hash power, so that its branch grows as fast as that of all others.
+            hash_shares=(1,) * LATE + (LATE,) if any(absence.apart for absence in self.returns) else (),
+            workload=Workload(count=BURST * bursts, start=24 * HOUR),
         )
 
     def describe(self) -> list[str]:
@@ -109,32 +114,35 @@ class LateSchedule(Schedule):
         ]
 
     def check(self, path: str) -> None:
-        for place, one in enumerate(self.returns):
-            _check_return(one, f"{path}.returns.{place}")
-        for place, meeting in enumerate(self.meetings):
-            meeting.check(f"{path}.meetings.{place}")
+        for index, one in enumerate(self.returns):
+            _check_return(one, f"{path}.returns.{index}")
+        for index, meeting in enumerate(self.meetings):
+            meeting.check(f"{path}.meetings.{index}")
         self.config().validate()
 
 
-def _simpler_return(one: Return) -> Iterator[Return]:
-    for place, wrong in enumerate(one.wrongs):
-        rest = (*one.wrongs[:place], *one.wrongs[place + 1 :])
-        yield replace(one, wrongs=rest)
-        if wrong.lasting:
-            yield replace(one, wrongs=(*one.wrongs[:place], replace(wrong, lasting=False), *one.wrongs[place + 1 :]))
-    if one.deaf:
-        yield replace(one, deaf=False)
+def _simpler_return(original: Return) -> Iterator[Return]:
+    for index, fault in enumerate(original.wrongs):
+        rest = (*original.wrongs[:index], *original.wrongs[index + 1 :])
+        yield replace(original, wrongs=rest)
+        if fault.lasting:
+            yield replace(
+                original,
+                wrongs=(*original.wrongs[:index], replace(fault, lasting=False), *original.wrongs[index + 1 :]),
+            )
+    if original.deaf:
+        yield replace(original, deaf=False)
     for name in ("slow", "apart", "live", "missed"):
-        if getattr(one, name):
-            yield replace(one, **{name: getattr(one, name) // 2})
+        if getattr(original, name):
+            yield replace(original, **{name: getattr(original, name) // 2})
 
 
-def _check_return(one: Return, path: str) -> None:
-    if one.absence not in ABSENCES:
-        raise ConfigError(f"{path}.absence: {one.absence!r}; accepted are {', '.join(ABSENCES)}")
-    for place, wrong in enumerate(one.wrongs):
-        if wrong.answer not in KINDS:
-            raise ConfigError(f"{path}.wrongs.{place}.answer: {wrong.answer!r}; accepted are {', '.join(KINDS)}")
-        if wrong.way not in ways_of(wrong.answer):
-            accepted = ", ".join(ways_of(wrong.answer))
-            raise ConfigError(f"{path}.wrongs.{place}.way: {wrong.way!r}; accepted are {accepted}")
+def _check_return(entry: Return, path: str) -> None:
+    if entry.absence not in ABSENCES:
+        raise ConfigError(f"{path}.absence: {entry.absence!r}; accepted are {', '.join(ABSENCES)}")
+    for index, fault in enumerate(entry.wrongs):
+        if fault.answer not in KINDS:
+            raise ConfigError(f"{path}.wrongs.{index}.answer: {fault.answer!r}; accepted are {', '.join(KINDS)}")
+        if fault.way not in ways_of(fault.answer):
+            accepted = ", ".join(ways_of(fault.answer))
+            raise ConfigError(f"{path}.wrongs.{index}.way: {fault.way!r}; accepted are {accepted}")

@@ -1,6 +1,14 @@
-"""Checker `sync-answers`: sync penalises exactly the false answers, and queues and imports only what is vouched for.
+"""Checker `sync-answers`: sync penalises exactly the false answers, and queues and imports only justified blocks.
 
-The rules are those of `node.sync.header_download`, and TERM-34 to TERM-36.
+It runs after each *turn* (one call of sync) of a test against scripted peers. A `Turn` has sync's state before the
+call, and the call's effects. Sync's *queue* has a `Wanted` entry for each checked header whose block is not imported
+yet; `turn.wanted` is the queue before the call, and `turn.queued` lists the new entries.
+
+A download *holds* headers back until a certificate proves them or they outweigh the node's branch, and then *releases*
+them to the queue. A download with a `target` is a *fetch* of a block that the engine wants. Test blocks carry their
+kind (`kind_of`): TRUE on the honest chain, or a defect such as INVALID.
+
+The rules are those of `node.sync.header_download`, and TERM-34 to TERM-36 in spec/terms.md.
 """
 
 from collections.abc import Generator, Iterator
@@ -13,12 +21,13 @@ from raclette.node.sync import Bodies, Headers
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.requests import Request
 
-# Reasons that do not call an answer false.
+# Reasons of penalties for slow or missing answers. This checker compares only the penalties for false answers.
 DISAPPOINTMENTS = ("stalled", "claim-unproven", "no-bodies", "headers-without-bodies")
 
 
 def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's penalties, queued headers and imports."""
+    # The expected penalty: its reason ("" for none) and its peer.
     fault, blamed = "unasked-answer" if turn.is_unasked else "", turn.peer
     if isinstance(turn.answer, Headers) and turn.request is not None and turn.download is not None:
         accepted, fault = _read_headers(node, turn, turn.answer, turn.request, turn.download)
@@ -27,15 +36,16 @@ def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
         yield "headers are queued without an answer to a request"
     elif isinstance(turn.answer, Bodies) and turn.request is not None:
         fault = yield from _check_bodies(node, turn, turn.answer, turn.request)
+    # The node has refused to import a block. If that is invalid, the sender of its header is to blame.
     elif turn.what == "failed" and (wanted := turn.wanted.get(turn.block_hash)) is not None:
         if kind_of(wanted.header) == INVALID:
             fault, blamed = "invalid-block", wanted.source
             node.condemned[turn.block_hash] = node.now
         if turn.block_hash in node.sync._queue._wanted:
             yield "a block that the node has refused stays queued"
-    given = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in DISAPPOINTMENTS]
-    if given != ([(blamed, fault)] if fault else []):
-        yield f"the penalties are {given}; expected is {fault or 'none'}"
+    penalties = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in DISAPPOINTMENTS]
+    if penalties != ([(blamed, fault)] if fault else []):
+        yield f"the penalties are {penalties}; expected is {fault or 'none'}"
     if node.sync.useful_answers - turn.useful_answers != _is_useful(node, turn):
         yield "the count of useful answers is wrong"
     yield from _check_imports(node, turn)
@@ -44,15 +54,18 @@ def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
 def _read_headers(
     node: SyncingNode, turn: Turn, answer: Headers, request: Request, download: HeaderDownload
 ) -> tuple[list[tuple[Header, bytes]], str]:
-    """Return the items that can be judged and are valid, and the fault that ends them, if any."""
+    """Return the (header, certificate) pairs that sync must accept, and the reason of the expected penalty or ""."""
     accepted: list[tuple[Header, bytes]] = []
     if not answer.items:
         return [], ""
-    first, held = answer.items[0][0].parent_hash, {header.hash: header for header, _ in download.held}
-    parent = held.get(first) or (turn.wanted[first].header if first in turn.wanted else node.chain.header(first))
+    parent_hash, held = answer.items[0][0].parent_hash, {header.hash: header for header, _ in download.held}
+    parent = held.get(parent_hash) or (
+        turn.wanted[parent_hash].header if parent_hash in turn.wanted else node.chain.header(parent_hash)
+    )
     if parent is None:
-        return [], "" if first in request.locator else "headers-unlinked"
-    if first in held and parent is not download.tip:
+        # The peer is not at fault if it continues from a block that the request has named.
+        return [], "" if parent_hash in request.locator else "headers-unlinked"
+    if parent_hash in held and parent is not download.tip:
         return [], "headers-unlinked"
     for header, certificate in answer.items:
         if header.parent_hash != parent.hash:
@@ -62,6 +75,8 @@ def _read_headers(
             if fault is not None:
                 return accepted, fault
         accepted.append((header, certificate))
+        # An open end is the last block of a validator set (a *term*) that is not final here, so the headers above it
+        # cannot be checked yet. `rules.reset` is a block at which the operator has ended the term.
         if node.rules.is_open_end(header) and (certificate or header.hash == node.rules.reset or not download.target):
             break
         parent = header
@@ -72,8 +87,9 @@ def _objection(node: SyncingNode, header: Header, certificate: bytes, parent: He
     """Return the fault of a new header, "" if it cannot be judged, or None if it is acceptable."""
     rules, limits, kind = node.rules, node.sync.limits, kind_of(header)
     is_below_final = header.number <= node.chain.finalized.number
-    is_unjudged = rules.needs_certificate and not certificate and not is_fetch
-    is_remembered = header.hash in list(node.condemned)[-limits.bad_max :]
+    is_unjudged = rules.needs_certificate and not certificate and not is_fetch  # only a later certificate can prove it
+    is_remembered = header.hash in list(node.condemned)[-limits.bad_max :]  # it has failed in execution before
+    # Pairs of (condition, result); the first that applies decides.
     objections = (
         (is_fetch and is_below_final, ""),
         (not is_unjudged and is_remembered and node.now < node.condemned[header.hash] + limits.bad_age, "known-bad"),
@@ -94,9 +110,9 @@ def _check_queued(
     rules, queue = node.rules, node.sync._queue._wanted
     proofs = [header for header, certificate in accepted if certificate or header.hash == rules.reset]
     node.proven = max([node.proven, *(header.number for header in proofs)])
-    shown = {header.hash: header for header, _ in (*download.held, *accepted)}
+    received = {header.hash: header for header, _ in (*download.held, *accepted)}
     for header in (wanted.header for wanted in turn.queued):
-        if header.hash not in shown:
+        if header.hash not in received:
             yield f"header {header.number} is queued, although it is invalid or cannot be judged yet"
         elif rules.needs_certificate and not download.target and not _is_proven(node, header):
             yield f"header {header.number} is queued, although no certificate proves it"
@@ -107,17 +123,22 @@ def _check_queued(
     if is_border_queued and not node.awaits_border():
         yield f"sync has not noticed that block {proofs[-1].number} ends the term"
     if turn.queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
-        yield from _check_weight(node, download, accepted[-1][0], shown)
+        yield from _check_weight(node, download, accepted[-1][0], received)
 
 
 def _check_weight(
-    node: SyncingNode, download: HeaderDownload, header: Header, shown: dict[bytes, Header]
+    node: SyncingNode, download: HeaderDownload, header: Header, received: dict[bytes, Header]
 ) -> Iterator[str]:
-    """Check the first release of a download. A reorganisation outdates what it has weighed of the node's branch."""
+    """Check that the branch up to `header`, of which a download releases its first part, outweighs the node's.
+
+    A fetch may bring a lighter branch unless that forks deeply. The check ends with the node's first reorganisation,
+    which outdates the weight that a download has computed for the node's branch.
+    """
+    # `gain` sums the weight of the peer's branch down to the common ancestor, and `own` that of the node's above it.
     chain, queue, gain = node.chain, node.sync._queue._wanted, 0
     while header is not chain.canonical(header.number):
         gain, parent = gain + header.difficulty, header.parent_hash
-        header = shown.get(parent) or (queue[parent].header if parent in queue else chain.blocks[parent].header)
+        header = received.get(parent) or (queue[parent].header if parent in queue else chain.blocks[parent].header)
     is_deep = download.tip is None and header.number + LIGHT_FORK_MAX < chain.head.number
     own = sum(ours.difficulty for ours in chain.branch[header.number + 1 :])
     if gain <= own and (is_deep or not download.target) and not node.has_reorganised:
@@ -135,7 +156,7 @@ def _check_bodies(node: SyncingNode, turn: Turn, answer: Bodies, request: Reques
         if block_hash not in asked:
             return "unasked-body"
         asked.remove(block_hash)
-        if block_hash in turn.lacking:
+        if block_hash in turn.lacking:  # the block was queued without a body
             wanted = turn.wanted[block_hash]
             if root_of(body) != wanted.header.transactions_root:
                 return "wrong-body"
@@ -148,27 +169,29 @@ def _is_useful(node: SyncingNode, turn: Turn) -> bool:
     """Return whether the turn has brought headers of a better chain, or a body that a proof or work vouches for."""
     if turn.download is not None:
         return bool(turn.queued) and not turn.download.target
-    filled = (turn.wanted[one] for one in turn.lacking if turn.wanted[one].body)
+    filled = (turn.wanted[block_hash] for block_hash in turn.lacking if turn.wanted[block_hash].body)
     return any(wanted.proven or wanted.certificate or not node.rules.needs_certificate for wanted in filled)
 
 
 def _check_imports(node: SyncingNode, turn: Turn) -> Iterator[str]:
-    limits, before = node.sync.limits, set[bytes]()
+    """Check the order, contents and amount of the blocks that sync hands to the node."""
+    limits, imported_hashes = node.sync.limits, set[bytes]()
     for block, certificate, peer, is_proven in turn.imports:
-        if block.parent_hash not in node.chain.blocks and block.parent_hash not in before:
+        if block.parent_hash not in node.chain.blocks and block.parent_hash not in imported_hashes:
             yield f"block {block.number} is imported before its parent"
         if root_of(block.transactions) != block.header.transactions_root:
             yield f"block {block.number} is imported with a false body"
         if certificate not in (b"", certificate_of(block.header)):
             yield f"block {block.number} is imported with a false certificate"
-        # Its own true certificate proves a block, also if the rest of that answer was false.
+        # A valid certificate proves its own block, even if the rest of the answer that brought it was false.
         has_proof = bool(certificate) and kind_of(block.header) == TRUE
         if is_proven and not (has_proof or _is_proven(node, block.header)):
             yield f"block {block.number} is imported as decided, although nothing proves it"
-        before.add(block.hash)
+        imported_hashes.add(block.hash)
         if (wanted := node.sync._queue._wanted.get(block.hash)) is not None:
             if node.imported >= limits.imports_at_once:
                 yield f"block {block.number} is imported after the work of {node.imported} blocks in one turn"
             if peer != wanted.source or certificate != wanted.certificate:
                 yield f"block {block.number} is imported without the sender or certificate of its header"
+            # Sync measures work in blocks, and counts a large body as several.
             node.imported += 1 + sum(map(len, block.transactions)) // limits.bytes_like_a_block

@@ -1,12 +1,16 @@
 """Checker `sync-back-off`: bounds on the requests that a useless peer gets, and on the pauses of a useful one.
 
-- After failed answers, a peer is not asked for bodies or followed for at least the shortest back-off for each.
-- Answers that prove no block come in bounded runs (TERM-37).
+It runs after each *turn* (one call of sync) of a *meeting*, a test against scripted peers. To *follow* a peer is to
+download its best chain, in the `main` download. A peer *rests* while sync backs off from it. Times are nanoseconds.
+
+- After n failed answers, a peer is not asked for bodies or followed for n times the shortest back-off, up to the
+  longest.
+- Only a bounded number of answers in a row may prove no block (TERM-37 in spec/terms.md).
 - A block that the engine has declined is not requested from its source again at once (TERM-37).
-- A peer is blamed for a missing body exactly if it must have it (REP-6).
+- A peer is blamed for a missing body exactly if it must have it (REP-6 in spec/repetition.md).
 - A timeout begins a back-off, a delivery ends it, and none exceeds the longest.
 
-The invariant `catching-up` requires progress.
+`run.py` checks that the node makes progress despite the back-offs.
 """
 
 from collections import defaultdict
@@ -25,9 +29,9 @@ class _History:
 
     failed: int = 0
     failed_at: int = 0
-    barren: int = 0
+    barren: int = 0  # answers with headers that have proven no block
     barren_at: int = 0
-    declined_at: int | None = None
+    declined_at: int | None = None  # when the engine last declined one of its blocks without calling it invalid
 
 
 class BackOff:
@@ -41,46 +45,54 @@ class BackOff:
         self._record(node, turn)
         limits, main = node.sync.limits, node.sync._downloads.main
         for peer, ask in turn.asks:
-            past = self._peers[peer]
-            # A download that is under way continues, and the engine's fetches do not wait.
+            history = self._peers[peer]
+            # The back-off applies to bodies and to a new main download (`turn.main` is the one before the call). It
+            # does not stop a running download, or the fetch of a `target` block that the engine wants.
             if isinstance(ask, GetBodies) or (not ask.target and main is not turn.main):
-                if node.now - past.failed_at < min(past.failed * limits.backoff_first, limits.backoff_max):
-                    yield f"{peer!r} is asked again too soon after {past.failed} failed answers"
-                if past.declined_at == node.now:
+                if node.now - history.failed_at < min(history.failed * limits.backoff_first, limits.backoff_max):
+                    yield f"{peer!r} is asked again too soon after {history.failed} failed answers"
+                if history.declined_at == node.now:
                     yield f"{peer!r} is asked again at once after a block that the engine has declined"
-            # A long run of headers is read twice.
-            if past.barren > 2 * limits.barren_max:
-                yield f"{peer!r} has had no pause during {past.barren} answers that prove nothing"
+            # Allow twice the limit, since sync downloads a run of headers twice if it is too long to hold.
+            if history.barren > 2 * limits.barren_max:
+                yield f"{peer!r} has had no pause during {history.barren} answers that prove nothing"
         if isinstance(turn.answer, Bodies) and turn.request is not None and not turn.answer.items:
-            is_due = any(must_have(turn.peer, turn.wanted[one]) for one in turn.request.hashes if one in turn.wanted)
-            if is_due != ("no-bodies" in turn.reasons(turn.peer)):
+            is_at_fault = any(
+                must_have(turn.peer, turn.wanted[one]) for one in turn.request.hashes if one in turn.wanted
+            )
+            if is_at_fault != ("no-bodies" in turn.reasons(turn.peer)):
                 yield f"{turn.peer!r} is not blamed for lacking bodies that it must have, or is blamed for others"
-        for peer, known in node.sync._peers.items():
-            if max(known.rest_until, known.doubted_until) > node.now + limits.backoff_max:
+        for peer, state in node.sync._peers.items():
+            # Until `doubted_until`, sync disbelieves a head that the peer has claimed and not delivered.
+            if max(state.rest_until, state.doubted_until) > node.now + limits.backoff_max:
                 yield f"{peer!r} rests longer than the longest back-off"
+            # A request is `late` if it has timed out, or if it was `overtaken`: repeated to a faster peer.
             has_timed_out = any(one.peer == peer and one.late and not one.overtaken for one in turn.open.values())
-            if has_timed_out and known.rest_until <= node.now:
+            if has_timed_out and state.rest_until <= node.now:
                 yield f"{peer!r} does not rest after a timeout"
+            # `turn.lacking` has the hashes of the queued blocks (`turn.wanted`) that had no body before the call.
             has_delivered = peer == turn.peer and any(turn.wanted[one].body for one in turn.lacking)
-            if has_delivered and not turn.reasons(peer) and known.rest_until > node.now + limits.untaken_rest:
+            # The short pause after a declined block (`untaken_rest`) may remain.
+            if has_delivered and not turn.reasons(peer) and state.rest_until > node.now + limits.untaken_rest:
                 yield f"{peer!r} is still backed off after it has delivered a body"
 
     def _record(self, node: SyncingNode, turn: Turn) -> None:
+        """Update the histories after an operator's "reset", a new link ("up"), a "failed" import or an answer."""
         if turn.what == "reset":
             self._peers.clear()
         elif turn.what == "up":
             self._peers.pop(turn.peer, None)
-        elif turn.what == "failed" and (one := turn.wanted.get(turn.block_hash)) and kind_of(one.header) != INVALID:
-            self._peers[one.source].declined_at = node.now
+        elif turn.what == "failed" and (entry := turn.wanted.get(turn.block_hash)) and kind_of(entry.header) != INVALID:
+            self._peers[entry.source].declined_at = node.now
         if turn.answer is None or turn.request is None:
             return
-        past = self._peers[turn.peer]
+        history = self._peers[turn.peer]
         if turn.answer.items or turn.request.late:
-            past.failed = 0
-        # An answer with several bodies may have delivered a true one before the false one.
+            history.failed = 0
+        # Count a penalised answer as failed, unless it has several bodies: a true one may have preceded the false one.
         if turn.reasons(turn.peer) and not (isinstance(turn.answer, Bodies) and len(turn.answer.items) > 1):
-            past.failed, past.failed_at = past.failed + 1, node.now
+            history.failed, history.failed_at = history.failed + 1, node.now
         if node.rules.needs_certificate and turn.download is not None and not turn.download.target:
-            has_paused = node.now - past.barren_at >= node.sync.limits.backoff_first
-            past.barren = 0 if turn.queued or turn.imports or has_paused else past.barren + 1
-            past.barren_at = node.now
+            has_paused = node.now - history.barren_at >= node.sync.limits.backoff_first
+            history.barren = 0 if turn.queued or turn.imports or has_paused else history.barren + 1
+            history.barren_at = node.now

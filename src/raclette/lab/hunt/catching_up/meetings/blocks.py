@@ -1,4 +1,9 @@
-"""Prepared blocks of meetings, and as much of a chain and an engine as sync reads."""
+"""Prepared blocks of meetings, and as much of a chain and an engine as sync reads.
+
+A *meeting* tests the sync state machine against scripted peers. Each block has its kind in `extra_data`: TRUE for the
+honest chain, or one of the side branches and defects that `schedule.py` lists. A *term* is the period of one validator
+set. It ends at a *border* block, or where the operator orders a *reset*.
+"""
 
 from collections.abc import Callable, Sequence
 from functools import cache
@@ -22,12 +27,12 @@ from raclette.primitives.errors import InvalidCertificate, InvalidHeader, NotYet
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms.record import BORDER
 
-GENESIS = Block(Header(bytes(32), 0, 0, extra_data=TRUE.encode()))
-# The true blocks that end a term, where there are terms.
+GENESIS = Block(Header(parent_hash=bytes(32), number=0, timestamp=0, extra_data=TRUE.encode()))
+# Heights of the true chain's borders. They matter only under the rule TERMS.
 BORDERS = (6, 19)
-# A branch that forks more than so many blocks below the head must outweigh it.
+# Sync fetches a branch that forks more than this many blocks below the head only if it outweighs the node's own.
 LIGHT_FORK_MAX = 3
-_DIFFICULTY = {TRUE: 2, LIGHT: 1, HEAVY: 4}
+_DIFFICULTY = {TRUE: 2, LIGHT: 1, HEAVY: 4}  # other kinds have 3, and so outweigh true blocks
 _FAR_FUTURE_S = 10**9
 
 root_of: Callable[[Sequence[bytes]], bytes] = cache(ordered_root)
@@ -44,9 +49,9 @@ def blocks_of(branch: Branch) -> tuple[Block, ...]:
     below = blocks_of(Branch(number - 1, kind, branch.fork))
     body = (f"{kind} {number} ".encode() * (1 + number % 4),) if number % 5 else ()
     header = Header(
-        below[-1].hash,
-        number - (kind == MISNUMBERED),
-        _FAR_FUTURE_S if kind == EARLY else 0,
+        parent_hash=below[-1].hash,
+        number=number - (kind == MISNUMBERED),
+        timestamp=_FAR_FUTURE_S if kind == EARLY else 0,
         transactions_root=root_of(body),
         difficulty=_DIFFICULTY.get(kind, 3),
         extra_data=kind.encode(),
@@ -66,7 +71,7 @@ def certificate_of(header: Header) -> bytes:
 
 
 class StoredBlocks:
-    """A tree of blocks with one canonical `branch`."""
+    """Stand-in for a chain: a tree of blocks with one canonical `branch`. The blocks `beside` it are only stored."""
 
     genesis = GENESIS.header
 
@@ -111,7 +116,10 @@ class StoredBlocks:
 
 
 class HeaderRules:
-    """The checks of an engine with this `rule`. `reset` is the hash of the block at which a reset is ordered."""
+    """Stand-in for an engine's checks. `reset` is the hash of the block at which a reset is ordered, or empty.
+
+    With the `rule` WORK the heaviest branch wins. The other rules need certificates, and TERMS also has borders.
+    """
 
     def __init__(self, rule: str, chain: StoredBlocks, validators: tuple[bytes, ...]) -> None:
         self.needs_certificate = rule != WORK
@@ -137,7 +145,7 @@ class HeaderRules:
             raise NotYet("not-yet")
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[()]:
-        """Raise InvalidCertificate for a false certificate."""
+        """Raise InvalidCertificate for a false certificate. Return the signatures left to verify: always none."""
         if certificate != certificate_of(header):
             raise InvalidCertificate("bad-certificate")
         return ()

@@ -1,4 +1,12 @@
-"""Random meetings. Each has one theme, so that the rare states of that theme come often."""
+"""Random *meetings*: tests of the sync state machine against scripted peers (`schedule.py` defines their parts).
+
+Each meeting starts with honest peers. One *theme* then adds a family of faults, so that the rare states of that family
+come often. Peer 0 always has the whole true chain, which the node must reach.
+
+`Branch(height, kind, fork)` is the true chain up to `fork`, followed by blocks of that kind. `Step(after, what, peer)`
+happens after that many events. `FaultyResponse(answer, way, place, lasting)` corrupts a peer's answer number `place`,
+and if `lasting` all later ones. A repeated entry in a `random.choice` is more likely.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -31,7 +39,7 @@ from raclette.primitives.units import SECOND
 
 Theme: TypeAlias = Callable[[Meeting, Random], Meeting]
 
-# Each is lowered in half of the meetings, to one of its values.
+# Fields of `SyncLimits`. Each is lowered to one of its values in half of the meetings, so that short chains reach it.
 SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "bodies_per_request": (1, 2, 3),
     "bodies_ahead_max": (1, 2, 3, 5),
@@ -65,6 +73,7 @@ def draw_meeting(number: int, random: Random) -> Meeting:
     if rule == WORK and random.chance(1, 2):
         own = Branch(random.between(final, height), LIGHT, final)
     elif rule == TERMS:
+        # A border is the last block of a validator set. The node stores no block above a border that is not final.
         own = Branch(min(own.height, *(end for end in (*BORDERS, height) if end > final)))
     limits = {name: random.choice(values) for name, values in SMALL_LIMITS.items() if random.chance(1, 2)}
     if random.chance(3, 4):
@@ -72,7 +81,7 @@ def draw_meeting(number: int, random: Random) -> Meeting:
         limits |= {"headers_per_request": count, "headers_max": count * random.choice((4, 4, 5))}
     others = (Peer(Branch(random.choice((height, random.between(1, height))))) for _ in range(random.between(1, 3)))
     peers = (Peer(Branch(height)), *others)
-    steps = tuple(Step(0, LINK, place) for place in random.sample(range(len(peers)), len(peers)))
+    steps = tuple(Step(0, LINK, index) for index in random.sample(range(len(peers)), len(peers)))
     meeting = Meeting(rule, own, _draw_branch(random, height, LIGHT), final, limits, peers, steps)
     meeting = THEMES[number % len(THEMES)](meeting, random)
     return replace(meeting, steps=tuple(sorted(meeting.steps, key=lambda step: step.after)))
@@ -83,12 +92,12 @@ def _draw_branch(random: Random, height: int, kind: str) -> Branch:
     return Branch(random.between(fork + 1, height + 3), kind, fork)
 
 
-def _with_peer(meeting: Meeting, place: int, peer: Peer) -> Meeting:
-    return replace(meeting, peers=(*meeting.peers[:place], peer, *meeting.peers[place + 1 :]))
+def _with_peer(meeting: Meeting, index: int, peer: Peer) -> Meeting:
+    return replace(meeting, peers=(*meeting.peers[:index], peer, *meeting.peers[index + 1 :]))
 
 
 def _with_steps(meeting: Meeting, random: Random, *kinds: str, within: int = 12) -> Meeting:
-    """Add each of these steps in half of the cases."""
+    """Add each of these kinds of step with probability 1/2, within the first `within` events."""
     height, steps = meeting.peers[0].branch.height, []
     for what in kinds:
         if random.chance(1, 2):
@@ -98,51 +107,56 @@ def _with_steps(meeting: Meeting, random: Random, *kinds: str, within: int = 12)
 
 
 def _with_late_honest_peer(meeting: Meeting, random: Random) -> Meeting:
-    """Leave the node with the other peers for a while."""
+    """Postpone the link to peer 0, so that the node has only the other peers for a while."""
     steps = [step for step in meeting.steps if step.peer or step.what != LINK]
     return replace(meeting, steps=(*steps, Step(random.choice((0, 4, 12, 30)), LINK)))
 
 
 def _calm(meeting: Meeting, random: Random) -> Meeting:
+    """Add no fault. Under the rule TERMS, peers may send only every third certificate, or hardly any."""
     every = random.choice((1, 3, HEIGHT_MAX)) if meeting.rule == TERMS else 1
     return replace(meeting, peers=tuple(replace(peer, every=every) for peer in meeting.peers))
 
 
 def _false_answers(meeting: Meeting, random: Random) -> Meeting:
-    for place, peer in enumerate(meeting.peers[1:], 1):
+    """Let all peers but peer 0 corrupt their headers, their bodies or both."""
+    for index, peer in enumerate(meeting.peers[1:], 1):
         answers = random.sample(tuple(WAYS), random.between(1, 2))
         wrongs = (
-            FaultyResponse(one, random.choice(WAYS[one]), random.below(3), random.chance(1, 2)) for one in answers
+            FaultyResponse(kind, random.choice(WAYS[kind]), random.below(3), random.chance(1, 2)) for kind in answers
         )
         every = random.choice((1, 1, HEIGHT_MAX))
-        meeting = _with_peer(meeting, place, replace(peer, every=every, wrongs=tuple(wrongs)))
+        meeting = _with_peer(meeting, index, replace(peer, every=every, wrongs=tuple(wrongs)))
     return _with_late_honest_peer(_with_steps(meeting, random, schedule.REPEAT, schedule.REPEAT), random)
 
 
 def _false_branches(meeting: Meeting, random: Random) -> Meeting:
+    """Put all peers but peer 0 on one invalid or rival branch, which peer 1 later extends."""
     height = meeting.peers[0].branch.height
     branch = _draw_branch(random, height, random.choice((*FALSE, BODILESS, INVALID, LIGHT, LIGHT, HEAVY, EARLY)))
-    for place in range(1, len(meeting.peers)):
-        meeting = _with_peer(meeting, place, Peer(branch, boast=random.choice((0, 0, 1, 50, 51))))
+    for index in range(1, len(meeting.peers)):
+        # `boast` overstates the peer's height; an odd value also falsifies the hash of its head.
+        meeting = _with_peer(meeting, index, Peer(branch, boast=random.choice((0, 0, 1, 50, 51))))
     switch = Step(random.below(20), schedule.SWITCH, 1, replace(branch, height=branch.height + 1))
     meeting = replace(meeting, steps=(*meeting.steps, switch))
     return _with_late_honest_peer(_with_steps(meeting, random, *[schedule.REPEAT] * 3, within=20), random)
 
 
 def _slow_peers(meeting: Meeting, random: Random) -> Meeting:
-    for place, peer in enumerate(meeting.peers):
-        way, is_lasting = random.choice((SILENT, LATE, LATE, GONE)), place > 0 and random.chance(1, 2)
-        wrong = FaultyResponse(random.choice(tuple(WAYS)), way, random.below(3), is_lasting)
-        delay = random.choice((1, 1, 700, 1_000, 1_200)) if place else 1
-        meeting = _with_peer(meeting, place, replace(peer, delay_ms=delay, wrongs=(wrong,)))
+    """Let peers answer late or never, lose their link, or have their frames wait in the node's input queue."""
+    for index, peer in enumerate(meeting.peers):
+        way, is_lasting = random.choice((SILENT, LATE, LATE, GONE)), index > 0 and random.chance(1, 2)
+        fault = FaultyResponse(random.choice(tuple(WAYS)), way, random.below(3), is_lasting)
+        delay = random.choice((1, 1, 700, 1_000, 1_200)) if index else 1
+        meeting = _with_peer(meeting, index, replace(peer, delay_ms=delay, wrongs=(fault,)))
     return _with_late_honest_peer(_with_steps(meeting, random, schedule.QUEUE, schedule.QUEUE), random)
 
 
 def _pruned_peers(meeting: Meeting, random: Random) -> Meeting:
     """Let peers prune near the node's head, claim more than they have, or leave."""
-    for place, peer in enumerate(meeting.peers[1:], 1):
+    for index, peer in enumerate(meeting.peers[1:], 1):
         first = random.choice((meeting.final, meeting.own.height, random.below(peer.branch.height))) + random.below(4)
-        meeting = _with_peer(meeting, place, replace(peer, first=first, boast=random.choice((0, 0, 0, 1, 2))))
+        meeting = _with_peer(meeting, index, replace(peer, first=first, boast=random.choice((0, 0, 0, 1, 2))))
     meeting = _with_steps(meeting, random, schedule.UNLINK, schedule.GOSSIP, schedule.GOSSIP, schedule.REPEAT)
     return _with_late_honest_peer(meeting, random)
 
@@ -154,23 +168,27 @@ def _busy_node(meeting: Meeting, random: Random) -> Meeting:
 
 
 def _long_runs(meeting: Meeting, random: Random) -> Meeting:
-    """Let branches be too long to hold, and change or stall during their second pass."""
-    height, count = meeting.peers[0].branch.height, random.between(1, 2)
-    limits = {**meeting.limits, "headers_per_request": count, "headers_max": 4 * count}
+    """Let branches have more headers than sync can hold, so that it must download them twice.
+
+    Around the start of that second pass, peers stall, corrupt their answers or switch to another branch.
+    """
+    height, batch_size = meeting.peers[0].branch.height, random.between(1, 2)
+    limits = {**meeting.limits, "headers_per_request": batch_size, "headers_max": 4 * batch_size}
     meeting = replace(meeting, limits=limits, rule=WORK if meeting.rule == WORK else TERMS, final=0, own=Branch(0))
     if meeting.rule == WORK:
         meeting = replace(meeting, own=Branch(height + random.below(height), LIGHT))
     elif random.chance(2, 3):
         limits["waiting_max"] = 1
-        height = random.between(BORDERS[0] + 4 * count + 1, BORDERS[1])
+        # Stay between the two borders, whose certificates would end the run of unproven headers.
+        height = random.between(BORDERS[0] + 4 * batch_size + 1, BORDERS[1])
         meeting = replace(meeting, limits=limits, own=Branch(BORDERS[0]), final=BORDERS[0])
     meeting = _with_peer(meeting, 0, Peer(Branch(height), every=HEIGHT_MAX if meeting.rule == TERMS else 1))
-    second_pass = (height - meeting.final) // count
-    for place in range(1, len(meeting.peers)):
-        way = random.choice(("blank", "blank", LATE, "older", "cut"))
-        wrong = FaultyResponse("headers", way, random.between(second_pass // 2, second_pass + 2), way == "blank")
+    second_pass = (height - meeting.final) // batch_size  # the number of answers in the first pass
+    for index in range(1, len(meeting.peers)):
+        way = random.choice(("blank", "blank", LATE, "older", "cut"))  # "blank" omits the certificates
+        fault = FaultyResponse("headers", way, random.between(second_pass // 2, second_pass + 2), way == "blank")
         branch = random.choice((Branch(height), Branch(height), Branch(height + 3, LIGHT, meeting.final)))
-        meeting = _with_peer(meeting, place, Peer(branch, every=HEIGHT_MAX, boast=random.below(2), wrongs=(wrong,)))
+        meeting = _with_peer(meeting, index, Peer(branch, every=HEIGHT_MAX, boast=random.below(2), wrongs=(fault,)))
     switch = Step(second_pass + random.below(3), schedule.SWITCH, 1, _draw_branch(random, height, BODILESS))
     steps = [step for step in meeting.steps if step.peer] + ([switch] if random.chance(1, 2) else [])
     return replace(meeting, steps=(*steps, Step(random.choice((0, 3 * second_pass, 5 * second_pass)), LINK)))
@@ -184,7 +202,7 @@ def _fetches(meeting: Meeting, random: Random) -> Meeting:
     if random.chance(1, 2):
         meeting = _false_answers(meeting, random)
     if random.chance(1, 2):
-        # Nothing but the fetches makes the node download.
+        # Give the other peers no new blocks, so that only fetches cause downloads until peer 0 connects.
         low = Branch(meeting.own.height if meeting.own.blocks == TRUE else meeting.final)
         peers = (meeting.peers[0], *(replace(peer, branch=low) for peer in meeting.peers[1:]))
         meeting = _with_late_honest_peer(replace(meeting, peers=peers), random)

@@ -1,4 +1,8 @@
-"""Scripted peers of a meeting: they serve with the node's code, and then falsify the answer."""
+"""Scripted peers of a meeting: they serve with the node's code, and then falsify the answer.
+
+A *meeting* tests the sync state machine alone. Its `Peer` entries (`schedule.py`) are the plans that these peers
+follow. An answer consists of *rows*, (header, certificate) or (hash, body), and a *way* is the name of a corruption.
+"""
 
 from collections import Counter
 from typing import TypeAlias
@@ -20,15 +24,17 @@ class ScriptedPeer:
         self.plan = plan
         self.session = 0
         self._meeting, self._random = meeting, random
-        self._answers: Counter[str] = Counter()
-        self._older: dict[str, Rows] = {}
+        self._answers: Counter[str] = Counter()  # the number of answers so far, for "headers" and "bodies"
+        self._older: dict[str, Rows] = {}  # the last intact answer of each kind, which the way OLDER repeats
         self.switch(plan.branch)
 
     def switch(self, branch: Branch) -> None:
-        """Make this branch the canonical one."""
+        """Make this branch the canonical one, and prepare the bodies and certificates that the peer serves."""
         self.chain = chain = StoredBlocks(blocks_of(branch), blocks_of(self._meeting.side))
-        kept = (block for block in chain.blocks.values() if block.number >= self.plan.first and block.transactions)
-        self._bodies = {block.hash: block.transactions[0] for block in kept if kind_of(block.header) != BODILESS}
+        unpruned = (block for block in chain.blocks.values() if block.number >= self.plan.first and block.transactions)
+        # A test block has at most one transaction, which stands for its encoded body.
+        self._bodies = {block.hash: block.transactions[0] for block in unpruned if kind_of(block.header) != BODILESS}
+        # Mined chains (WORK) have no certificates. `BORDERS` are the heights at which the validators change.
         for header in chain.branch[1:] if self._meeting.rule != WORK else ():
             is_shown = header.number % self.plan.every == 0 or header.number in BORDERS or header is chain.head
             if kind_of(header) == FORGED:
@@ -37,27 +43,33 @@ class ScriptedPeer:
                 chain.certificates[header.hash] = certificate_of(header)
 
     def status(self) -> tuple[bytes, int, int, int, int]:
-        """Return the claimed head, height, weight, final height and first block."""
+        """Return the claimed head hash, height, weight, final height and lowest unpruned height.
+
+        The plan's `boast` inflates heights and weight. If it is odd, the hash is false too.
+        """
         head, boast = self.chain.head, self.plan.boast
         final = 0 if self._meeting.rule == WORK else head.number + boast
-        name = head.hash[::-1] if boast % 2 else head.hash
-        return name, head.number + boast, self.chain.weight() + boast, final, self.plan.first
+        head_hash = head.hash[::-1] if boast % 2 else head.hash
+        return head_hash, head.number + boast, self.chain.weight() + boast, final, self.plan.first
 
     def answer(self, ask: GetHeaders | GetBodies) -> tuple[Answer, str]:
-        """Return the response and the name of its corruption; the caller applies corruptions of the whole frame."""
+        """Return the response and the name of its corruption, or "". The caller delays, drops or duplicates it."""
         if isinstance(ask, GetHeaders):
             rows, way = self._falsified("headers", list(served_headers(self.chain, ask, self.plan.first).items))
             return Headers(ask.request, tuple(rows)), way
-        rows, way = self._falsified("bodies", [(one, *body) for one, body in served_bodies(self._bodies, ask).items])
-        return Bodies(ask.request, tuple((one, (body,)) for one, body in rows)), way
+        rows, way = self._falsified(
+            "bodies", [(block_hash, *body) for block_hash, body in served_bodies(self._bodies, ask).items]
+        )
+        return Bodies(ask.request, tuple((block_hash, (body,)) for block_hash, body in rows)), way
 
     def _falsified(self, kind: str, rows: Rows) -> tuple[Rows, str]:
-        place, older = self._answers[kind], self._older.get(kind, rows)
+        """Apply the first planned fault that is due at this answer; return the rows and the fault's way, or ""."""
+        position, older = self._answers[kind], self._older.get(kind, rows)
         self._answers[kind] += 1
-        for wrong in self.plan.wrongs:
-            if wrong.answer == kind and (place >= wrong.place if wrong.lasting else place == wrong.place):
-                if wrong.way in OF_ROWS and rows:
-                    return OF_ROWS[wrong.way](rows, self._random), wrong.way
-                return older if wrong.way == OLDER else rows, wrong.way
+        for fault in self.plan.wrongs:
+            if fault.answer == kind and (position >= fault.place if fault.lasting else position == fault.place):
+                if fault.way in OF_ROWS and rows:
+                    return OF_ROWS[fault.way](rows, self._random), fault.way
+                return older if fault.way == OLDER else rows, fault.way
         self._older[kind] = rows
         return rows, ""

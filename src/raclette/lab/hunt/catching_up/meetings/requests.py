@@ -1,4 +1,16 @@
-"""Checker `sync-requests` in meetings: whom sync asks, for what, and when it gives up on a request."""
+"""Checker `sync-requests` in meetings: whom sync asks, for what, and when it gives up on a request.
+
+A *meeting* tests sync against scripted peers, and a *turn* is one call of sync. `Turn` has the state before the call
+and the call's effects. `SyncingNode` has the state after it, and computes which peers sync should choose.
+
+- The *queue* (`_wanted`) has the blocks whose headers are checked. Sync asks their `holders` for each body, and *gives
+  up* a block after `rounds_max` rounds. A block's `source` is the peer that sent its header.
+- The *main* download *follows* one of the `leaders`, the peers that claim a better chain. A download has `taken` some
+  number of headers, the last being its `tip`; the `held` ones are not queued yet.
+- A *fetch* downloads a `target` block that the engine wants. Its `owner` is the peer that named the block. Without room
+  it is deferred (`put_off`), and the timer PUT_OFF later starts one deferred fetch in any case.
+- A peer *rests* during its back-off. A slow request is *overtaken* if sync repeats it to a faster peer.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -13,6 +25,7 @@ from raclette.node.sync.requests import LISTEN, Request
 
 def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's requests, deadlines and fetches."""
+    # Sync gives up blocks last in a call, so the queue then differs from the one on which it based its requests.
     for peer, ask in turn.asks if not turn.given_up else ():
         request = node.sync._requests._open.get(ask.request)
         if isinstance(ask, GetBodies):
@@ -24,13 +37,14 @@ def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
             yield f"block {wanted.header.number} is given up in round {wanted.rounds}"
         if wanted.source in node.sync._peers and "headers-without-bodies" not in turn.reasons(wanted.source):
             yield f"block {wanted.header.number} is given up, but its source is not noted"
-    if turn.what == LISTEN:
+    if turn.what == LISTEN:  # the timer whose ticks measure the deadlines
         for number, request in turn.open.items():
             yield from _check_deadline(node, turn, number, request)
     yield from _check_fetches(node, turn)
 
 
 def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) -> Iterator[str]:
+    """Check the size and the receiver of a request for bodies."""
     limits, queue = node.sync.limits, node.sync._queue
     wanted = [queue._wanted[one] for one in ask.hashes]
     if not 0 < len(wanted) <= min(limits.bodies_per_request, node.sync._peers[peer].batch):
@@ -41,22 +55,27 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
     if node.is_busy(peer, sent=1):
         yield f"{peer!r} has too many open requests"
+    # `_ahead` counts the bodies that are requested or await import, and `_asked` only the requested ones.
     is_too_many = queue._ahead > limits.bodies_ahead_max and queue._asked > 1
     if is_too_many or (queue._bytes >= limits.bytes_ahead_max and queue._asked > len(wanted)):
         yield f"bodies are requested with {queue._ahead} blocks and {queue._bytes} bytes ahead"
 
 
 def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: HeaderDownload) -> Iterator[str]:
+    """Check the size and locator (the node's known hashes) of a request for headers, and that it may be sent now."""
     limits, queued = node.sync.limits, list(node.sync._queue._wanted)[::-1]
     count = min(limits.headers_per_request, node.sync._peers[download.peer].headers)
     if ask.count != (min(count, limits.fetch_gap) if download.target and not download.taken else count):
         yield f"{ask.count} headers are requested at once"
-    first = [queued[(1 << step) - 1] for step in range(len(queued).bit_length())]
-    locator = expected_locator(node.chain, first if download.tip is None else [download.tip.hash])
+    # The queued hashes at distances 0, 1, 3, 7, ... from the newest.
+    queued_sample = [queued[(1 << step) - 1] for step in range(len(queued).bit_length())]
+    locator = expected_locator(node.chain, queued_sample if download.tip is None else [download.tip.hash])
+    # The blocks up to the height `bare` are stored without certificates, so sync must request their headers again.
     if download.tip is None and not download.target and node.bare > node.chain.finalized.number:
         locator = (node.chain.finalized.hash,)
     if (ask.locator, ask.target) != (locator, download.target):
         yield "the locator does not name the blocks that the node has, or the target is wrong"
+    # Whether this request continues the download whose answer has just arrived.
     is_answered = turn.download is not None and (turn.peer, turn.download.target) == (download.peer, download.target)
     if is_answered and download.tip is not None:
         has_room = len(queued) + len(download.held) + limits.headers_per_request <= limits.headers_max
@@ -69,96 +88,118 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
     elif not download.target and download is not turn.main:
         if download.peer not in node.preferred(node.leaders()):
             yield f"{download.peer!r} is followed, although it lacks the next block, rests or is slow"
-        if node.awaits_border():
+        if node.awaits_border():  # the last block of a validator set is queued
             yield "a download starts before the border is imported"
+        # These fields mark the start of the peer's time slice as the main download: in headers, and in time.
         if (download.turn, download.turn_since) != (download.taken, node.now):
             yield "a peer's turn does not begin with its download"
 
 
 def _check_deadline(node: SyncingNode, turn: Turn, number: int, request: Request) -> Iterator[str]:
-    """Check a tick. It does not count for a peer whose frames are queued, up to a limit."""
+    """Check the request with this `number` after a tick.
+
+    Up to `unheard_ticks` ticks are ignored while the peer is *unheard*: its frames wait in the node's input queue.
+    `node.ticks` counts the ignored ticks under `-number`, and the others under `number`.
+    """
     limits, peer = node.sync.limits, request.peer
     if peer in turn.unheard and node.ticks[-number] < limits.unheard_ticks:
         node.ticks[-number] += 1
     else:
         node.ticks[number] += 1
     ticks = node.ticks[number]
-    is_due, is_slow = ticks > request.patience * (limits.deadline // limits.tick), ticks >= limits.overtake_ticks
-    if is_due != (request.late and not request.overtaken) or (request.overtaken and not is_slow):
+    has_expired, is_slow = ticks > request.patience * (limits.deadline // limits.tick), ticks >= limits.overtake_ticks
+    if has_expired != (request.late and not request.overtaken) or (request.overtaken and not is_slow):
         yield f"after {ticks} ticks the request to {peer!r} {'is' if request.late else 'is not'} late"
     if request.late != (number in node.sync._requests._late) or (request.late and "stalled" not in turn.reasons(peer)):
         yield f"the late request to {peer!r} is not noted"
-    if is_slow and not is_due and node.sync._peers[peer].slow_until != node.now + limits.slow_rest:
+    if is_slow and not has_expired and node.sync._peers[peer].slow_until != node.now + limits.slow_rest:
         yield f"{peer!r} does not count as slow after {ticks} ticks"
-    # Other requests that end in this tick change who could answer.
-    if is_slow and not is_due and sum(one.late for one in turn.open.values()) == request.overtaken:
+    # Check overtaking only if no other request became late in this tick, since that changes which peers could answer.
+    if is_slow and not has_expired and sum(other.late for other in turn.open.values()) == request.overtaken:
         others = _alternatives(node, turn, request)
-        if others is not None and request.overtaken != any(not node.is_slow(one) for one in others if one != peer):
+        if others is not None and request.overtaken != any(
+            not node.is_slow(other) for other in others if other != peer
+        ):
             yield f"after {ticks} ticks {peer!r} is overtaken without a faster peer, or the reverse"
 
 
 def _alternatives(node: SyncingNode, turn: Turn, request: Request) -> list[bytes] | None:
     """Return the peers that could have answered the request in this turn; None if the turn has changed that."""
     download, peers = request.download, node.sync._peers
-    front = next((turn.wanted[one] for one in request.hashes if one in turn.wanted), None)
+    front = next((turn.wanted[block_hash] for block_hash in request.hashes if block_hash in turn.wanted), None)
+    # `doubted` is a claim of the peer that sync disbelieves for a while.
     if turn.given_up or any(before != peers[peer].doubted for peer, before in turn.doubted.items()):
         return None
     if download is None:
         return [] if front is None else node.preferred(node.holders(front))
     if not download.target:
         return node.preferred(node.leaders())
-    return node.preferred({peer: known.rest_until for peer, known in peers.items() if peer not in download.tried})
+    return node.preferred({peer: state.rest_until for peer, state in peers.items() if peer not in download.tried})
 
 
 def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    """Check the limits of fetches, and that none starts or ends without cause."""
     limits, downloads, peers = node.sync.limits, node.sync._downloads, node.sync._peers
     if not (turn.fetches or turn.put_off or turn.what == "fetch"):
         return
-    owners = {**downloads.put_off, **{one: download.owner for one, download in downloads.fetches.items()}}
+    owners = {**downloads.put_off, **{target: download.owner for target, download in downloads.fetches.items()}}
     if len(owners) > limits.fetches_max or max(Counter(owners.values()).values(), default=0) > limits.fetches_per_peer:
         yield f"sync keeps {len(owners)} fetches, more than its limits allow in all or for a peer"
-    started = [download for one, download in downloads.fetches.items() if download is not turn.fetches.get(one)]
+    started = [download for target, download in downloads.fetches.items() if download is not turn.fetches.get(target)]
+    # In both comparisons the Boolean counts as 1: the timer PUT_OFF may start one fetch regardless of room and rest.
     if len(started) > (turn.what == PUT_OFF) and not turn.given_up:
         if len(downloads.fetches) > limits.fetches_at_once or len(node.sync._queue._wanted) > limits.fetch_gap:
             yield "a fetch starts although there is no room for it"
         if sum(peers[download.peer].rest_until > node.now for download in started) > (turn.what == PUT_OFF):
             yield "a fetch starts with a peer that rests"
-    for one, download in downloads.fetches.items():
+    for target, download in downloads.fetches.items():
         if download.peer in download.tried or len(download.tried) >= limits.fetch_peers_max:
             yield f"a fetch asks {download.peer!r} again, or too many peers"
-        if download in started and _is_coming(node, one):
+        if download in started and _is_coming(node, target):
             yield "a block is fetched that is here or queued"
-    for one, download in turn.fetches.items():
-        if one not in downloads.fetches and not (_is_coming(node, one) or download.deep or turn.given_up):
+    for target, download in turn.fetches.items():
+        # A `deep` fetch forks far below the head, and may end because its branch is too light.
+        if target not in downloads.fetches and not (_is_coming(node, target) or download.deep or turn.given_up):
             untried = (
-                peer for peer, known in peers.items() if peer not in download.tried and known.rest_until <= node.now
+                peer for peer, state in peers.items() if peer not in download.tried and state.rest_until <= node.now
             )
             if len(download.tried) < limits.fetch_peers_max and any(untried):
                 yield "a fetch is given up although another peer could be asked"
-    waited = [one for one in turn.put_off if not _is_coming(node, one)]
-    if turn.what == PUT_OFF and waited and all(one in downloads.put_off for one in waited):
+    waited = [target for target in turn.put_off if not _is_coming(node, target)]
+    if turn.what == PUT_OFF and waited and all(target in downloads.put_off for target in waited):
         yield "no deferred fetch starts after the pause"
     if turn.what == "fetch" and turn.peer in peers and all(owner in peers for owner in turn.put_off.values()):
         yield from _check_admission(node, turn, owners)
 
 
 def _check_admission(node: SyncingNode, turn: Turn, owners: dict[bytes, bytes]) -> Iterator[str]:
-    """Check a wanted block. A full table drops a deferred fetch of a peer that has more, non-validators first."""
+    """Check whether sync rightly takes or refuses a new fetch. `owners` maps each target after the call to its owner.
+
+    A full table makes room by dropping a deferred fetch of the worst-ranked owner, if that ranks worse than the new
+    owner. Non-validators rank worse than validators, and then peers with more fetches worse than those with fewer.
+    """
     limits, validators = node.sync.limits, node.rules.validators()
-    before = {**turn.put_off, **{one: download.owner for one, download in turn.fetches.items()}}
+    before = {**turn.put_off, **{target: download.owner for target, download in turn.fetches.items()}}
     if len(before) >= limits.fetches_max:
-        before = {one: owner for one, owner in before.items() if one in turn.fetches or not _is_coming(node, one)}
+        before = {
+            target: owner for target, owner in before.items() if target in turn.fetches or not _is_coming(node, target)
+        }
     if turn.block_hash in before or _is_coming(node, turn.block_hash):
         return
     shares = Counter([*before.values(), turn.peer])
     ranks = {peer: (peer not in validators, share) for peer, share in shares.items()}
-    worst = max((ranks[owner] for one, owner in before.items() if one in turn.put_off), default=ranks[turn.peer])
+    worst = max((ranks[owner] for target, owner in before.items() if target in turn.put_off), default=ranks[turn.peer])
     has_room = len(before) < limits.fetches_max or worst > ranks[turn.peer]
     if (turn.block_hash in owners) != (has_room and shares[turn.peer] <= limits.fetches_per_peer):
         yield f"the fetch of {turn.peer!r} is wrongly taken or refused, with these shares: {dict(shares)}"
-    if any(ranks[owner] != worst for one, owner in before.items() if one not in owners and not _is_coming(node, one)):
+    if any(
+        ranks[owner] != worst
+        for target, owner in before.items()
+        if target not in owners and not _is_coming(node, target)
+    ):
         yield "the wrong fetch is dropped from a full table"
 
 
 def _is_coming(node: SyncingNode, block_hash: bytes) -> bool:
+    """Return whether the block is stored or queued, and so needs no fetch."""
     return block_hash in node.chain.blocks or block_hash in node.sync._queue._wanted

@@ -1,4 +1,12 @@
-"""Execution of a meeting: a stand-in for node and engine carries out the effects of a real `Sync`."""
+"""Execution of a meeting: a stand-in for node and engine carries out the effects of a real `Sync`.
+
+A *meeting* tests the sync state machine against scripted peers; `schedule.py` defines its steps and kinds of blocks.
+The peer `p0` has the true chain. A *turn* is one call of sync, after which all checkers run. `Turn(...)` copies the
+state before the call, so it must be evaluated first in `_call(Turn(...), self._sync...)`.
+
+The *gate* is the part of a real node that decodes and verifies frames. A *term* is the period of one validator set. It
+ends at a *border* block, or at a *reset* that the operator orders (spec/terms.md). Times are nanoseconds.
+"""
 
 from collections import Counter, deque
 from collections.abc import Callable
@@ -42,10 +50,10 @@ CHECKS = {
 _STREAM = 117
 # A late answer misses one deadline. Frames stay queued at the gate, and the engine refuses blocks, for these times.
 LATE_NS, QUEUED_NS, REFUSED_NS = 6 * SECOND, 3 * SECOND, 1_200 * MILLISECOND
-REPEAT_NS = 5 * SECOND
+REPEAT_NS = 5 * SECOND  # interval at which p0 repeats its status
 # Time to catch up after the last step: a few of the longest back-offs.
 LEVEL_NS = 10 * MINUTE
-# Several times the events in which every block is requested alone, from each peer.
+# Bound for livelocks: several times the events needed to request every block singly from each peer.
 EVENTS_MAX = 3_000
 
 
@@ -55,7 +63,7 @@ class MeetingRun:
     def __init__(self, meeting: Meeting) -> None:
         self.happened: Counter[str] = Counter()
         self._meeting, random = meeting, Random(len(meeting.steps), _STREAM)
-        self._peers = {b"p%d" % place: ScriptedPeer(meeting, one, random) for place, one in enumerate(meeting.peers)}
+        self._peers = {b"p%d" % index: ScriptedPeer(meeting, plan, random) for index, plan in enumerate(meeting.peers)}
         own, is_mined = blocks_of(meeting.own), meeting.rule == WORK
         self._chain = chain = StoredBlocks(own if is_mined else own[: meeting.final + 1], own)
         chain.finalized = own[meeting.final].header
@@ -63,15 +71,16 @@ class MeetingRun:
         self._rules = rules = HeaderRules(meeting.rule, chain, validators)
         limits = SyncLimits(**meeting.limits)
         self._sync = Sync(cast(ChainView, chain), cast(Engine, rules), random, chain.weight, limits, root_of)
+        # With certificates, the node's blocks above its final one are `bare`: stored, but not yet certified.
         self.node = SyncingNode(self._sync, chain, rules, bare=0 if is_mined else meeting.own.height)
-        self._events: list[tuple[int, int, Callable[[], None]]] = []
+        self._events: list[tuple[int, int, Callable[[], None]]] = []  # a heap of (time, sequence number, action)
         self._order = count()
         self._checks = {**CHECKS, "sync-back-off": BackOff().check}
         self._imports: deque[Import] = deque()
-        # The blocks that the engine has asked for, and their ancestors.
+        # The blocks that the engine has asked for; `_wanted` also has their ancestors.
         self._targets: set[bytes] = set()
         self._wanted: set[bytes] = set()
-        self._queued_until: Counter[bytes] = Counter()
+        self._queued_until: Counter[bytes] = Counter()  # by peer: until when its frames wait at the gate
         self._refuses_until = 0
         # How often each header, and each body, has come.
         self._received: Counter[object] = Counter()
@@ -104,26 +113,30 @@ class MeetingRun:
             raise Violation("left-over", f"without peers the node still keeps {left}")
 
     def _is_level(self) -> bool:
+        """Return whether the node has caught up with p0."""
         theirs = self._peers[b"p0"].chain
         if self._meeting.rule == WORK:
             return self._chain.weight() >= theirs.weight()
         return self._chain.finalized.number >= theirs.head.number
 
     def _check_calm(self) -> None:
-        """Check that quick and honest peers cause no pause, and send nothing twice that needs no second pass."""
+        """Check that, in a meeting without faults, sync never backs off and downloads nothing needlessly often."""
         meeting = self._meeting
         is_plain = all(peer == Peer(Branch(peer.branch.height), every=peer.every) for peer in meeting.peers)
         if not is_plain or meeting.own.blocks != TRUE or any(step.what != schedule.LINK for step in meeting.steps):
             return
         if self.node.bare > meeting.final:
-            return  # it asks from its final block again until the stored ones are final
+            return  # sync repeats requests from the final block until the bare blocks are final
+        # If peers omit certificates, low values of these two limits rightly interrupt a download.
         has_gaps = any(peer.every > 1 for peer in meeting.peers)
         if has_gaps and not {"barren_max", "turn_headers"}.isdisjoint(meeting.limits):
             return
-        # A header above a border is dropped once, before its two passes.
-        most = max(self._received.values(), default=0)
-        if self.node.now >= SECOND or most > (3 if has_gaps else 1):
-            detail = f"takes {self.node.now // MILLISECOND} ms, and gets a header or body {most} times"
+        # With such gaps a header may come three times: it is dropped once above a border that is not final, and a long
+        # run without certificates is downloaded twice.
+        copies_max = max(self._received.values(), default=0)
+        if self.node.now >= SECOND or copies_max > (3 if has_gaps else 1):
+            detail = f"takes {self.node.now // MILLISECOND} ms, and gets a header or body {copies_max} times"
+            # `report` raises the violation unless this hunt omits its checker.
             Violation("sync-requests", f"among quick and honest peers the node {detail}").report()
 
     def _plan(self, delay: int, action: Callable[[], None]) -> None:
@@ -184,6 +197,7 @@ class MeetingRun:
     def _tell_status(self, name: bytes) -> None:
         status = self._peers[name].status()
         self._call(Turn(self.node, "status", name), self._sync.status(self.node.now, name, *status))
+        # `said` is the peer's last claim of its chain, and `first` its lowest unpruned height.
         if (known := self._sync._peers.get(name)) is not None and (*(known.said or ()), known.first) != status:
             Violation("sync-state", f"the status of {name!r} is not recorded").report()
 
@@ -207,40 +221,44 @@ class MeetingRun:
                 )
 
     def _carry(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
-        if turn.is_void and not effects:
+        """Run the checkers on one call, schedule its timers and answers, and collect its imports."""
+        if turn.is_void and not effects:  # the call concerned an unknown peer or block
             return
         node = self.node
         turn.end(node, effects)
+        # Keep count of the answers that each peer owes.
         node.owed[turn.peer] -= turn.answer is not None and not turn.is_unasked
         node.owed.update(ask.peer for ask in turn.asks)
         for timer in (effect for effect in effects if isinstance(effect, SetTimer)):
             node.timers[timer.name] = node.now + timer.delay
             self._plan(timer.delay, partial(self._fire, timer.name))
         for name, check in self._checks.items():
-            for wrong in check(node, turn):
-                Violation(name, f"{wrong} (turn `{turn.what}` at {node.now // MILLISECOND} ms)").report()
+            for problem in check(node, turn):
+                Violation(name, f"{problem} (turn `{turn.what}` at {node.now // MILLISECOND} ms)").report()
         self.happened.update(f"penalty:{penalty.reason}" for penalty in turn.penalties)
         self._imports.extend(turn.imports)
         for ask in turn.asks:
             self._ask(ask)
 
     def _fire(self, name: str) -> None:
+        """Fire a timer, unless sync has since set it to another time."""
         node = self.node
         if node.timers.get(name) == node.now:
             del node.timers[name]
-            node.imported = 0 if name == GO_ON else node.imported
+            node.imported = 0 if name == GO_ON else node.imported  # GO_ON starts the next batch of imports
             unheard = [peer for peer, until in self._queued_until.items() if until > node.now]
             self._call(Turn(node, name, unheard=unheard), self._sync.fired(node.now, name, unheard))
 
     def _ask(self, ask: Ask) -> None:
+        """Schedule a peer's answer. Its fault may delay, drop (SILENT) or duplicate it, or break the link (GONE)."""
         peer = self._peers[ask.peer]
-        answer, way = peer.answer(ask.request)
-        delay = LATE_NS if way == LATE else peer.plan.delay_ms * MILLISECOND
+        answer, fault = peer.answer(ask.request)
+        delay = LATE_NS if fault == LATE else peer.plan.delay_ms * MILLISECOND
         delay = max(delay, self._queued_until[ask.peer] - self.node.now)
-        if way == GONE:
+        if fault == GONE:
             self._plan(delay, partial(self._unlink, ask.peer))
             self._plan(delay + SECOND * (not self._is_level()), partial(self._relink, ask.peer))
-        for _ in range({SILENT: 0, GONE: 0, TWICE: 2}.get(way, 1)):
+        for _ in range({SILENT: 0, GONE: 0, TWICE: 2}.get(fault, 1)):
             self._plan(delay, partial(self._deliver, ask.peer, peer.session, answer))
 
     def _relink(self, name: bytes) -> None:
@@ -249,7 +267,7 @@ class MeetingRun:
 
     def _deliver(self, name: bytes, session: int, answer: Answer) -> None:
         node = self.node
-        if session != self._peers[name].session:
+        if session != self._peers[name].session:  # the link has broken since the request
             return
         if isinstance(answer, Headers):
             answer = Headers(answer.request, tuple(takewhile(self._passes_gate, answer.items)))
@@ -266,11 +284,14 @@ class MeetingRun:
 
     # The engine
 
-    def _judge(self, one: Import) -> None:
-        """Store a block that is decided, mined or wanted. The engine has the votes for a true one that it asks for."""
-        block, rules = one.block, self._rules
-        is_decided = bool(one.certificate) or (one.is_proven and block.hash == rules.reset)
-        is_welcome = is_decided or one.is_proven or not rules.needs_certificate or block.hash in self._wanted
+    def _judge(self, offer: Import) -> None:
+        """Act as the engine: store an imported block if it is decided, mined or requested.
+
+        A true block that the engine has requested becomes final, as if the engine already had the votes for it.
+        """
+        block, rules = offer.block, self._rules
+        is_decided = bool(offer.certificate) or (offer.is_proven and block.hash == rules.reset)
+        is_welcome = is_decided or offer.is_proven or not rules.needs_certificate or block.hash in self._wanted
         if is_welcome and self.node.now >= self._refuses_until:
             has_votes = block.hash in self._targets and kind_of(block.header) == TRUE
             self._store(block, is_decided=is_decided or has_votes)
@@ -281,6 +302,7 @@ class MeetingRun:
         if block.parent_hash not in chain.blocks or kind_of(block.header) == INVALID:
             return False
         path, final = chain.path_to(block.header), chain.finalized.number
+        # Refuse a block that conflicts with the final one, or lies above a term's end that is not final yet.
         if len(path) <= final or path[final] is not chain.finalized or any(map(self._rules.is_open_end, path[:-1])):
             return False
         chain.blocks[block.hash] = block

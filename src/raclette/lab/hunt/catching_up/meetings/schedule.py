@@ -1,4 +1,9 @@
-"""Schedule of one meeting: the node's chain and limits, its peers, and what happens meanwhile."""
+"""Schedule of one meeting: the node's chain and limits, its peers, and what happens meanwhile.
+
+A *meeting* is a test of the sync state machine alone, against scripted peers and with prepared blocks. A *term* is the
+period of one validator set; an operator can end it by a *reset*. The *gate* is the part of a node that decodes and
+verifies frames before sync gets them.
+"""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, fields, replace
@@ -11,9 +16,11 @@ from raclette.primitives.errors import ConfigError
 # How blocks are decided: by weight, each by its own certificate, or also by a descendant's within a term.
 WORK, CERTIFICATES, TERMS = RULES = ("work", "certificates", "terms")
 
-# Kinds of blocks. Only true ones have certificates. Light and heavy ones are valid, and so are early ones, later.
+# Kinds of valid blocks. TRUE blocks form the honest chain, and only they have valid certificates. LIGHT and HEAVY
+# blocks weigh less and more than those. EARLY blocks have a timestamp in the future.
 TRUE, LIGHT, HEAVY, EARLY = VALID = ("true", "light", "heavy", "early")
-# These fail in execution, have no body, or have a false seal, number or certificate.
+# Kinds of invalid blocks. In this order, they fail in execution, have no body, or have a false proof of work, number or
+# certificate.
 INVALID, BODILESS, UNSEALED, MISNUMBERED, FORGED = FALSE = ("invalid", "bodiless", "unsealed", "misnumbered", "forged")
 HEIGHT_MAX = 100
 
@@ -24,13 +31,13 @@ LINK, UNLINK, SWITCH, REPEAT, QUEUE = OF_PEERS = ("link", "unlink", "switch", "r
 FETCH, GOSSIP, REFUSE, RESET = OF_NODE = ("fetch", "gossip", "refuse", "reset")
 
 _ANY_ANSWER = (SILENT, GONE, LATE, TWICE, OLDER, "empty", "cut", "holed", "reversed", "repeated", "blank")
-# The faults that pass the gate, which verifies certificates.
+# For each kind of answer, the corruptions (see `faulty_responses`) that would pass a real gate.
 WAYS = {"headers": _ANY_ANSWER, "bodies": (*_ANY_ANSWER, "crossed", "renamed", "changed")}
 
 
 @dataclass(frozen=True)
 class Branch:
-    """The true blocks up to `fork`, then blocks of `blocks` up to `height`."""
+    """A chain of true blocks up to the height `fork`, followed by blocks of the kind `blocks` up to `height`."""
 
     height: int
     blocks: str = TRUE
@@ -42,26 +49,31 @@ class Branch:
 
 @dataclass(frozen=True)
 class Peer:
-    """A peer that has pruned below `first`, shows every `every`-th certificate, and claims `boast` blocks too many."""
+    """The plan of a scripted peer, whose canonical chain is `branch`."""
 
     branch: Branch
-    first: int = 0
-    every: int = 1
-    boast: int = 0
-    delay_ms: int = 1
+    first: int = 0  # it has pruned the blocks below this height
+    every: int = 1  # it sends certificates at multiples of this height, at its head and at the ends of terms
+    boast: int = 0  # blocks that its status claims beyond its head
+    delay_ms: int = 1  # the time that each answer takes
     is_validator: bool = False
-    wrongs: tuple[FaultyResponse, ...] = ()
+    wrongs: tuple[FaultyResponse, ...] = ()  # the corruptions of its answers
 
     def __str__(self) -> str:
-        odd = {
-            one.name: getattr(self, one.name) for one in fields(self)[1:-1] if getattr(self, one.name) != one.default
+        non_default = {
+            option.name: getattr(self, option.name)
+            for option in fields(self)[1:-1]
+            if getattr(self, option.name) != option.default
         }
-        return "; ".join(filter(None, (str(self.branch), format_pairs(odd), *map(str, self.wrongs))))
+        return "; ".join(filter(None, (str(self.branch), format_pairs(non_default), *map(str, self.wrongs))))
 
 
 @dataclass(frozen=True)
 class Step:
-    """What happens once `after` answers and timers have come, or earlier if sync has nothing to wait for."""
+    """An action `what` of `OF_PEERS` or `OF_NODE`; `peer` is an index into `Meeting.peers`.
+
+    It happens once the run has had `after` events (answers and timers), or earlier if no event is pending.
+    """
 
     after: int
     what: str
@@ -92,17 +104,17 @@ class Meeting:
         return [
             f"sync alone, by {self.rule}: {self.own}, final {self.final}; peers also store {self.side}",
             "  limits " + (format_pairs(self.limits, ", ") or "by default"),
-            *(f"  p{place}: {peer}" for place, peer in enumerate(self.peers)),
+            *(f"  p{index}: {peer}" for index, peer in enumerate(self.peers)),
             *(f"  {step}" for step in self.steps),
         ]
 
     def simpler(self) -> Iterator["Meeting"]:
-        """Yield the meeting without one step, limit or peer's faults."""
+        """Yield the meeting without one step, one limit or one peer's faults, to shrink a failing test."""
         yield from (replace(self, steps=steps) for steps in with_one_removed(self.steps))
         yield from (replace(self, limits=limits) for limits in with_one_key_removed(self.limits))
-        for place, peer in enumerate(self.peers):
+        for index, peer in enumerate(self.peers):
             if peer != (plain := Peer(peer.branch)):
-                yield replace(self, peers=(*self.peers[:place], plain, *self.peers[place + 1 :]))
+                yield replace(self, peers=(*self.peers[:index], plain, *self.peers[index + 1 :]))
 
     def check(self, path: str) -> None:
         """Raise ConfigError for a value that no meeting can have."""
@@ -112,14 +124,14 @@ class Meeting:
         for name, value in self.limits.items():
             _check_among(name, [one.name for one in fields(SyncLimits)], f"{path}.limits")
             _check_among(value, range(1, 1 << 62), f"{path}.limits.{name}")
-        for place, step in enumerate(self.steps):
-            _check_among(step.what, (*OF_PEERS, *OF_NODE), f"{path}.steps.{place}.what")
-            _check_among(step.peer, range(len(self.peers)), f"{path}.steps.{place}.peer")
-        for place, peer in enumerate(self.peers):
-            _check_among(peer.every, range(1, HEIGHT_MAX + 1), f"{path}.peers.{place}.every")
-            for wrong in peer.wrongs:
-                _check_among(wrong.answer, WAYS, f"{path}.peers.{place}.wrongs: answer")
-                _check_among(wrong.way, WAYS[wrong.answer], f"{path}.peers.{place}.wrongs: way")
+        for index, step in enumerate(self.steps):
+            _check_among(step.what, (*OF_PEERS, *OF_NODE), f"{path}.steps.{index}.what")
+            _check_among(step.peer, range(len(self.peers)), f"{path}.steps.{index}.peer")
+        for index, peer in enumerate(self.peers):
+            _check_among(peer.every, range(1, HEIGHT_MAX + 1), f"{path}.peers.{index}.every")
+            for fault in peer.wrongs:
+                _check_among(fault.answer, WAYS, f"{path}.peers.{index}.wrongs: answer")
+                _check_among(fault.way, WAYS[fault.answer], f"{path}.peers.{index}.wrongs: way")
         for branch in (self.own, self.side, *(peer.branch for peer in self.peers), *(one.branch for one in self.steps)):
             _check_among(branch.blocks, (*VALID, *FALSE), f"{path}: a branch's blocks")
             _check_among(branch.height, range(HEIGHT_MAX + 1), f"{path}: a branch's height")
@@ -128,5 +140,5 @@ class Meeting:
 
 def _check_among(value: object, accepted: Collection[object], path: str) -> None:
     if value not in accepted:
-        said = f"{accepted[0]} to {accepted[-1]}" if isinstance(accepted, range) else ", ".join(map(str, accepted))
-        raise ConfigError(f"{path}: {value!r}; accepted are {said}")
+        choices = f"{accepted[0]} to {accepted[-1]}" if isinstance(accepted, range) else ", ".join(map(str, accepted))
+        raise ConfigError(f"{path}: {value!r}; accepted are {choices}")

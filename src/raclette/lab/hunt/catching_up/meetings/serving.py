@@ -1,4 +1,8 @@
-"""Checker `sync-serving`: each answer is the one that `node.sync.messages` specifies, and so is each locator."""
+"""Checker `sync-serving`: each answer is the one that `node.sync.messages` specifies, and so is each locator.
+
+In tests of sync against scripted peers, those peers answer through this module. It calls the real serving code and
+compares the result with an independent model. A *locator* lists hashes of the client's chain, newest first.
+"""
 
 from collections.abc import Sequence
 from functools import cache
@@ -16,9 +20,9 @@ from raclette.sim.harness.checker import Violation
 T = TypeVar("T")
 
 SERVING = "sync-serving"
-# The limits that peers rely on, and the bytes that an item counts beyond its own.
+# The limits of one answer, and the bytes that each item counts towards `BYTES_MAX` beyond its own size.
 HEADERS_MAX, BODIES_MAX, BYTES_MAX, OVERHEAD = 512, 32, 2 << 20, 48
-# The newest hashes of a locator have no gaps.
+# The number of hashes at the start of a locator before its gaps begin.
 _DENSE = 10
 
 
@@ -26,45 +30,52 @@ def served_headers(chain: StoredBlocks, ask: GetHeaders, first: int) -> Headers:
     """Return the node's answer from a chain that is pruned below `first`. Raises Violation."""
     answer = serve.serve_headers(cast(ChainView, chain), ask, first=first)
     items = [
-        (header, chain.certificate(header.hash)) for header in _due(chain, ask, first)[: min(ask.count, HEADERS_MAX)]
+        (header, chain.certificate(header.hash))
+        for header in _expected_headers(chain, ask, first)[: min(ask.count, HEADERS_MAX)]
     ]
     if answer != (ask.request, _fitting(items, [len(header.encoded) + len(proof) for header, proof in items])):
-        got, due = ([header.number for header, _ in rows] for rows in (answer.items, items))
-        Violation(SERVING, f"a node that keeps blocks from {first} on serves headers {got} of {due}").report()
+        served, expected = ([header.number for header, _ in rows] for rows in (answer.items, items))
+        Violation(SERVING, f"a node that keeps blocks from {first} on serves headers {served} of {expected}").report()
     return answer
 
 
-def _due(chain: StoredBlocks, ask: GetHeaders, first: int) -> list[Header]:
+def _expected_headers(chain: StoredBlocks, ask: GetHeaders, first: int) -> list[Header]:
     """Return the headers on the way to the target that follow the client's block; none if the first is pruned."""
     target = chain.header(ask.target) if ask.target else chain.head
     if target is None:
         return []
     path = chain.path_to(target) if ask.target else chain.branch
-    fork = next(place for place in reversed(range(len(path))) if path[place] is chain.canonical(place))
-    if beside := [place for place in range(fork, len(path)) if path[place].hash in ask.locator]:
-        return path[beside[-1] + 1 :]
-    heights = {header.hash: place for place, header in enumerate(chain.branch)}
-    common = next((min(heights[one], fork) for one in ask.locator if one in heights), None)
+    # The highest canonical block on the path. If the client has that block or a later one of the path, continue there.
+    fork = next(height for height in reversed(range(len(path))) if path[height] is chain.canonical(height))
+    if known_heights := [height for height in range(fork, len(path)) if path[height].hash in ask.locator]:
+        return path[known_heights[-1] + 1 :]
+    # Otherwise continue after the locator's newest canonical block, or after the fork if that is lower.
+    heights = {header.hash: height for height, header in enumerate(chain.branch)}
+    common = next((min(heights[block_hash], fork) for block_hash in ask.locator if block_hash in heights), None)
     return [] if common is None or common + 1 < first else path[common + 1 :]
 
 
 def served_bodies(bodies: dict[bytes, bytes], ask: GetBodies) -> Bodies:
     """Return the node's answer from these encoded bodies, each as one transaction. Raises Violation."""
     rows = serve.encoded_bodies(bodies.get, ask)
-    items = [(one, bodies[one]) for one in ask.hashes[:BODIES_MAX] if one in bodies]
-    if tuple(rows) != (due := _fitting(items, [len(body) for _, body in items])):
-        Violation(SERVING, f"a node serves {len(rows)} bodies; expected are the first {len(due)} that it has").report()
-    return Bodies(ask.request, tuple((one, (body,)) for one, body in rows))
+    items = [(block_hash, bodies[block_hash]) for block_hash in ask.hashes[:BODIES_MAX] if block_hash in bodies]
+    if tuple(rows) != (expected := _fitting(items, [len(body) for _, body in items])):
+        Violation(
+            SERVING, f"a node serves {len(rows)} bodies; expected are the first {len(expected)} that it has"
+        ).report()
+    return Bodies(ask.request, tuple((block_hash, (body,)) for block_hash, body in rows))
 
 
 def _fitting(items: Sequence[T], sizes: Sequence[int]) -> tuple[T, ...]:
+    """Return the longest prefix of `items` that fits into one answer; the first is sent even if it is too large."""
     fit = sum(total <= BYTES_MAX for total in accumulate(size + OVERHEAD for size in sizes))
     return tuple(items[: max(1, fit)])
 
 
 def expected_locator(chain: StoredBlocks, first: Sequence[bytes]) -> tuple[bytes, ...]:
-    """Return `first`, hashes from the head with doubling gaps once there are ten, and genesis."""
+    """Return the hashes `first`, then canonical hashes from the head down, then the hash of genesis."""
     dense = max(1, _DENSE - len(first))
+    # After the last dense depth, `dense - 1`, the distances are 2, 4, 8, ...
     depths = [*range(dense), *(dense - 3 + (4 << step) for step in range(len(chain.branch).bit_length()))]
     height = chain.head.number
     return (*first, *(chain.branch[height - depth].hash for depth in depths if depth < height), GENESIS.hash)
@@ -74,7 +85,7 @@ def expected_locator(chain: StoredBlocks, first: Sequence[bytes]) -> tuple[bytes
 def _long_branch() -> list[Block]:
     blocks = [GENESIS]
     for number in range(1, HEADERS_MAX + 3):
-        blocks.append(Block(Header(blocks[-1].hash, number, 0)))
+        blocks.append(Block(Header(blocks[-1].hash, number, timestamp=0)))
     return blocks
 
 
@@ -82,14 +93,16 @@ def probe_limits(random: Random) -> None:
     """Ask for more items than an answer may have, and for some that fill it to the byte. Raises Violation."""
     chain = StoredBlocks(_long_branch())
     headers, hashes = chain.branch[1:], tuple(chain.blocks)
-    for_headers, for_bodies = GetHeaders(1, (GENESIS.hash,), HEADERS_MAX + 1), GetBodies(1, hashes)
+    # 1 is the request's id.
+    for_headers, for_bodies = GetHeaders(1, (GENESIS.hash,), count=HEADERS_MAX + 1), GetBodies(1, hashes)
     bodies = dict.fromkeys(hashes, b"body")
-    served_headers(chain, for_headers, 0)
+    served_headers(chain, for_headers, first=0)
     served_bodies(bodies, for_bodies)
     for count in (1, random.between(2, BODIES_MAX - 1)):
         for excess in (0, 1):
+            # Pad the first item so that `count` items fill an answer exactly, or exceed it by one byte.
             room = BYTES_MAX + excess - count * OVERHEAD
             chain.certificates[headers[0].hash] = bytes(room - sum(len(one.encoded) for one in headers[:count]))
             bodies[hashes[0]] = bytes(room - (count - 1) * len(b"body"))
-            served_headers(chain, for_headers._replace(count=count + 1), 0)
+            served_headers(chain, for_headers._replace(count=count + 1), first=0)
             served_bodies(bodies, for_bodies)

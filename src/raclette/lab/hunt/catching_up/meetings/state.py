@@ -1,4 +1,13 @@
-"""Checker `sync-state`: sync's counts are right, its queries true, and nothing waits without a timer."""
+"""Checker `sync-state`: sync's counts are right, its queries true, and nothing waits without a timer.
+
+It runs after each *turn* (one call of sync) of a test against scripted peers, and recomputes sync's private state. The
+*queue* (`_wanted`) has the blocks whose headers are checked and that are not imported yet. The `main` download
+*follows* a peer that claims a better chain; a *fetch* downloads one `target` block for the engine.
+
+Sync has four timers: GO_ON for the next batch of imports, LISTEN for the deadlines of requests, PUT_OFF for deferred
+fetches, and RETRY for the end of a back-off. A turn that has `given_up` blocks uses the freed room only at the next
+status, so two checks skip such turns.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -21,19 +30,22 @@ def check_state(node: SyncingNode, turn: Turn) -> Iterator[str]:
 
 
 def _check_queue(node: SyncingNode) -> Iterator[str]:
+    """Check each queued block and the queue's counters. A body is first WAITING, then ASKED for, then HERE."""
     sync, queue = node.sync, node.sync._queue
-    requested = {one for request in sync._requests._open.values() for one in request.hashes}
+    requested = {block_hash for request in sync._requests._open.values() for block_hash in request.hashes}
     ahead = asked = size = decided = 0
-    for one, wanted in queue._wanted.items():
+    for block_hash, wanted in queue._wanted.items():
         state, header = wanted.state, wanted.header
         ahead += state is State.ASKED or bool(wanted.body)
         asked += state is State.ASKED
-        size += len(wanted.body[0]) if wanted.body else 0
+        size += len(wanted.body[0]) if wanted.body else 0  # a test block has at most one transaction
         decided += wanted.proven or bool(wanted.certificate)
         is_above_stored = header.parent_hash in node.chain.blocks
-        if one in node.chain.blocks or not (is_above_stored or header.parent_hash in queue._wanted):
+        if block_hash in node.chain.blocks or not (is_above_stored or header.parent_hash in queue._wanted):
             yield f"block {header.number} is queued, although it is stored or its parent is gone"
-        if (state is State.WAITING and one not in queue._todo) or (state is State.ASKED and one not in requested):
+        if (state is State.WAITING and block_hash not in queue._todo) or (
+            state is State.ASKED and block_hash not in requested
+        ):
             yield f"the body of block {header.number} is neither requested nor listed for a request"
         if state is State.HERE and is_above_stored and GO_ON not in node.timers:
             yield f"block {header.number} is ready, but its import is not due"
@@ -41,21 +53,25 @@ def _check_queue(node: SyncingNode) -> Iterator[str]:
             yield f"the body of block {header.number} is requested in round {wanted.rounds + 1}"
     if (counts := (queue._ahead, queue._asked, queue._bytes, queue.decided)) != (ahead, asked, size, decided):
         yield f"the blocks ahead, asked, their bytes and the decided are {(ahead, asked, size, decided)}, not {counts}"
+    # While many decided blocks await import, the node ignores votes above the height `ceiling()`.
     if sync.ceiling() != (node.chain.head.number + sync.limits.fetch_gap if decided > sync.limits.fetch_gap else None):
         yield f"with {decided} decided blocks queued, votes are ignored above {sync.ceiling()}"
 
 
 def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    """Check the request counts of each peer, and that downloads neither hang nor exceed their memory limits."""
     sync, limits, downloads = node.sync, node.sync.limits, node.sync._downloads
     requests, queued = sync._requests._open, len(sync._queue._wanted)
     counts = Counter(request.peer for request in requests.values())
-    for peer, known in sync._peers.items():
-        if (known.requests, known.owed, sync.is_owed(peer)) != (counts[peer], node.owed[peer], node.owed[peer] > 0):
+    for peer, state in sync._peers.items():
+        if (state.requests, state.owed, sync.is_owed(peer)) != (counts[peer], node.owed[peer], node.owed[peer] > 0):
             yield f"{peer!r} has {counts[peer]} open requests and owes {node.owed[peer]} answers, but other counts"
     active = [*([downloads.main] if downloads.main else []), *downloads.fetches.values()]
     for download in active if not turn.given_up else ():
         if download.request not in requests and not (download.paused and queued > limits.headers_max // 2):
             yield f"the download from {download.peer!r} waits for nothing"
+    # A `waiting` download has yielded to another peer's. `held` headers still lack the proof or weight to be queued;
+    # they continue from the block `fork`, which `awaits` must protect from deletion.
     for download in (*active, *downloads.waiting.values()):
         if download.peer not in sync._peers:
             yield f"the download from {download.peer!r} outlasts its link"
@@ -70,7 +86,7 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
 
 
 def _check_reset(node: SyncingNode, turn: Turn) -> Iterator[str]:
-    """Check that sync has dropped what it had proven (TERM-36)."""
+    """Check that sync drops what it had proven when the operator resets the validators (TERM-36 in spec/terms.md)."""
     downloads = node.sync._downloads
     if node.sync._queue._wanted:
         yield "blocks stay queued after a reset"
@@ -79,47 +95,59 @@ def _check_reset(node: SyncingNode, turn: Turn) -> Iterator[str]:
 
 
 def _check_queries(node: SyncingNode) -> Iterator[str]:
+    """Check what sync reports to the rest of the node about its progress and its peers' claims."""
     sync, head, queue = node.sync, node.chain.head, node.sync._queue._wanted
     highest = max((wanted.header.number for wanted in queue.values()), default=0)
     main, progress = sync._downloads.main, sync.progress()
+    # The followed peer's claimed height counts only once its branch has qualified for the queue (`released`).
     goal = max(highest, sync._peers[main.peer].height if queue and main is not None and main.released else 0)
+    # The last two fields of the progress are the current height and the goal.
     if sync.highest() != highest or (progress and progress[1:]) != (
         (head.number, goal) if goal > head.number else None
     ):
         yield f"at height {head.number} of {goal}, the progress is {progress} and the highest header {sync.highest()}"
     if queue and not sync.awaits(next(iter(queue.values())).header.parent_hash):
         yield "the parent of a queued block may be deleted"
-    better = {peer for peer, known in sync._peers.items() if node.is_better(known)}
+    better = {peer for peer, state in sync._peers.items() if node.is_better(state)}
     validators = node.rules.validators()
     voters = [peer for peer in sync._peers if peer in validators]
-    asked = voters if len(voters) > 1 else list(sync._peers)
-    if sync.is_behind(validators) != (bool(queue) or len(better.intersection(asked)) > max(1, len(asked) // 2)):
-        yield f"`is_behind` is wrong where {sorted(better)} of {asked} claim more"
-    if sync.may_be_shown_more() != any(not (sync._peers[one].failures or sync._peers[one].fruitless) for one in better):
+    counted = voters if len(voters) > 1 else list(sync._peers)
+    if sync.is_behind(validators) != (bool(queue) or len(better.intersection(counted)) > max(1, len(counted) // 2)):
+        yield f"`is_behind` is wrong where {sorted(better)} of {counted} claim more"
+    # A claim counts here only if the peer has had neither failed requests nor downloads without a result.
+    if sync.may_be_shown_more() != any(
+        not (sync._peers[claimant].failures or sync._peers[claimant].fruitless) for claimant in better
+    ):
         yield f"`may_be_shown_more` is wrong where {sorted(better)} claim more"
 
 
 def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    """Check that sync does all that it can do now, and has a timer for all that it must do later."""
     sync, limits, queue = node.sync, node.sync.limits, node.sync._queue
     if sync._requests._open and LISTEN not in node.timers:
         yield "open requests have no deadline"
     if sync._downloads.put_off and PUT_OFF not in node.timers:
         yield "deferred fetches have no timer"
-    due = [known.doubted_until for known in sync._peers.values() if known.doubted is not None]
+    # Collect the times at which sync must act. First: when it stops disbelieving a peer's `doubted` claim.
+    wake_times = [state.doubted_until for state in sync._peers.values() if state.doubted is not None]
     has_room = len(queue._wanted) <= limits.headers_max // 2
+    # If a main download could start: when each peer with a better chain may be followed.
     if sync._downloads.main is None and has_room and not node.awaits_border() and not turn.given_up:
-        due += node.leaders().values()
+        wake_times += node.leaders().values()
+    # If the next body could be requested: when the back-off of each peer that may have it ends.
     waiting = (queue._wanted[one] for one in queue._todo if one in queue._wanted)
     front = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
     has_room = queue._ahead < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
     if front is not None and (has_room or not queue._asked):
         holders = node.holders(front)
-        due += [at for at in holders.values() if at > node.now]
+        wake_times += [at for at in holders.values() if at > node.now]
         ready = node.first_choices(front)
         awaited = [one for one in holders if sync._peers[one].failures < 2 * limits.rounds_max]
+        # The body may stay unrequested only if all eligible peers are busy or, if none is eligible now, while sync
+        # waits for a peer that must have it and has not failed too often.
         if not (all(map(node.is_busy, ready)) if ready else any(must_have(one, front) for one in awaited)):
             yield f"the body of block {front.header.number} is neither requested nor given up"
-    if due and min(due) <= node.now:
+    if wake_times and min(wake_times) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"
-    elif due and node.timers.get(RETRY, min(due) + 1) > min(due):
+    elif wake_times and node.timers.get(RETRY, min(wake_times) + 1) > min(wake_times):
         yield "no timer is set for the end of a back-off"
