@@ -1,4 +1,12 @@
-"""Random schedules of the tactic `terms`: each phase has a change, with the swarm's faults and those at its border."""
+"""Random schedules (test plans) of the hunt's tactic `terms`, which changes the validators of consensus engines.
+
+A *term* is the period of one validator set, and its last block is the *border* (spec/terms.md has the rules TERM-n). A
+schedule has several phases, each with one change, general faults and faults at that border. The network then heals.
+
+*Seats* are a tuple of each node's voting weight, 0 for a non-validator. A *liar* is a Byzantine node. A *place* is the
+index of a running engine: one for each node, and one more for each *twin*, a second engine with a liar's key. Times are
+virtual milliseconds.
+"""
 
 from dataclasses import replace
 
@@ -27,10 +35,12 @@ from raclette.protocols.terms.lab.adversary import ABOVE_BORDER, FORGERIES, MARK
 from raclette.protocols.terms.record import LIFETIME_S
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
-_STREAM, _SEALS_STREAM = 190, 193
+_STREAM, _SEALS_STREAM = 190, 193  # independent random sequences of a seed
+# Choices for the numbers of nodes and validators. Here and below, a repeated choice is more likely.
 NODES = (2, 3, 4, 4, 4, 5, 5, 5, 5, 6, 8, 9)
 VALIDATORS = (1, 2, 3, 4, 4, 4, 4, 5, 7)
 CHANGES_MAX = 4
+# Each seed enables a random subset of these (swarm testing).
 FEATURES = (
     "load",
     "weights",
@@ -45,12 +55,17 @@ FEATURES = (
 )
 # Shortest phase in ms: enough for a change without faults.
 PHASE_MS = 400
-# The messages that certify the blocks of `mysticeti`, which are final before that.
+# The kinds of message with which the protocol `mysticeti` certifies blocks after they have become final.
 SEALS = ("seal", "settled")
 
 
 class _Builder(SwarmBuilder):
-    """Builder of one schedule."""
+    """Builder of one schedule.
+
+    From its base class, `now` is the start of the phase being drawn, and `steps` has the general faults and
+    transactions. `some()` draws any subset of places; `few()` draws the places that miss a message, all but at most
+    two.
+    """
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
         super().__init__(adapter, seed)
@@ -67,6 +82,7 @@ class _Builder(SwarmBuilder):
         self.asleep = -1
 
     def has(self, feature: str, one_in: int = 1) -> bool:
+        """Return True with probability 1 / `one_in` if the seed has enabled the feature."""
         return feature in self.features and self.random.chance(1, one_in)
 
     def seats(self, before: tuple[int, ...], *, with_liars: bool = True) -> tuple[int, ...]:
@@ -75,8 +91,8 @@ class _Builder(SwarmBuilder):
         honest = [
             node for node in random.sample(range(self.nodes), self.nodes) if node not in (*self.liars, self.asleep)
         ]
-        if order := random.choice((-1, 0, 1)):
-            honest.sort(key=lambda node: order * bool(before[node]))
+        if direction := random.choice((-1, 0, 1)):  # -1 prefers the current validators, and 1 the other nodes
+            honest.sort(key=lambda node: direction * bool(before[node]))
         members = honest[: max(1, random.choice(VALIDATORS) - with_liars * len(self.liars))]
         weights = (1, 1, 2, 3) if self.has("weights", 2) else (1,)
         seats = [random.choice(weights) if node in members else 0 for node in range(self.nodes)]
@@ -86,6 +102,7 @@ class _Builder(SwarmBuilder):
         return tuple(seats)
 
     def change(self, before: tuple[int, ...], length: int) -> Change:
+        """Draw a change from the seats `before`, in the first quarter of a phase of this `length`."""
         random = self.random
         approvers = random.sample(range(self.nodes), self.nodes - random.choice((0, 0, 0, 0, 0, 1)))
         parameters = self.adapter.draw_parameters(random) if self.has("parameters", 2) else {}
@@ -94,13 +111,14 @@ class _Builder(SwarmBuilder):
         return Change(at, self.seats(before), tuple(approvers), parameters, shown, gap)
 
     def add_refused(self, before: tuple[int, ...]) -> Change | None:
-        """Add a proposal with few approvers, an absent newcomer, a bad parameter, another chain or a short life.
+        """Add a proposal with few approvers, an absent newcomer, a bad parameter, another chain or expiring approvals.
 
-        Return it with a long life if it can be approved again.
+        In the last case, return the same change with the normal lifetime, so that it can be approved again.
         """
         random, change = self.random, self.change(before, PHASE_MS)
         few = change.approvers[: random.between(1, self.nodes)]
         spoilt = replace(change, approvers=few), replace(change, absent=True), replace(change, foreign=True)
+        # A leader proposes a border only if its approvals last another 20 s (TERM-20).
         expiring = replace(change, lifetime_s=random.choice((1, 1, 20, 21)), gap=random.choice((0, 150, 500)))
         change = random.choice((*spoilt, spoilt[0], expiring, expiring, replace(change, parameters={"unknown": 1})))
         self.changes.append(change)
@@ -111,31 +129,38 @@ class _Builder(SwarmBuilder):
         """Add a proposal that some approvers withdraw, before or after it is complete. One of them may restart."""
         random, change = self.random, self.change(before, PHASE_MS)
         withdrawers = tuple(random.sample(change.approvers, random.between(1, len(change.approvers))))
+        # Ms between approvals, and until a withdrawal.
         gap, regret = random.choice(((0, 5), (0, 50), (50, 10), (50, 100)))
         self.changes.append(replace(change, gap=gap, withdrawers=withdrawers, regret=regret))
         self.now = change.at + gap * self.nodes + 2 * regret + PHASE_MS
         if random.chance(1, 2):
-            self.steps.append(Crash(self.now - PHASE_MS // 2, PHASE_MS // 4, withdrawers[0]))
+            self.steps.append(Crash(self.now - PHASE_MS // 2, lasting=PHASE_MS // 4, place=withdrawers[0]))
         return change
 
     def add_border_faults(self, term: int, change: Change, length: int) -> None:
+        """Add message losses, crashes and forgeries around the border that ends `term`."""
         random = self.random
         if self.has("late-border", 2):
-            # A protocol's last phase usually decides.
+            # Delay the border by losing one phase of its votes: mostly the last phase, which usually decides.
             kind = random.choice((self.adapter.phases[-1], random.choice(self.adapter.phases)))
             deaf = random.choice((tuple(range(self.places)), self.few()))
             self.changes.append(BorderLoss(change.at, 1 + random.below(length), (kind,), deaf))
-            # A Byzantine leader gets a turn above a border mostly while that is late.
+            # Let liars build false blocks above the border. They mostly get a turn as leader there only while it is
+            # late.
             self.changes += [Marking(change.at, length, place, ABOVE_BORDER) for place in self.lying_places()]
-        if self.has("hush", 2):
+        if self.has("hush", 2):  # lose approvals, or the announcements of a final border
             self.steps.append(KindLoss(change.at, 1 + random.below(length), (random.choice(KINDS),), self.few()))
         if self.has("border-faults"):
+            # The fault strikes when a replica sends complete approvals (APPROVED) or adopts the border (ENDS). The
+            # place FIRST stands for the first honest replica that does so.
             moment, fault = random.choice((APPROVED, ENDS, ENDS)), random.choice((CRASH, CRASH, ISOLATE))
             everywhere = tuple(range(self.places)) if fault == CRASH else (FIRST,)
             for place in random.choice(((FIRST,), self.some(), everywhere)):
-                within = random.between(1, random.choice((4, 40)))
-                kept = random.choice((0, 1, 2, 3, ALL_WRITES))
-                self.changes.append(BorderFault(term, moment, fault, place, 1 + random.below(length), within, kept))
+                effects_until_crash = random.between(1, random.choice((4, 40)))
+                writes_kept = random.choice((0, 1, 2, 3, ALL_WRITES))
+                self.changes.append(
+                    BorderFault(term, moment, fault, place, 1 + random.below(length), effects_until_crash, writes_kept)
+                )
         for name in random.sample(list(FORGERIES), 2) if self.has("forgeries") else ():
             self.changes.append(Forgery(term, name, random.choice((0, 0, 10, 50))))
         for place in self.lying_places():
@@ -156,7 +181,8 @@ class _Builder(SwarmBuilder):
         if self.nodes > 2 and self.has("sleeper", 2):
             sleeper = self.asleep = random.below(self.nodes)
             alone = tuple(int(place == sleeper) for place in range(self.places))
-            absences: tuple[Step, ...] = Crash(1, 0, sleeper), Cut(1, 0, alone)
+            # A duration of 0 lasts until the network heals.
+            absences: tuple[Step, ...] = Crash(at=1, lasting=0, place=sleeper), Cut(at=1, lasting=0, groups=alone)
             self.steps.append(random.choice(absences))
         for term in range(random.between(1, CHANGES_MAX)):
             expired = self.add_refused(seats) if self.has("refused", 2) else None
@@ -166,7 +192,7 @@ class _Builder(SwarmBuilder):
             if (again := expired or withdrawn) is not None and random.chance(2, 3):
                 change = replace(again, at=change.at)
             self.changes.append(change)
-            if self.has("rivals", 3):
+            if self.has("rivals", 3):  # a competing proposal for the same term
                 self.changes.append(replace(self.change(seats, length), at=change.at + random.below(20)))
             self.add_faults(length)
             self.add_border_faults(term, change, length)
@@ -186,7 +212,7 @@ class _Builder(SwarmBuilder):
             self.parameters,
             tuple(self.liars),
             tuple(self.twins),
-            silent_end=random.chance(1, 2),
+            silent_end=random.chance(1, 2),  # whether the liars fall silent at the healing
             steps=tuple(self.steps),
             founders=founders,
             last=self.seats(seats, with_liars=False),
@@ -195,7 +221,11 @@ class _Builder(SwarmBuilder):
 
 
 def draw_terms(protocol: str, seed: int) -> EngineSchedule:
-    """Draw the schedule of this seed. An adapter's own plans are left out, since they expect the bare engine."""
+    """Draw the schedule of this seed, and let the protocol's adapter `fit` it to the protocol's guarantees.
+
+    A `Plan` is a liar's strategy of delaying or withholding messages. Only the general `PLANS` are kept: those of an
+    adapter expect the protocol's engine without the wrapper that changes validators.
+    """
     adapter = find_adapter(protocol)
     schedule = with_plans(adapter, _Builder(adapter, seed).draw(seed))
     steps = tuple(step for step in schedule.steps if not isinstance(step, Plan) or step.plan in PLANS)

@@ -1,4 +1,9 @@
-"""Execution of a schedule with validator changes: inject faults, heal the network, then require one more change."""
+"""Execution of a schedule with validator changes: inject faults, heal the network, then require one more change.
+
+This runs the hunt's tactic `terms`, on consensus engines in a simulated network (the *world*). A *term* is the period
+of one validator set, and its last block is the *border*. A *record* describes the next set; validators sign *approvals*
+of it. A *place* is the index of a replica. `schedule.py` defines the steps, and spec/terms.md the rules TERM-n.
+"""
 
 from collections.abc import Callable, Mapping
 from copy import copy
@@ -74,16 +79,19 @@ class TermRunner(StepRunner):
             liars=schedule.liars,
             sink=sink,
         )
+        # Wrap the protocol's adversary (`trickster`), which forges the messages of liars, in one that knows terms.
         outer: Any = copy(adapter)
         outer.trickster = partial(TermAdversary, adapter.make_adversary)
         super().__init__(world, outer, schedule.steps)
         world.protocol = find_protocol(schedule.protocol)
         first = self._scope_of(world.genesis, parameters)
+        # The checker of the changes. Its `terms` lists the terms that have begun so far.
         self.changes = Changes(first, self._scope_of, model=world.protocol.parameters)
         self._rules = ApprovalRules(self.changes.terms, self.changes.suffice)
         world.checkers += self.changes, self._rules, BorderMessages(self.changes)
         world.before_event, world.on_verified = self._before_event, self.changes.verified
         world.after_effect, world.corrupt = self._after_effect, self._corrupt
+        # Steps that a border triggers, and that have not started yet.
         self._waiting = [step for step in schedule.changes if isinstance(step, BorderFault | Forgery)]
         self._markings = [step for step in schedule.changes if isinstance(step, Marking)]
         self._border_losses = [step for step in schedule.changes if isinstance(step, BorderLoss)]
@@ -97,6 +105,7 @@ class TermRunner(StepRunner):
                 world.at(step.at * MILLISECOND, partial(self._unless_healed, partial(self._propose, step)))
 
     def _scope_of(self, base: Header, parameters: Mapping[str, Any]) -> TermScope:
+        """Return the world as the protocol's checkers see it in the term that begins above the block `base`."""
         complete = WithDefaults(parameters, self._schedule.protocol, parameters)
         return TermScope(self.world, base, complete, self.adapter.checkers())
 
@@ -119,7 +128,7 @@ class TermRunner(StepRunner):
             return
         seats = _seats_of(step.seats) | ({replica_id(len(step.seats)): 1} if step.absent else {})
         settings = encode_parameters({**self._schedule.parameters, **step.parameters})
-        previous = sha256(term.id) if step.foreign else term.id
+        previous = sha256(term.id) if step.foreign else term.id  # a foreign record is one of another chain
         record = TermRecord(number + 1, previous, tuple(seats), tuple(seats.values()), settings)
         if not step.foreign:
             self.changes.proposed[record.hash] = record, self.changes.terms[-1].base
@@ -131,6 +140,7 @@ class TermRunner(StepRunner):
                 world.at(turn * step.gap * MILLISECOND, action if self.healed else partial(self._unless_healed, action))
 
     def _approve(self, replica: Replica, record: TermRecord, step: Change) -> None:
+        """Sign and submit the replica's approval as its operator would; retry later if the replica is down."""
         world, now = self.world, self.world.now // SECOND
         if not replica.up:
             self._later(POLL_MS, partial(self._approve, replica, record, step))
@@ -148,6 +158,7 @@ class TermRunner(StepRunner):
         self.world.at(ms * MILLISECOND, partial(self._unless_healed, action))
 
     def _withdraw(self, replica: Replica, record: TermRecord, step: Change) -> None:
+        """Withdraw the replica's approval, and replay the record's approvals `step.regret` ms later."""
         self._issued[replica.number] += 1
         self.tally["withdrawals"] += 1
         signer = self.world.signatures.signer(replica.node_id)
@@ -155,6 +166,7 @@ class TermRunner(StepRunner):
         self._later(step.regret, partial(self._replay, record))
 
     def _replay(self, record: TermRecord) -> None:
+        """Send all approvals of the record, including withdrawn ones, to the running replicas."""
         payload = APPROVALS + Approvals(record, tuple(self._signed[record].values())).encode()
         for victim in self.world.alive:
             self._inject(victim, payload)
@@ -165,6 +177,7 @@ class TermRunner(StepRunner):
             victim.handle(Received(victim.clock, NON_VALIDATOR, message))
 
     def _submit(self, replica: Replica, approvals: Approvals, step: Change) -> None:
+        """Give approvals to the signer's own engine. Byzantine and foreign ones go directly to their receivers."""
         world = self.world
         if replica.honest and not step.foreign:
             replica.handle(Received(replica.clock, replica.node_id, approvals))
@@ -176,9 +189,11 @@ class TermRunner(StepRunner):
     # Borders
 
     def _is_due(self, step: BorderLoss | Marking) -> bool:
+        """Return whether the step is in force now."""
         return step.at <= self.world.elapsed_ms < step.at + (step.lasting or self._schedule.duration)
 
     def _drops(self, sender: Replica, receiver: Replica, message: Message) -> bool:
+        """Return whether the network loses this message."""
         for loss in self._border_losses:
             if message.kind in loss.kinds and receiver.place in loss.deaf and self._is_due(loss):
                 header = sender.chain.header(block_of(message))
@@ -187,30 +202,33 @@ class TermRunner(StepRunner):
         return super()._drops(sender, receiver, message)
 
     def _after_effect(self, replica: TermReplica, effect: Effect) -> None:
+        """Detect the *moments* at which a replica sends complete approvals, or adopts or finalises a border."""
         if isinstance(effect, Broadcast) and isinstance(effect.message, Approvals):
             self._on_moment(replica, APPROVED, effect.message.record.number - 1)
         elif isinstance(effect, Adopt | Finalize) and replica.chain.head.nonce == BORDER:
             term = replica.engine.terms.current
-            if term.base.hash == effect.block_hash:
+            if term.base.hash == effect.block_hash:  # the engine is already in the term above this block
                 self._on_moment(replica, ENDS if isinstance(effect, Adopt) else "", term.number - 1)
 
     def _on_moment(self, replica: Replica, moment: str, term: int) -> None:
-        """Start the steps that wait for this moment; an empty one is that of the border's finality."""
+        """Start the steps that wait for this moment of the border that ends `term`. "" means that it became final."""
         for step in [step for step in self._waiting if step.term == term and not self.healed]:
             if isinstance(step, Forgery):
                 if moment or not replica.honest:
                     continue
                 self.world.at(step.after * MILLISECOND, partial(self._forge, Forger(replica, self._random), step))
+            # A fault at the place FIRST strikes the first honest replica that gets here.
             elif step.moment != moment or not (replica.honest if step.place == FIRST else step.place == replica.place):
                 continue
             elif step.fault == CRASH:
                 self.tally["border-crashes"] += 1
                 self._begin(Crash(0, step.lasting, replica.place, max(1, step.within), step.kept))
-            else:
+            else:  # partition the replica from all others
                 self._begin(Cut(0, step.lasting, tuple(int(other is replica) for other in self.world.instances)))
             self._waiting.remove(step)
 
     def _forge(self, forger: Forger, step: Forgery) -> None:
+        """Give each running replica the step's forgeries: frames, or blocks with certificates as if from sync."""
         world = self.world
         for victim in world.alive:
             for payload, block, certificate in FORGERIES[step.forgery](forger, victim):
@@ -221,6 +239,8 @@ class TermRunner(StepRunner):
                     self._inject(victim, payload, block)
 
     def _corrupt(self, replica: TermReplica, setup: EngineSetup) -> EngineSetup:
+        """Return the setup of a Byzantine engine, which falsely marks its blocks while a `Marking` step is in force."""
+
         def marking() -> str:
             for step in self._markings:
                 if step.place == replica.place and self._is_due(step):
@@ -236,19 +256,22 @@ class TermRunner(StepRunner):
         """Check liveness: all honest nodes catch up, a change completes on the idle chain, and the chain goes on."""
         terms = self.changes.terms
         self._await("after everything healed", len(terms))
-        wanted, earlier = len(terms) + 1, len(self.changes.proposed)
-        self._propose(Change(0, self._schedule.last, tuple(replica.place for replica in self.world.replicas)))
-        is_repeated = len(self.changes.proposed) == earlier
-        self._await("after all honest validators approved a change", wanted, _BACK_OFF_MS if is_repeated else 0)
-        self.world.submit(LAST)
-        self._await("after a transaction in the last term", wanted)
+        terms_expected, proposals_before = len(terms) + 1, len(self.changes.proposed)
+        self._propose(
+            Change(at=0, seats=self._schedule.last, approvers=tuple(replica.place for replica in self.world.replicas))
+        )
+        is_repeated = len(self.changes.proposed) == proposals_before  # the same record was proposed before
+        self._await("after all honest validators approved a change", terms_expected, _BACK_OFF_MS if is_repeated else 0)
+        self.world.submit(LAST)  # one more transaction
+        self._await("after a transaction in the last term", terms_expected)
 
     def _await(self, since: str, terms: int, pause_ms: int = 0) -> None:
+        """Run until `_lacking(terms)` is empty. Raise Violation after a deadline, which `pause_ms` extends."""
         world, began = self.world, self.world.elapsed_ms
         while lacking := self._lacking(terms):
             # The protocol may need its time in the old term and in the new one; sync polls each peer in turn.
-            patience = max(self.adapter.patience_ms(cast(EngineWorld, scope)) for scope in self.changes.terms)
-            if (waited := world.elapsed_ms - began) >= pause_ms + 2 * (patience + POLL_MS * len(world.instances)):
+            timeout_ms = max(self.adapter.patience_ms(cast(EngineWorld, scope)) for scope in self.changes.terms)
+            if (waited := world.elapsed_ms - began) >= pause_ms + 2 * (timeout_ms + POLL_MS * len(world.instances)):
                 raise Violation("liveness", f"{waited:,} ms {since}: {lacking}")
             world.run_for(LOOK_MS)
 
@@ -280,9 +303,11 @@ def play_terms(schedule: TermSchedule, tactic: str, sink: Sink | None = None) ->
         world.start()
         world.run_for(schedule.duration)
         tally["changes-under-faults"] = len(changes.terms) - 1
+        # Count the replicas that have missed at least two borders.
         tally["sleepers"] = sum(
             one.height < scope.base.number for one in world.replicas for scope in changes.terms[-2:-1]
         )
+        # Record for the report under which relaxed conditions liveness is checked.
         world.excuses |= {HEALED, SILENCED} if schedule.silent_end and schedule.liars else {HEALED}
         runner.heal(silence_liars=schedule.silent_end)
         runner.finish()

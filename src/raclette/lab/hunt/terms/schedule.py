@@ -1,4 +1,9 @@
-"""Schedule of the tactic `terms`. Times are virtual milliseconds; `seats` give each node's weight, 0 for none."""
+"""Schedule (test plan) of the hunt's tactic `terms`, which changes the validators of consensus engines under faults.
+
+A *term* is the period of one validator set, and a *record* describes such a set. A term's last block is the *border*;
+*fillers* are empty blocks above it that only help to finalise it (spec/terms.md). A *place* is the index of a replica.
+Times are virtual milliseconds. `seats` give each node's voting weight, 0 for a non-validator.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -12,9 +17,9 @@ from raclette.primitives.spelling import accepted_are
 from raclette.protocols.terms.lab.adversary import FORGERIES, MARKINGS
 from raclette.protocols.terms.record import LIFETIME_S
 
-# Kinds of the outer engine's messages.
+# Kinds of message that validator changes add to a protocol. A handover carries a border with its certificate.
 KINDS = ("approvals", "handover")
-# Moments of a border at a replica: it sends complete approvals; it adopts the border to finalise it.
+# Moments that trigger a `BorderFault`: a replica sends complete approvals, or adopts the border to finalise it.
 APPROVED, ENDS = MOMENTS = ("approved", "ends")
 CRASH, ISOLATE = "crash", "isolate"
 FIRST = -1
@@ -35,7 +40,7 @@ class Change:
     parameters: Mapping[str, Any] = field(default_factory=dict)
     shown: tuple[int, ...] = ()
     gap: int = 0
-    lifetime_s: int = LIFETIME_S
+    lifetime_s: int = LIFETIME_S  # until each approval expires
     absent: bool = False
     foreign: bool = False
     withdrawers: tuple[int, ...] = ()
@@ -79,7 +84,10 @@ class Forgery:
 
 @dataclass(frozen=True, slots=True)
 class Marking:
-    """The Byzantine instance at `place` builds blocks by one of `MARKINGS`."""
+    """A period in which the Byzantine replica at `place` sets the border and filler marks of its headers falsely.
+
+    `marking` is one of `MARKINGS`.
+    """
 
     at: int
     lasting: int
@@ -88,6 +96,7 @@ class Marking:
 
 
 TermStep: TypeAlias = Change | BorderFault | BorderLoss | Forgery | Marking
+# The names of the steps in replay files.
 TERM_STEPS: Mapping[str, type[TermStep]] = {
     "change": Change,
     "at-border": BorderFault,
@@ -95,12 +104,17 @@ TERM_STEPS: Mapping[str, type[TermStep]] = {
     "forgery": Forgery,
     "marking": Marking,
 }
+# The accepted values of the steps' fields that hold a name.
 _CHOICES = {"moment": MOMENTS, "fault": (CRASH, ISOLATE), "forgery": tuple(FORGERIES), "marking": MARKINGS}
 
 
 @dataclass(frozen=True)
 class TermSchedule(EngineSchedule):
-    """`nodes` counts the nodes of all terms. After healing, all honest validators approve the `last` seats."""
+    """A schedule of engines with validator changes. `nodes` counts the nodes of all terms.
+
+    `founders` are the seats of genesis. After the faults have ended, all honest validators approve the `last` seats.
+    `parts`, `with_parts` and `simpler` let the hunt shrink a failing schedule.
+    """
 
     founders: tuple[int, ...] = ()
     last: tuple[int, ...] = ()
@@ -117,6 +131,7 @@ class TermSchedule(EngineSchedule):
         )
 
     def simpler(self) -> Iterator["TermSchedule"]:
+        # Keep the number of nodes, since each tuple of seats has one entry per node.
         return (one for one in super().simpler() if isinstance(one, TermSchedule) and one.nodes == self.nodes)
 
     def describe(self) -> list[str]:
