@@ -1,4 +1,9 @@
-"""The use `catching up`: a node is away while blocks are made, and syncs within limits that a short chain exceeds."""
+"""The use `catching up`: a node is away while blocks are made, and syncs within limits that a short chain exceeds.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). An *observer* is a node without a vote,
+and a *liar* is a Byzantine node. Times are virtual nanoseconds. A crash's mode says which unsynced writes are lost:
+none ("clean"), the later ones ("tear") or all ("lose").
+"""
 
 from dataclasses import replace
 
@@ -16,9 +21,9 @@ from raclette.sim.liars import LiarSpec, false_history, withhold_votes
 from raclette.sim.settings import Setting
 from raclette.sim.world import CONNECT_NS
 
-# Transactions, of which most get a block of their own.
+# The (minimum, maximum) number of transactions, most of which get a block of their own.
 LOAD = (12, 18)
-# Each of these limits is lowered in half of the runs, to one of its values.
+# Fields of `SyncLimits`. Each is lowered to one of its values in half of the runs.
 SMALL_LIMITS = {
     "bodies_per_request": (1, 2, 3),
     "bodies_ahead_max": (1, 1, 2, 3),
@@ -41,7 +46,7 @@ def _small_limits(config: SimConfig, random: Random) -> list[Setting]:
     """Draw limits for all nodes. The headers of one request fill a quarter of the queue at most, as by default."""
     limits = {name: random.choice(values) for name, values in SMALL_LIMITS.items() if random.chance(1, 2)}
     count = random.choice((1, 2, 2, 3, 4))
-    if find_protocol(config.protocol).seals and config.network != "lan":
+    if find_protocol(config.protocol).seals and config.network != "lan":  # `seals`: blocks are mined
         # Miners never pause, and can find more than one block in a round trip: sync must be faster than they are.
         count = 4
     limits["headers_per_request"] = count
@@ -56,14 +61,16 @@ def _with_observer(config: SimConfig) -> SimConfig:
         config,
         nodes=nodes,
         observers=config.observers + 1,
+        # Where nodes enrol to vote with an account's stake, each node needs an account.
         accounts=max(config.accounts, nodes) if find_protocol(config.protocol).enrolls else config.accounts,
+        # These tuples have one entry per node, or are empty for the default.
         hash_shares=config.hash_shares and (*config.hash_shares, 0),
         slowness=config.slowness and (*config.slowness, 0),
     )
 
 
 def _with_load(config: SimConfig, random: Random) -> SimConfig:
-    """Spread a small load over the run, and add to it."""
+    """Raise a workload below `LOAD` into that range, and spread it over the run."""
     load = config.workload
     if load.count >= LOAD[0]:
         return config
@@ -77,27 +84,30 @@ def _absence(config: SimConfig, random: Random, node: int) -> list[Fault]:
     """Return a crash for much of the load, and sometimes another while the node syncs."""
     at = random.choice((1, random.below(config.duration // 3) + 1))
     back = random.between(config.duration // 2, config.duration + SECOND // 2)
-    faults: list[Fault] = [Crash(at, node, "lose", back - at)]
+    faults: list[Fault] = [Crash(at, node, "lose", lasting=back - at)]
     if random.chance(1, 3):
         again = back + CONNECT_NS + random.below(random.choice((3, 20, 400)) * MILLISECOND)
-        faults.append(Crash(again, node, random.choice(("clean", "tear")), CONNECT_NS))
+        faults.append(Crash(again, node, random.choice(("clean", "tear")), lasting=CONNECT_NS))
     return faults
 
 
 def _with_withheld_votes(config: SimConfig, random: Random, away: int) -> SimConfig:
     """Let a validator withhold a late phase of its votes, so that blocks pile up until `away` completes a quorum."""
-    seats = founders(config)
+    seats = founders(config)  # the validators of genesis, with their weights
     others = [node for node in seats if node != away]
     if config.liars or config.changes or away not in seats or not others:
         return config
     liar = random.choice(others)
-    if too_many_in_terms(config.protocol, [liar], [seats]):
+    if too_many_in_terms(config.protocol, [liar], [seats]):  # the protocol would not tolerate this liar
         return config
     return replace(config, liars={liar: LiarSpec.of(withhold_votes.KIND.name, phase=random.choice((2, 3)))})
 
 
 def _with_false_history(config: SimConfig, random: Random, away: int, back: int) -> SimConfig:
-    """Add a lying observer, which at first is the only peer of the node that returns."""
+    """Add a lying observer, which at first is the only peer of the node `away` when that returns at the time `back`.
+
+    The liar sends only one certificate in `every`, and invents headers in `percent` % of its answers.
+    """
     liar = LiarSpec.of(false_history.NAME, every=random.choice((3, 7, 100)), percent=random.choice((0, 30, 100, 100)))
     lasting = random.between(300, 2_000) * MILLISECOND
     cuts = [CutLink(back, away, other, lasting) for other in range(config.nodes) if other != away]
@@ -108,14 +118,14 @@ def _with_long_gap(config: SimConfig, random: Random) -> SimConfig:
     """Add an observer that starts after the load. Its first peer shows only a certificate that is far up."""
     config = _with_load(_with_observer(_with_observer(config)), random)
     late, liar = config.nodes - 2, config.nodes - 1
-    back = max(config.duration, quiet_from(config.faults)) + SECOND
+    back = max(config.duration, quiet_from(config.faults)) + SECOND  # after the last fault has ended
     cuts = [CutLink(back, late, other, 3 * SECOND) for other in range(late)]
-    # So few headers are held that the run needs a second pass.
+    # The node can hold so few unproven headers that it must download them again once it has the certificate.
     limits = {"headers_per_request": 1, "headers_max": 4, "barren_max": 32}
     return replace(
         config,
         liars={**config.liars, liar: LiarSpec.of(false_history.NAME, every=100, percent=0)},
-        faults=(*config.faults, Crash(1, late, "lose", back - 1), *cuts),
+        faults=(*config.faults, Crash(1, late, "lose", lasting=back - 1), *cuts),
         settings=(*config.settings, *(Setting(f"sync.{name}", value, late) for name, value in limits.items())),
     )
 
@@ -125,20 +135,24 @@ def _add(config: SimConfig, random: Random) -> SimConfig:
     config = replace(config, settings=(*config.settings, *_small_limits(config, random)))
     if config.topology != "full":
         return config
+    # Protocols with terms (changeable validator sets) prove their blocks by certificates.
     is_certified = has_terms(find_protocol(config.protocol))
     if is_certified and random.chance(1, 5):
         return _with_long_gap(config, random)
     voters = len(founders(config)) if is_certified else config.nodes - config.observers
+    # `rotates`: the protocol elects changing committees by itself.
     may_spare_voter = voters >= 4 and not config.liars and not find_adapter(config.protocol).rotates
-    first = 0 if may_spare_voter and random.chance(2, 3) else voters
-    if all(node in config.liars for node in range(first, config.nodes)):
+    # Observers have the indexes after the voters.
+    first_candidate = 0 if may_spare_voter and random.chance(2, 3) else voters
+    if all(node in config.liars for node in range(first_candidate, config.nodes)):
         config = _with_observer(config)
-    away = random.choice([node for node in range(first, config.nodes) if node not in config.liars])
+    away = random.choice([node for node in range(first_candidate, config.nodes) if node not in config.liars])
     absence = _absence(config, random, away)
     config = replace(_with_load(config, random), faults=(*config.faults, *absence))
     if not is_certified:
         return config
     if random.chance(2, 3):
+        # Limit the headers with which a block's certificate may link it to a certified descendant.
         depth = Setting("sync.descendants_max", random.choice((0, 0, 1, 3)))
         config = replace(config, settings=(*config.settings, depth))
     if random.chance(3, 4):

@@ -1,4 +1,8 @@
-"""Schedules of the tactic `operations`: a small run of whole nodes with a random subset of uses."""
+"""Schedules of the tactic `operations`: a small run of whole nodes with a random subset of uses.
+
+A *schedule* is the data that determines one randomised test of the hunt. A *use* adds one activity of operators or
+clients, such as pruning, to the run's config (`use.py`).
+"""
 
 from raclette.lab.hunt.nodes.draw import draw_network, fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
@@ -46,5 +50,5 @@ USES: tuple[Use, ...] = (
 
 
 def draw_operations(protocol: str, seed: int) -> NodeSchedule:
-    """Draw the run of this seed."""
+    """Draw the run of this seed. If the protocol's rounds follow the clock, adapt the run's timing to those slots."""
     return NodeSchedule(fitted_to_slots(with_uses(draw_network(protocol, seed, small=True), USES)))

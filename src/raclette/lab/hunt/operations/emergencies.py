@@ -1,6 +1,11 @@
-"""Emergencies of the tactic `routines`: `db sign-again` after a restore, and a folder that a move has left behind.
+"""Emergencies of the hunt's tactic `routines`: configs of simulations in which operators take a risky step.
 
-A waiver or a second machine may fork any chain, so these runs keep to the cases that the manual calls safe.
+A validator that is restored from a backup has lost its record of votes, and signs nothing. With `db sign-again` (the
+fault `SignAgain`), its operator *waives* that protection. A `Move` to another machine leaves a copy of the node's
+folder behind, which `OldMachine` boots in place of its successor.
+
+Both steps can fork any chain, so these runs keep to the cases that the manual calls safe. A fault's arguments are its
+time, its node and its duration, in virtual nanoseconds. A "clean" crash loses no write.
 """
 
 from dataclasses import replace
@@ -17,25 +22,25 @@ _PHASE = 15 * SECOND
 
 
 def with_emergency(config: SimConfig, random: Random) -> SimConfig:
-    """Draw one of the emergencies, on a chain that rests between its payments."""
+    """Draw one of the emergencies, on a chain that makes no empty blocks between its payments."""
     config = replace(config, workload=Workload(count=0), parameters={**config.parameters, "idle_interval_ms": 0})
     return random.choice((_all_restored, _one_waived, _folder_left_behind))(config, random)
 
 
 def _with(config: SimConfig, faults: list[Fault], *payments: tuple[int, int]) -> SimConfig:
-    """Return the run with these faults, and with payments as (time, node)."""
-    usage = Usage(payments=tuple(Payment(at, node, 0, nonce) for nonce, (at, node) in enumerate(payments)))
+    """Return the run with these faults, lasting until they end, and with payments given as (time, node)."""
+    usage = Usage(payments=tuple(Payment(at, node, payer=0, nonce=nonce) for nonce, (at, node) in enumerate(payments)))
     return replace(config, faults=tuple(faults), usage=usage, duration=quiet_from(faults))
 
 
 def _all_restored(config: SimConfig, random: Random) -> SimConfig:
     """Restore all validators from one backup, and start them one by one while a payment waits."""
-    order, down = random.sample(range(config.nodes), config.nodes), SECOND
+    order, downtime = random.sample(range(config.nodes), config.nodes), SECOND
     faults: list[Fault] = []
     for node in order:
-        faults += Restore(_PHASE, node, SECOND // 2, source=order[0]), SignAgain(_PHASE, node, down)
-        down += random.below(_PHASE)
-    if config.protocol == "mysticeti":
+        faults += Restore(_PHASE, node, SECOND // 2, source=order[0]), SignAgain(_PHASE, node, downtime)
+        downtime += random.below(_PHASE)
+    if config.protocol == "mysticeti":  # for this protocol, the manual also prescribes a reset of the validator set
         config = replace(config, changes=(ValidatorChange(_PHASE + SECOND, reset=True),))
     return _with(config, faults, (SECOND, 0), (_PHASE + 2 * SECOND, order[0]))
 
@@ -46,14 +51,18 @@ def _one_waived(config: SimConfig, random: Random) -> SimConfig:
     faults: list[Fault] = [
         Restore(SECOND + random.below(SECOND), node, SECOND, source=other, wipe=random.chance(1, 2)),
         SignAgain(2 * _PHASE, node, random.between(SECOND // 10, _PHASE // 2)),
-        Crash(2 * _PHASE + random.below(_PHASE), dead),
+        Crash(2 * _PHASE + random.below(_PHASE), dead),  # it never restarts
     ]
-    config = replace(config, nodes=4, core=tuple(sorted(set(order) - {dead})))
+    config = replace(config, nodes=4, core=tuple(sorted(set(order) - {dead})))  # only the `core` must make progress
     return _with(config, faults, (SECOND, other), (_PHASE, other), (3 * _PHASE, other))
 
 
 def _folder_left_behind(config: SimConfig, random: Random) -> SimConfig:
-    """Boot the old folder beside a validator that has the first of its successor's two blocks, but not the second."""
+    """Boot the old folder beside a validator that has the first of its successor's two blocks, but not the second.
+
+    After the move, `moved` makes one block with `lagging` and the next with `witness`. While `witness` is down, the old
+    folder and `lagging` then get a rival payment, with which they must not replace the second block.
+    """
     moved, lagging, witness = random.sample(range(3), 3)
     faults: list[Fault] = [
         Move(_PHASE, moved, random.between(SECOND // 10, SECOND)),
@@ -64,5 +73,5 @@ def _folder_left_behind(config: SimConfig, random: Random) -> SimConfig:
     ]
     payments = (SECOND, witness), (_PHASE + SECOND, lagging), (2 * _PHASE + SECOND, witness)
     config = _with(replace(config, nodes=3), faults, *payments)
-    rival = Payment(4 * _PHASE, lagging, 1, 0)
+    rival = Payment(4 * _PHASE, lagging, payer=1, nonce=0)
     return replace(config, usage=Usage(payments=(*config.usage.payments, rival)))

@@ -1,4 +1,12 @@
-"""The uses `lost frames`, `outages` and `core`: faults after which no reconnect or new transaction ends a halt."""
+"""The uses `lost frames`, `outages` and `core`: faults from which the nodes must recover by their own retries.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). These avoid a later reconnection or
+transaction that would hide a halt. The *core* is the set of nodes that must make progress while the others stay broken.
+
+A *term* is the period of one validator set, its last block is the *border*, and *seats* map validators to weights. A
+protocol that `seals` mines its blocks; one that `enrolls` votes by stake. Times are virtual nanoseconds, and a fault
+with `lasting=0`, or without a duration, never ends.
+"""
 
 from collections.abc import Callable, Collection
 from dataclasses import replace
@@ -17,9 +25,11 @@ from raclette.sim.faults import Crash, CutLink, Fault, Impair, LoseFrames, SkipT
 from raclette.sim.harness.slots import slots_of
 from raclette.sim.network import MILLION
 
-# Beyond the lifetimes of a newcomer's approval, of gossip's memory, of a transaction, of a ban and of an approval.
+# Jumps of all clocks. In this order, they exceed the lifetimes of a new validator's approval of a change, of gossip's
+# memory, of a pending transaction, of a ban and of an ordinary approval.
 _SKIPPED = (6 * MINUTE, 11 * MINUTE, 4 * HOUR, 25 * HOUR, 8 * 24 * HOUR)
-# Just beyond the waits for links of a newcomer and of the vote relay, and the longest interval of republication.
+# Downtimes. They just exceed a new validator's wait for links, the vote relay's wait for links, and the longest
+# interval at which transactions are republished.
 _AWAY = (16 * SECOND, 31 * SECOND, 61 * SECOND)
 
 
@@ -35,10 +45,17 @@ def _add_lost_frames(config: SimConfig, random: Random) -> SimConfig:
         node = random.choice((node, *change.add))
         return _with(config, LoseFrames(change.at, node, lasting, from_border=True))
     followers = [node for node in config.honest if node not in _last_voters(config)]
-    last = max(config.workload.times(config.seed), default=0)
-    # Until all else is over: a later block or reconnect would tell the node what it has missed.
-    quiet = max(last, config.duration, quiet_from(config.faults), *(change.at for change in config.changes))
-    return _with(config, LoseFrames(last, random.choice([node, *followers, *followers]), quiet - last + lasting))
+    last_payment_at = max(config.workload.times(config.seed), default=0)
+    # Lose frames until all else is over: a later block or reconnection would tell the node what it has missed.
+    quiet_at = max(
+        last_payment_at, config.duration, quiet_from(config.faults), *(change.at for change in config.changes)
+    )
+    return _with(
+        config,
+        LoseFrames(
+            last_payment_at, random.choice([node, *followers, *followers]), quiet_at - last_payment_at + lasting
+        ),
+    )
 
 
 def _last_voters(config: SimConfig) -> Collection[int]:
@@ -50,9 +67,10 @@ def _last_voters(config: SimConfig) -> Collection[int]:
 
 
 def _add_outage(config: SimConfig, random: Random) -> SimConfig:
-    """Stop some nodes or all, for longer than the node's windows of time."""
+    """Stop some nodes or all, for longer than one of the node's timeouts or lifetimes."""
     protocol = find_protocol(config.protocol)
-    # Blocks that follow the clock would have to be simulated, and mining becomes cheap after a jump.
+    # Skip protocols whose rounds follow the clock (slots), since all rounds of the outage would have to be simulated.
+    # Skip mining too, since its difficulty falls after a jump of the clocks.
     if protocol.seals or slots_of(config.protocol) is not None:
         return config
     at = random.below(config.duration)
@@ -74,18 +92,19 @@ def _deaf(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
 
 
 def _mute(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
-    return [Impair(at, 0, loss_ppm=MILLION, link=(node, other)) for other in others]
+    return [Impair(at, lasting=0, loss_ppm=MILLION, link=(node, other)) for other in others]
 
 
 def _half_connected(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
-    return [CutLink(at, node, other, 0) for other in random.sample(others, random.between(1, len(others) - 1))]
+    return [CutLink(at, node, other, lasting=0) for other in random.sample(others, random.between(1, len(others) - 1))]
 
 
+# Ways to break a `node` outside the core for ever, from the time `at` on.
 _FATES: tuple[Callable[[int, int, list[int], Random], list[Fault]], ...] = (_down, _deaf, _mute, _half_connected)
 
 
 def _can_do_without(config: SimConfig, absent: Collection[int]) -> bool:
-    """Return whether the other nodes are connected, and have a quorum and the newcomers of each term."""
+    """Return whether the remaining honest nodes are connected, and include a quorum and all newcomers of each term."""
     faulty, protocol, nodes = {*absent, *config.liars}, find_protocol(config.protocol), config.nodes
     if nodes - len(faulty) < 2 or not is_joined(config.topology, config.degree, nodes, config.seed, faulty):
         return False
@@ -98,19 +117,19 @@ def _can_do_without(config: SimConfig, absent: Collection[int]) -> bool:
 
 
 def bridged(config: SimConfig, random: Random) -> SimConfig | None:
-    """Link the nodes only through one, which loses frames for a while. None if no node can relay."""
+    """Link the nodes only through one *bridge*, which loses frames for a while. Return None if no node can relay."""
     protocol, bridges = find_protocol(config.protocol), []
     if has_terms(protocol):
         bridges = [node for node in range(config.nodes) if all(node in seats for seats in seats_by_term(config))]
     elif protocol.seals and protocol.enrolls:
-        # Votes go by gossip, also across a node that has none.
+        # Votes travel by gossip here, so the bridge can be a node that does not vote.
         config, bridges = replace(config, observers=1), [config.nodes - 1]
-    # A bridge that prunes could strand the others, although the core has their blocks.
+    # Runs with `rejoins` may prune. A pruned bridge could not serve old blocks, although other nodes still have them.
     if not bridges or config.topology != "full" or config.liars or config.rejoins:
         return None
     bridge = random.choice(bridges)
     others = [node for node in range(config.nodes) if node != bridge]
-    cuts = (CutLink(0, a, b, 0) for a, b in combinations(others, 2))
+    cuts = (CutLink(0, a, b, lasting=0) for a, b in combinations(others, 2))
     at = random.choice((0, random.below(config.duration)))
     return _with(config, *cuts, LoseFrames(at, bridge, random.between(1, 10) * SECOND))
 
@@ -118,7 +137,8 @@ def bridged(config: SimConfig, random: Random) -> SimConfig | None:
 def _add_core(config: SimConfig, random: Random) -> SimConfig:
     """Leave as many nodes broken for ever as the others can do without, and stop the clients."""
     if any(change.reset for change in config.changes):
-        # Operators must reach every node that is not lost, to find the highest final block.
+        # A reset replaces the validators without a vote. For that, operators must reach every surviving node to find
+        # the highest final block, so no further node may break.
         return replace(config, core=tuple(config.honest))
     if random.chance(1, 3) and (star := bridged(config, random)) is not None:
         return replace(star, core=tuple(range(config.nodes)))

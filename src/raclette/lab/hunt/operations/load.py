@@ -1,4 +1,9 @@
-"""The uses `load` and `batching`: bursts of payments against small pools and blocks, and a stream that is batched."""
+"""The uses `load` and `batching`: bursts of payments against small pools and blocks, and a stream that is batched.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). *Batching* is a node's wait for more
+transactions before it proposes a block. A `Setting` overrides a field of the nodes' config: `limits.*` bound a block,
+and `mempool.*` the pool of pending transactions. Times are virtual nanoseconds.
+"""
 
 from dataclasses import replace
 
@@ -15,10 +20,10 @@ from raclette.sim.usage.plan import PAYERS, Payment
 
 # A little more than a transfer without data takes on the wire, and its gas.
 _PAYMENT_BYTES, _PAYMENT_GAS = 110, 21_000
-# Room for any transaction of the workload or of a member.
+# An upper bound on the size of the workload's transactions and of those that test permissions.
 _LARGEST_BYTES = 400
-_PAUSE = 200 * MILLISECOND
-# If this parameter is short, several blocks are in flight.
+_PAUSE = 200 * MILLISECOND  # between the first batch of a stream and its remainder
+# A protocol parameter. If this delay is short, several blocks are in flight.
 _PIPELINE_DELAY = "batch_delay_ms"
 
 
@@ -47,17 +52,20 @@ def _draw_limits(config: SimConfig, random: Random) -> dict[str, int]:
 
 
 def draw_burst(config: SimConfig, random: Random, payer: int, start: int) -> list[Payment]:
-    """Draw a payer's nonces, in order, reversed or shuffled, at one node or at many; some get a rival."""
+    """Draw a payer's payments, with nonces in order, reversed or shuffled, at one node or at many.
+
+    Some are followed by a rival: another payment with the same nonce, and the same or a higher fee.
+    """
     nonces = list(range(random.between(2, 5)))
     if random.chance(1, 2):
         nonces.reverse()
     elif random.chance(1, 2):
         random.shuffle(nonces)
     nodes = [random.below(config.nodes)] if random.chance(2, 3) else range(config.nodes)
-    apart, payments = random.choice((0, 0, 2 * MILLISECOND)), []
-    for place, nonce in enumerate(nonces):
+    interval, payments = random.choice((0, 0, 2 * MILLISECOND)), []
+    for index, nonce in enumerate(nonces):
         fee, padding = random.choice((0, 2, 2, 4)), random.choice((0, 0, 40, 100))
-        payments.append(Payment(start + place * apart, random.choice(nodes), payer, nonce, fee, padding))
+        payments.append(Payment(start + index * interval, random.choice(nodes), payer, nonce, fee, padding))
         if random.chance(1, 4):
             payments.append(replace(payments[-1], fee=random.choice((fee, fee + 1, 2 * fee)), padding=padding + 1))
     return payments
@@ -71,17 +79,22 @@ def _add_load(config: SimConfig, random: Random) -> SimConfig:
         bursts = [payment for payer in payers for payment in draw_burst(config, random, payer, start)]
         usage = replace(usage, payments=(*usage.payments, *bursts))
     if config.ledger == DEFAULT_LEDGER and random.chance(1, 3):
-        usage = replace(usage, gas_limit=5 * _PAYMENT_GAS - random.below(2))
+        usage = replace(usage, gas_limit=5 * _PAYMENT_GAS - random.below(2))  # exactly five payments fit, or just not
     if "limits.transactions_max" in limits or "limits.bytes_max" in limits:
-        config = with_lawless_proposer(config, random)
+        config = with_lawless_proposer(config, random)  # sometimes a Byzantine proposer exceeds these limits
     settings = (Setting(name, value) for name, value in limits.items())
     return replace(config, usage=usage, settings=(*config.settings, *settings))
 
 
 def _add_batching(config: SimConfig, random: Random) -> SimConfig:
-    """Add a stream that outlasts several blocks, with pauses longer than a look, and nodes slow enough to lag."""
+    """Lower the thresholds of batching, and add a stream of payments that outlasts several blocks.
+
+    Some gaps in the stream exceed the interval at which a waiting node polls its mempool. Nodes may be slow enough to
+    lag.
+    """
     if not on_nodes(config.protocol).batches:
         return config
+    # A node waits after a block with `many` transactions, until `enough` are pending. `gather` bounds that wait.
     many = random.between(1, 3)
     settings = [
         Setting("batching.many", many),
@@ -89,21 +102,22 @@ def _add_batching(config: SimConfig, random: Random) -> SimConfig:
     ]
     if random.chance(3, 4):
         settings.append(Setting("gather", random.choice((0, 2, 3, 4, 4, 7, 7, 12)) * MILLISECOND))
-    # Against small pools a stream would take many retries.
+    # Add no stream if the use `load` has added payments: its small pools would cause many retries.
     has_stream = _has_payments(config) and not config.usage.payments
     payments, at, node = [], random.below(config.duration), random.below(config.nodes)
     for nonce in range(random.between(10, 16) if has_stream else 0):
-        # After the first block the chain is idle, so that only `gather` bounds the next wait.
+        # The first `many + 1` payments come at once. The pause after them leaves the chain idle, so that only `gather`
+        # bounds the next wait.
         gap = random.choice((0, 0, 500, 1_500, 3_000, 3_000, 4_000, 8_000)) * MICROSECOND
         at += 0 if nonce <= many else _PAUSE if nonce == many + 1 else gap
-        payments.append(Payment(at, node, 0, nonce))
+        payments.append(Payment(at, node, payer=0, nonce=nonce))
     if random.chance(1, 2) and _PIPELINE_DELAY in find_protocol(config.protocol).parameters.model_fields:
         config = replace(config, parameters={**config.parameters, _PIPELINE_DELAY: random.between(1, 3)})
     return replace(
         config,
         usage=replace(config.usage, payments=(*config.usage.payments, *payments)),
         settings=(*config.settings, *settings),
-        cpu_us=random.choice((config.cpu_us, 1_000, 3_000)),
+        cpu_us=random.choice((config.cpu_us, 1_000, 3_000)),  # the time that a node takes for each event
     )
 
 

@@ -1,6 +1,9 @@
 """Schedules of the tactic `one-node`: the uses that need no peer, on a network of one node.
 
 Such a run costs a fraction of one with peers, so nearly each can prune, have permissions and offer snapshots.
+
+A *schedule* is the data that determines one randomised test of the hunt. A *use* adds one activity of operators or
+clients to it, in one run of `one_in` (`use.py`).
 """
 
 from dataclasses import replace
@@ -22,7 +25,7 @@ from raclette.protocols.terms import has_terms
 from raclette.sim.faults import Crash
 from raclette.sim.harness.adapter import find_adapter
 
-_STREAM = 764
+_STREAM = 764  # selects this module's random sequence of a seed
 USES = (
     replace(SHORT_WINDOWS, one_in=1),
     CHANGES,
@@ -39,8 +42,10 @@ USES = (
 def draw_one_node(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed: the clients of a small network, and a node that crashes once."""
     config, random = draw_network(protocol, seed, small=True), Random(seed, _STREAM)
-    crash = Crash(random.below(config.duration), 0, random.choice(MODES), SECOND // 10)
+    crash = Crash(random.below(config.duration), node=0, mode=random.choice(MODES), lasting=SECOND // 10)
     config = replace(config, nodes=1, observers=0, topology="full", liars={}, hash_shares=(), balances=())
+    # `plain` draws only the protocol parameters that keep the run short.
     parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)
+    # `rejoins` lets operators use snapshots, which need a protocol with terms (changeable validator sets).
     config = replace(config, parameters=parameters, faults=(crash,), rejoins=has_terms(find_protocol(protocol)))
     return NodeSchedule(with_uses(config, USES))

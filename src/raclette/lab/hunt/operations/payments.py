@@ -2,6 +2,8 @@
 
 One node makes all blocks, and clients pay up to two hops away. So each payment and block needs gossip, and no
 workload, retry or change of leader hides a lost one. The checkers are `liveness` and `honest-blamed`.
+
+A *schedule* is the data that determines one randomised test of the hunt. Times are virtual nanoseconds.
 """
 
 from dataclasses import replace
@@ -19,21 +21,22 @@ from raclette.sim.settings import Setting
 from raclette.sim.topology import random_regular
 from raclette.sim.usage.plan import PAYERS, Usage
 
-_STREAM = 766
+_STREAM = 766  # selects this module's random sequence of a seed
 # A ring, in which one follower is no neighbour of the proposer.
 _NODES, _DEGREE, _PROPOSER = 4, 2, 0
-# Where no frame is lost and no pool is full, payments must not need a repetition, the first of which comes after 10 s.
+# Values of `settle`, the time within which all payments must be executed. Nodes first republish a transaction after 10
+# s; that must not be needed if no frame is lost and no mempool is full.
 _PROMPTLY = 5 * SECOND
 _EVENTUALLY = 10 * MINUTE
 _FAULT_AT, _PAID_AT = SECOND // 2, SECOND
-# Each with about what one payment takes of it.
+# Pairs of a mempool limit and about how much of it one payment takes. A repeated pair is more likely.
 _POOL_LIMITS = (("count_max", 1), ("count_max", 1), ("bytes_max", 150), ("sender_count_max", 1))
 
 
 def draw_payments(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed: bursts that may meet an outage, lost frames or small pools."""
     random, ring = Random(seed, _STREAM), random_regular(_NODES, _DEGREE, seed)
-    relays = ring[_PROPOSER]
+    relays = ring[_PROPOSER]  # the proposer's two neighbours
     (far,) = set(range(_NODES)) - {_PROPOSER, *relays}
     config = SimConfig(
         protocol,
@@ -48,21 +51,23 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
         workload=Workload(count=0),
         duration=2 * SECOND,
     )
-    entries = (far, far, *random.choice(((far, far), relays)))
-    bursts = (one for payer in range(PAYERS) for one in draw_burst(config, random, payer, _PAID_AT))
-    usage = Usage(payments=tuple(replace(one, node=entries[one.node]) for one in bursts))
+    # Redirect each payment from its drawn node to a follower, mostly to the one that is two hops from the proposer.
+    entry_nodes = (far, far, *random.choice(((far, far), relays)))
+    bursts = (payment for payer in range(PAYERS) for payment in draw_burst(config, random, payer, _PAID_AT))
+    usage = Usage(payments=tuple(replace(payment, node=entry_nodes[payment.node]) for payment in bursts))
     faults = _draw_outage(random, far, relays) if random.chance(1, 2) else ()
     config = replace(config, usage=usage, faults=faults, settle=_EVENTUALLY)
     if variant := _VARIANTS.get(turn_of("payments", seed) % _TURNS):
         return NodeSchedule(variant(config, random))
     if random.chance(2, 5):
+        # Mined blocks (`seals`) come at random times, so they keep the long deadline.
         return NodeSchedule(config if find_protocol(protocol).seals else replace(config, settle=_PROMPTLY))
     if random.chance(1, 3):
         lasting, deaf = random.choice((2, 25)) * SECOND, random.choice((relays, [_PROPOSER]))
         return NodeSchedule(replace(config, faults=tuple(LoseFrames(_FAULT_AT, node, lasting) for node in deaf)))
     name, unit = random.choice(_POOL_LIMITS)
-    small = random.choice(([_PROPOSER], [_PROPOSER], [_PROPOSER, far], [far], list(range(_NODES))))
-    settings = tuple(Setting(f"mempool.{name}", random.between(2, 4) * unit, node) for node in small)
+    limited_nodes = random.choice(([_PROPOSER], [_PROPOSER], [_PROPOSER, far], [far], list(range(_NODES))))
+    settings = tuple(Setting(f"mempool.{name}", random.between(2, 4) * unit, node) for node in limited_nodes)
     return NodeSchedule(replace(config, settings=settings))
 
 
@@ -74,18 +79,18 @@ def _at_proposer(config: SimConfig, random: Random) -> SimConfig:
 
 
 def _alone(config: SimConfig, random: Random) -> SimConfig:
-    """Pay at a proposer without peers, so that only its own record can bring back what its small pool evicts."""
+    """Pay at a proposer without peers. It must restore what its small mempool evicts from its own stored copies."""
     name, unit = random.choice(_POOL_LIMITS)
     small = Setting(f"mempool.{name}", random.between(2, 4) * unit)
     return replace(_at_proposer(config, random), nodes=1, observers=0, topology="full", faults=(), settings=(small,))
 
 
-# Of so many turns, these have a variant.
+# Of every `_TURNS` consecutive runs (`turn_of` numbers them), those at these positions use a variant.
 _TURNS, _VARIANTS = 7, {1: _at_proposer, 4: _alone}
 
 
 def _draw_outage(random: Random, far: int, relays: list[int]) -> tuple[Fault, ...]:
     """Cut one hop while the clients pay. The node that has accepted their payments may crash meanwhile."""
     end = random.choice((far, far, _PROPOSER))
-    crashes = [Crash(_FAULT_AT + SECOND, far, "lose", SECOND // 10)] if random.chance(1, 2) else []
-    return (*(CutLink(_FAULT_AT, end, relay, 2 * SECOND) for relay in relays), *crashes)
+    crashes = [Crash(_FAULT_AT + SECOND, far, mode="lose", lasting=SECOND // 10)] if random.chance(1, 2) else []
+    return (*(CutLink(_FAULT_AT, end, relay, lasting=2 * SECOND) for relay in relays), *crashes)

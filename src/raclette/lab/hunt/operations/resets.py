@@ -1,4 +1,9 @@
-"""The use `resets`: validators are lost for good, or approve unknown rules, and operators reset the set."""
+"""The use `resets`: validators are lost for good, or approve unknown rules, and operators reset the set.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). A *term* is the period of one validator
+set, whose *seats* map nodes to weights. Validators normally approve the next set. A *reset* replaces them without a
+vote, by a file that each operator installs. Nodes halt at a term whose version number (`rules`) they do not know.
+"""
 
 from collections.abc import Collection
 from dataclasses import replace
@@ -19,9 +24,9 @@ def _add_resets(config: SimConfig, random: Random) -> SimConfig:
     """Add one or two resets after the run's changes, and sometimes an approved change after them."""
     if not has_terms(find_protocol(config.protocol)):
         return config
-    # Shortly after a change, the reset meets its border.
+    # A reset shortly after a change races with the block that completes the change.
     at = config.changes[-1].at + _draw_gap(random) if config.changes else random.below(config.duration)
-    # Byzantine nodes need an instance of the protocol, which a term with unknown rules lacks.
+    # Byzantine nodes wrap a running engine, which a term with unknown rules lacks.
     if not config.liars and random.chance(1, 2):
         config = replace(config, changes=(*config.changes, ValidatorChange(at, rules=RULES_KNOWN + 1)))
         at += SECOND
@@ -29,8 +34,8 @@ def _add_resets(config: SimConfig, random: Random) -> SimConfig:
     if random.chance(1, 3):
         config = _with_reset(config, random, config.changes[-1].at + _draw_gap(random))
     if random.chance(1, 3):
-        config = with_change(config, _draw_change(config, random, config.changes[-1].at + _draw_gap(random), ()))
-    return with_aftermath(config, random)
+        config = with_change(config, _draw_change(config, random, config.changes[-1].at + _draw_gap(random), lost=()))
+    return with_aftermath(config, random)  # payments and crashes around the changes
 
 
 def _draw_gap(random: Random) -> int:
@@ -46,8 +51,8 @@ def _remaining(config: SimConfig) -> list[int]:
 def _draw_change(config: SimConfig, random: Random, at: int, lost: Collection[int]) -> ValidatorChange:
     """Draw a change to honest validators, none of which is `lost`."""
     before, honest = seats_by_term(config)[-1], [node for node in _remaining(config) if node not in lost]
-    kept = {node: weight for node, weight in before.items() if node in honest} or {honest[0]: 1}
-    return change_between(before, random.choice(NEXT_SEATS)(random, kept, honest), at)
+    surviving_seats = {node: weight for node, weight in before.items() if node in honest} or {honest[0]: 1}
+    return change_between(before, random.choice(NEXT_SEATS)(random, surviving_seats, honest), at)
 
 
 def _can_go_on(config: SimConfig, survivors: list[int]) -> bool:
@@ -60,14 +65,19 @@ def _can_go_on(config: SimConfig, survivors: list[int]) -> bool:
 
 
 def _with_reset(config: SimConfig, random: Random, at: int) -> SimConfig:
-    """Add a reset. A node gets its file late only if no earlier term can go on, which would split the chain."""
+    """Add a reset, at which up to two nodes are lost for good.
+
+    A survivor may get the reset's file late, but only if the survivors are a quorum of no earlier term. Otherwise that
+    term could go on and split the chain.
+    """
     remaining = _remaining(config)
     lost = sorted(random.sample(remaining, min(random.choice((0, 1, 2, 2)), max(0, len(remaining) - 2))))
     survivors = [node for node in remaining if node not in lost]
-    late: tuple[tuple[int, int], ...] = ()
+    late: tuple[tuple[int, int], ...] = ()  # (node, delay in ns)
     if not (config.liars or _can_go_on(config, survivors)) and random.chance(3, 4):
         late = ((random.choice(survivors), random.between(1, 20) * SECOND // 10),)
     reset = replace(_draw_change(config, random, at, lost), reset=True, lost=tuple(lost), late=late)
+    # With `at_block` the reset waits for the next block. None comes after a change to unknown rules.
     reset = replace(reset, at_block=random.chance(2, 3) and not (config.changes and config.changes[-1].rules))
     return replace(config, changes=(*config.changes, reset))
 

@@ -1,6 +1,10 @@
-"""Schedules of the tactic `routines`: events in the life of a small network, without other faults to hide them.
+"""Schedules of the hunt's tactic `routines`: events in the life of a small network, without other faults to hide them.
 
-Most matter when a quorum needs every remaining validator, so the runs have few.
+Each run simulates one of `_ROUTINES`. Most matter when a quorum needs every remaining validator, so the runs have few.
+
+Times are virtual nanoseconds. `Crash(at, node, "lose", lasting)` loses the node's unsynced writes; without `lasting`,
+the node never restarts. If a config has a `core`, only those nodes must make progress and clients stop resending. With
+`new_databases`, nodes watch for signatures of their key that they have not made (TERM-53 in spec/terms.md).
 """
 
 from dataclasses import replace
@@ -24,15 +28,15 @@ from raclette.sim.settings import Setting
 from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Payment, Usage
 from raclette.sim.validator_changes import ValidatorChange
 
-_STREAM = 765
-# Steps of a clock. Most date an approval so far ahead that the run does not reach that time.
+_STREAM = 765  # selects this module's random sequence of a seed
+# Jumps of a clock. Most date the node's approval of a validator change so far ahead that the run ends before then.
 _SKEWS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
 _PAYMENTS = 10
-# Shorter than most timeouts of a view.
+# The interval of empty blocks on an idle chain; shorter than most timeouts of a view.
 _IDLE_MS = 300
-# Validators in a line: each quorum has two that are three links apart.
+# The number of validators in a line topology: so many that each quorum has two that are three links apart.
 _LINE = 5
-_POWER_CUTS, _SLOW_SYNC_US = 4, 10_000
+_POWER_CUTS, _SLOW_SYNC_US = 4, 10_000  # the number of cuts, and the time of one fsync
 
 
 def draw_routines(protocol: str, seed: int) -> NodeSchedule:
@@ -43,13 +47,14 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     config = SimConfig(
         protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5, settle=2 * MINUTE
     )
-    ledger = ledger_of_seed(seed)
+    ledger = ledger_of_seed(seed)  # empty unless the hunt is restricted to one ledger
     if ledger and ELECTIONS in traits_of(ledger).capabilities:
         config = replace(_with_deadline(config, random), ledger=ledger)
     else:
-        routines = [one for one in _ROUTINES if not (ledger and one is _with_deadline)]
+        # The routines take turns. `_with_deadline` sets its own ledger, so it does not suit a fixed one.
+        routines = [routine for routine in _ROUTINES if not (ledger and routine is _with_deadline)]
         config = routines[turn_of("routines", seed) % len(routines)](config, random)
-    return NodeSchedule(fitted_to_slots(config))
+    return NodeSchedule(fitted_to_slots(config))  # adapts the timing if rounds follow the clock
 
 
 def _with_payments(config: SimConfig, random: Random) -> SimConfig:
@@ -65,9 +70,9 @@ def _span(random: Random) -> int:
 
 
 def _with_cut_site(config: SimConfig, random: Random) -> SimConfig:
-    """Cut a minority of the validators off with the followers, for longer than a node's evidence counts.
+    """Cut a minority of the validators off with the followers, until these nodes must doubt that they are up to date.
 
-    Meanwhile a node may restart, the majority may remove a cut-off validator, or that validator may lie.
+    Meanwhile a node may restart, the majority may remove a cut-off validator, or that validator may be Byzantine.
     """
     validators, followers = random.choice((4, 4, 7)), random.between(1, 2)
     nodes, at = validators + followers, SECOND + _span(random)
@@ -76,13 +81,13 @@ def _with_cut_site(config: SimConfig, random: Random) -> SimConfig:
     faults: list[Fault] = [Partition(at, (site, majority), random.between(55 * SECOND, 70 * SECOND))]
     if random.chance(1, 2):
         faults.append(Crash(at + random.below(45 * SECOND), random.below(nodes), "lose", _span(random)))
-    parameters = {**config.parameters, "idle_interval_ms": 0}
+    parameters = {**config.parameters, "idle_interval_ms": 0}  # no empty blocks
     config = replace(config, nodes=nodes, observers=followers, faults=tuple(faults), parameters=parameters)
     if random.chance(1, 3):
         config = replace(config, changes=(ValidatorChange(at - SECOND + _span(random), remove=site[:1]),))
     elif random.chance(1, 3):
         config = replace(config, liars={site[0]: LiarSpec(random.choice(("silent", "equivocate")))})
-    # The run goes on until a doubt that outlasts the healing would be noticed.
+    # Run long enough after the partition for the checkers to notice a node that still doubts.
     return replace(_with_payments(config, random), duration=quiet_from(faults) + 20 * SECOND)
 
 
@@ -92,8 +97,8 @@ def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
     added = (config.nodes,) if random.chance(1, 4) else ()
     parameters = {**config.parameters, "validators": config.nodes}
     config = replace(config, nodes=config.nodes + len(added), parameters=parameters)
-    wrong = random.choice([node for node in range(config.nodes) if node != leaving])
-    faults: list[Fault] = [SkewClock(at - random.below(SECOND), wrong, _span(random), random.choice(_SKEWS))]
+    skewed = random.choice([node for node in range(config.nodes) if node != leaving])
+    faults: list[Fault] = [SkewClock(at - random.below(SECOND), skewed, _span(random), random.choice(_SKEWS))]
     if random.chance(7, 8):
         faults.append(Crash(random.below(at), leaving))
     change = ValidatorChange(at, add=added, remove=(leaving,))
@@ -104,8 +109,8 @@ def _with_power_cuts(config: SimConfig, random: Random) -> SimConfig:
     """Cut the power of some validators or all, again and again, while their slow disks record a payment's votes."""
     load = Workload(count=_POWER_CUTS + 1, start=SECOND // 2, interval=SECOND)
     faults: list[Fault] = []
-    for paid in load.times(config.seed)[:_POWER_CUTS]:
-        at = paid + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
+    for paid_at in load.times(config.seed)[:_POWER_CUTS]:
+        at = paid_at + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
         struck = random.sample(range(config.nodes), random.between(1, config.nodes))
         faults += (Crash(at, node, "lose", SECOND // 10) for node in struck)
     parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=False)
@@ -118,7 +123,8 @@ def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
     config = replace(config, workload=Workload(count=3, interval=SECOND), duration=3 * SECOND)
     if random.chance(1, 2):
         line = random.sample(range(_LINE), _LINE)
-        cuts = tuple(CutLink(0, a, b, 0) for place, a in enumerate(line) for b in line[place + 2 :])
+        # Cut for the whole run.
+        cuts = tuple(CutLink(0, a, b, lasting=0) for index, a in enumerate(line) for b in line[index + 2 :])
         return replace(config, nodes=_LINE, network="lan", faults=cuts, core=tuple(range(_LINE)))
     return replace(bridged(config, random) or config, core=tuple(range(config.nodes)))
 
@@ -127,6 +133,7 @@ def _with_deadline(config: SimConfig, random: Random) -> SimConfig:
     """Hold an election that must close on an idle chain. Shortly before, all validators restart or the first dies."""
     at = (DEADLINE_S - 2) * SECOND
     config = replace(config, ledger="poll", network="lan", workload=Workload(count=0), duration=DEADLINE_S * SECOND)
+    # Without `deadline_blocks`, the chain makes empty blocks until the deadline.
     config = replace(config, usage=Usage(election=TIMED_ELECTION, deadline_blocks=random.chance(1, 2)))
     if random.chance(1, 2):
         return _without_first(config, at)
@@ -145,17 +152,18 @@ def _with_relief(config: SimConfig, random: Random) -> SimConfig:
 
 def _without_first(config: SimConfig, at: int) -> SimConfig:
     """Return the run with four validators, of which the first dies at that time."""
-    return replace(config, nodes=4, faults=(*config.faults, Crash(at, 0)), core=(1, 2, 3))
+    return replace(config, nodes=4, faults=(*config.faults, Crash(at, node=0)), core=(1, 2, 3))
 
 
 def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
     """Pay at one validator faster than blocks become final. The others lack room, and must request its transactions."""
-    apart = random.between(10, 40) * MILLISECOND
-    stream = tuple(Payment(SECOND + nonce * apart, 0, 0, nonce) for nonce in range(_PAYMENTS))
-    small = tuple(Setting("mempool.count_max", 1, node) for node in range(1, config.nodes))
+    interval = random.between(10, 40) * MILLISECOND
+    stream = tuple(Payment(SECOND + nonce * interval, node=0, payer=0, nonce=nonce) for nonce in range(_PAYMENTS))
+    small_pools = tuple(Setting("mempool.count_max", 1, node) for node in range(1, config.nodes))
     config = replace(config, network="internet-2019", workload=Workload(count=0), duration=2 * SECOND)
-    # If another validator takes over, its pool gets one payment with each repetition, which comes once a minute.
-    return replace(config, usage=Usage(payments=stream), settings=small, settle=_PAYMENTS * MINUTE)
+    # If another validator becomes leader, its pool takes one payment per republication, which comes once a minute. So
+    # the deadline (`settle`) allows a minute for each payment.
+    return replace(config, usage=Usage(payments=stream), settings=small_pools, settle=_PAYMENTS * MINUTE)
 
 
 def _with_censor(config: SimConfig, random: Random) -> SimConfig:

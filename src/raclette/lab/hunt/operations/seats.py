@@ -1,7 +1,12 @@
-"""Sequences of the tactic `routines`: losses, renewals, changes of validators and old machines, in any order.
+"""Random sequences of the hunt's tactic `routines`: losses, renewals, validator changes and old machines.
 
-Each step takes the run so far and returns it with one more event, or None if that has no subject. `duration` is the
-time of the last event. A step is kept only if the validators that sign remain a quorum, so every halt is a finding.
+*Seats* map validators to their weights. In a *loss* (`Restore`), a validator's database is replaced by a backup or an
+empty one. The validator is then *silent*: it signs nothing until a validator change *renews* it. An *old machine* runs
+a lost database again, in place of its successor (spec/terms.md, "Lost voting records").
+
+Each of `_STEPS` takes the config so far and returns it with one more event, or None if no node qualifies. Meanwhile
+`duration` is the time of the last event, in virtual nanoseconds. A step is kept only if the validators that sign remain
+a quorum (`survives_losses`), so every halt is a bug.
 """
 
 from collections.abc import Mapping
@@ -47,6 +52,7 @@ def _span(random: Random) -> int:
 
 
 def _seats(config: SimConfig) -> Mapping[int, int]:
+    """Return the seats after the last change."""
     return seats_by_term(config)[-1]
 
 
@@ -60,23 +66,27 @@ def _with_change(config: SimConfig, change: ValidatorChange) -> SimConfig:
 
 
 def _with_outages(config: SimConfig, random: Random, fault: Restore | OldMachine) -> SimConfig:
-    """Add a change of a node's database. One validator may miss the votes before it, and another those after it."""
+    """Add a fault that swaps a node's database, and mostly outages of two other validators.
+
+    `lagging` is down until the node boots, and so misses its earlier votes. `witness` has seen those votes, but is down
+    when the node boots.
+    """
     lagging, witness = random.sample([node for node in _seats(config) if node != fault.node], 2)
-    boots = fault.at
+    boots_at = fault.at
     if isinstance(fault, Restore):
-        fault = replace(fault, source=random.choice((lagging, lagging, witness, fault.node)))
-        boots += fault.lasting
+        fault = replace(fault, source=random.choice((lagging, lagging, witness, fault.node)))  # whose backup is used
+        boots_at += fault.lasting
     faults: list[Fault] = [fault]
     if random.chance(3, 4):
-        leaves = config.duration + random.below((fault.at - config.duration) // 2)
-        faults.append(Crash(leaves, lagging, "lose", boots - leaves))
+        leaves_at = config.duration + random.below((fault.at - config.duration) // 2)
+        faults.append(Crash(leaves_at, lagging, "lose", boots_at - leaves_at))
     if random.chance(3, 4):
-        faults.append(Crash(fault.at, witness, "lose", boots - fault.at + _span(random)))
+        faults.append(Crash(fault.at, witness, "lose", boots_at - fault.at + _span(random)))
     return replace(config, faults=(*config.faults, *faults), duration=fault.at + fault.lasting)
 
 
 def _lose(config: SimConfig, random: Random) -> SimConfig:
-    """Take a validator's database, if need be only when the changes so far are complete."""
+    """Add a loss. If it could cost the quorum, postpone it by `CALM_NS`, within which earlier changes complete."""
     node, lasting = random.choice(list(_seats(config))), random.between(SECOND // 10, SECOND)
     loss = Restore(config.duration + 2 * _span(random), node, lasting, wipe=random.chance(1, 2))
     if not survives_losses(replace(config, faults=(*config.faults, loss))):
@@ -91,11 +101,13 @@ def _boot_old_machine(config: SimConfig, random: Random) -> SimConfig | None:
         return None
     nodes = [loss.node for loss in config.restores]
     node, at = random.choice(nodes), config.duration + 2 * _span(random)
-    return _with_outages(config, random, OldMachine(at, node, _span(random), random.below(nodes.count(node))))
+    return _with_outages(
+        config, random, OldMachine(at, node, lasting=_span(random), machine=random.below(nodes.count(node)))
+    )
 
 
 def _renew(config: SimConfig, random: Random) -> SimConfig | None:
-    """Renew some of the silent seats, perhaps in one record with another change."""
+    """Renew some of the silent validators, perhaps together with another change."""
     if not (silent := _silent(config)):
         return None
     change = _draw_change(config, random) if random.chance(1, 4) else ValidatorChange(config.duration + _span(random))
@@ -121,10 +133,11 @@ def _draw_change(config: SimConfig, random: Random) -> ValidatorChange:
 
 
 def _need_restored(config: SimConfig, random: Random) -> SimConfig:
-    """Ask for a set that makes no block without a restored validator. The change must wait unless that is renewed."""
+    """Add a change to a set whose quorum needs a restored validator. While that is silent, the change must wait."""
     seats = _seats(config)
     if not (restored := [loss.node for loss in config.restores if loss.node in seats]):
         return config
+    # Vary the outcome: sometimes renew all silent validators first or, if none is silent, lose another.
     if silent := _silent(config):
         if random.chance(1, 2):
             config = _with_change(config, ValidatorChange(config.duration + _span(random), renew=tuple(silent)))
@@ -132,14 +145,16 @@ def _need_restored(config: SimConfig, random: Random) -> SimConfig:
         config = longer
     silent = _silent(config)
     needed = random.choice(silent or restored)
+    # With this interval the run waits for an empty block, which shows that the new set works.
     change = ValidatorChange(config.duration + _span(random), parameters={"idle_interval_ms": AWAITED_IDLE_MS})
+    # Give `needed` over half of the weight, or make it one of only two validators.
     if random.chance(1, 2):
         change = replace(change, weights=((needed, sum(seats.values())),))
     else:
         partner = random.choice([node for node in seats if node != needed])
         others = tuple(node for node in seats if node not in (needed, partner))
         change = replace(change, remove=others, weights=((needed, 1), (partner, 1)))
-    return _with_change(config, replace(change, may_wait=bool(silent)))
+    return _with_change(config, replace(change, may_wait=bool(silent)))  # the run may end without this change
 
 
 # Losses and changes are always possible. The other steps must follow a loss, and so get more draws.

@@ -1,4 +1,12 @@
-"""The uses `pruning`, `snapshots` and `trust`, with windows so short that a chain of a dozen blocks passes them."""
+"""The uses `pruning`, `snapshots` and `trust`, with windows so short that a chain of a dozen blocks passes them.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). The *windows* are the fields of the
+chain's `Retention`: how much a node keeps, puts into a snapshot, and deletes in one *step* of pruning. A node prunes if
+it has the setting `keep_blocks`. With *trust*, a joining node is given a final block that its chain must contain.
+
+Only protocols with terms (changeable validator sets) get snapshots here. With `rejoins`, the operator gives one to a
+node that is too far behind. Times are virtual nanoseconds.
+"""
 
 from dataclasses import replace
 
@@ -17,7 +25,7 @@ _WINDOWS = "limits.retention."
 _BLOCKS_MIN, _APART_NS = 12, 250 * MILLISECOND
 # Where blocks are mined, the least `keep_blocks` that the forks of a calm network do not exceed.
 _KEEP_MINED = 6
-# One limit ends the steps of a run, so that each is met.
+# Pairs of (limit of a pruning step, value). A run lowers only one, so that no other limit ends the steps before it.
 _STEP_LIMITS = (
     ("step_blocks", 1),
     ("step_blocks", 2),
@@ -25,13 +33,14 @@ _STEP_LIMITS = (
     ("step_bytes", 1),
     ("step_bytes", 200),
 )
-_CALM = (Crash, FullDisk, Pause, SlowDisk)
+_CALM = (Crash, FullDisk, Pause, SlowDisk)  # the faults that a run with mined pruning may have
 
 
 def _draw_windows(random: Random) -> dict[str, int]:
-    """Draw settings for all nodes.
+    """Draw the settings of short windows, by name.
 
-    They stand to each other as deployed: a snapshot has the headers that its blocks need, and every node has those.
+    They keep the relations of the defaults: a snapshot has the headers that its blocks need, and every node keeps
+    those.
     """
     below, blocks = random.between(1, 2), random.between(1, 3)
     headers = below + blocks - random.below(2)
@@ -47,6 +56,7 @@ def _draw_windows(random: Random) -> dict[str, int]:
         "snapshot_bytes": random.choice((500, 1 << 24, 1 << 24)),
     }
     chain = {
+        # Past blocks whose state stays readable.
         "history": random.choice((0, 1, windows["keep_min"], windows["keep_min"])),
         "limits.undo_depth": random.choice((1, 256)),
         "limits.flush_blocks": random.between(1, 3),
@@ -55,7 +65,7 @@ def _draw_windows(random: Random) -> dict[str, int]:
 
 
 def _add_short_windows(config: SimConfig, random: Random) -> SimConfig:
-    """Shorten the windows and lengthen the chain, for the uses below. Other uses time themselves by its clients."""
+    """Shorten the windows and lengthen the workload. This use comes first, since others depend on the workload."""
     if not has_terms(find_protocol(config.protocol)):
         return config
     values = _draw_windows(random)
@@ -72,26 +82,29 @@ def _keep_min(config: SimConfig) -> int:
 
 
 def _add_pruning(config: SimConfig, random: Random) -> SimConfig:
-    """Let some nodes or all prune, and crash one as a step follows a block."""
-    least, honest, times = _keep_min(config), config.honest, config.workload.times(config.seed)
-    if not least or random.chance(1, 4):
+    """Let some nodes or all prune. Crash one shortly after a transaction, when the new block may trigger a step."""
+    keep_min, honest, times = _keep_min(config), config.honest, config.workload.times(config.seed)
+    if not keep_min or random.chance(1, 4):
         return config
     pruning = random.sample(honest, random.choice((1, len(honest) - 1, len(honest) - 1, len(honest))) or 1)
-    keeps = [Setting("keep_blocks", least + random.choice((0, 0, 1, 2)), node) for node in sorted(pruning)]
+    keep_settings = [Setting("keep_blocks", keep_min + random.choice((0, 0, 1, 2)), node) for node in sorted(pruning)]
     at = random.choice(times[len(times) // 2 :]) + random.below(100 * MILLISECOND)
+    # "lose" drops all unsynced writes, and "tear" only the later ones.
     crash = Crash(at, random.choice(pruning), random.choice(("tear", "tear", "lose")), random.between(1, 2 * SECOND))
-    return replace(config, settings=(*config.settings, *keeps), faults=(*config.faults, crash), rejoins=True)
+    return replace(config, settings=(*config.settings, *keep_settings), faults=(*config.faults, crash), rejoins=True)
 
 
 def _add_mined_pruning(config: SimConfig, random: Random) -> SimConfig:
-    """Let one node prune where there are no snapshots. No fault may fork the chain more deeply than it can follow."""
+    """Let one node of a mined chain (`seals`) prune, if no fault can cause a fork below the blocks that it keeps."""
     protocol = find_protocol(config.protocol)
     is_calm = all(isinstance(fault, _CALM) and 0 < fault.lasting <= _KEEP_MINED * SECOND for fault in config.faults)
+    # With a `core`, the other nodes may stay broken.
     if not protocol.seals or config.liars or config.core or not is_calm:
         return config
     values, node = _draw_windows(random) | {"keep_blocks": _KEEP_MINED}, random.below(config.nodes)
     del values[_WINDOWS + "headers_below"]  # the rules of time and difficulty read further back
     settings = (*config.settings, *(Setting(name, value, node) for name, value in values.items()))
+    # `blocks` is the height that the run must reach.
     return replace(config, settings=settings, network="lan", topology="full", blocks=2 * _KEEP_MINED + 4)
 
 
@@ -101,11 +114,11 @@ def _with_join(config: SimConfig, random: Random, *, snapshot: bool, trust: bool
         return config
     honest, end = config.honest, config.workload.end(config.seed)
     at = random.choice((0, random.below(end // 2)))
-    back = random.choice((random.between(end // 2, end), end + SECOND))
-    # Mostly a node without which the chain surely grows.
+    back_at = random.choice((random.between(end // 2, end), end + SECOND))
+    # Prefer a node that is no validator in genesis, so that the chain grows during its absence.
     followers = [node for node in honest if node not in founders(config)]
     node = random.choice(followers if followers and random.chance(3, 4) else honest)
-    return replace(config, faults=(*config.faults, Join(at, node, back - at, snapshot, trust)), rejoins=True)
+    return replace(config, faults=(*config.faults, Join(at, node, back_at - at, snapshot, trust)), rejoins=True)
 
 
 def _add_snapshot(config: SimConfig, random: Random) -> SimConfig:
@@ -113,7 +126,7 @@ def _add_snapshot(config: SimConfig, random: Random) -> SimConfig:
 
 
 def _add_trust(config: SimConfig, random: Random) -> SimConfig:
-    """Give a trusted block to the node that joins already, so that the others stay a quorum, or else to a new one."""
+    """Give a trusted block to a joining node. Reuse an existing join, since a second absence could cost the quorum."""
     if not config.joins:
         return _with_join(config, random, snapshot=False, trust=True)
     faults = (replace(fault, trust=True) if isinstance(fault, Join) else fault for fault in config.faults)

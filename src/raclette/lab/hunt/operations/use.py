@@ -1,4 +1,8 @@
-"""Interface of a use: one thing that operators or clients do with a network."""
+"""Interface of a use: one thing that operators or clients do with a network.
+
+The hunt (randomised testing) builds the config of a simulated run by applying a random subset of uses, such as pruning
+or validator changes, to a plain network.
+"""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -10,9 +14,10 @@ from raclette.sim.config import SimConfig
 
 @dataclass(frozen=True)
 class Use:
-    """`add` returns the run with this use, or unchanged if the use does not fit its protocol or its other uses.
+    """A transformation of a run's config, which is applied with probability 1 / `one_in`.
 
-    It is drawn for one run in `one_in`.
+    `add` returns the config with this use, or unchanged if the use does not fit the protocol or the earlier uses.
+    `name` selects the use's random numbers, so renaming a use changes the runs of recorded seeds.
     """
 
     name: str

@@ -1,4 +1,9 @@
-"""The uses `few validators`, `changes` and `idle term`: who votes in genesis, and how operators change that."""
+"""The uses `few validators`, `changes` and `idle term`: who votes in genesis, and how operators change that.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). A *term* is the period of one validator
+set, and its last block is the *border*; only protocols with `has_terms` can change their set. *Liars* are Byzantine
+nodes, and *observers* are the last nodes, which never vote. Times are virtual nanoseconds.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -18,9 +23,9 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
 
 CHANGES_MAX = 3
-# Idle blocks are drawn only for runs whose faults end by then.
+# Idle blocks (empty blocks at a fixed interval) are enabled only in runs whose faults end by this time.
 IDLE_RUN_NS = 12 * SECOND
-Seats = Mapping[int, int]
+Seats = Mapping[int, int]  # a validator set: node index -> voting weight
 
 
 def founders(config: SimConfig) -> dict[int, int]:
@@ -30,9 +35,10 @@ def founders(config: SimConfig) -> dict[int, int]:
 
 
 def seats_by_term(config: SimConfig) -> list[Seats]:
-    """Return the seats of genesis and after each change, also while the changes are no valid plan yet."""
+    """Return the seats of genesis and after each change, without validating the config as a whole."""
     terms: list[Seats] = [founders(config)]
     for change in config.changes:
+        # "changes" is the key that an error would name.
         terms.append(change.apply(terms[-1], config.nodes - config.observers, "changes"))
     return terms
 
@@ -68,6 +74,7 @@ def _same_set(random: Random, before: Seats, honest: list[int]) -> Seats:
     return before
 
 
+# Ways to draw the next set from the current one and the honest nodes that may vote. A repeated entry is more likely.
 NEXT_SEATS: tuple[Callable[[Random, Seats, list[int]], Seats], ...] = (
     _one_more,
     _one_more,
@@ -79,7 +86,7 @@ NEXT_SEATS: tuple[Callable[[Random, Seats, list[int]], Seats], ...] = (
 
 
 def _draw_times(config: SimConfig, random: Random) -> list[int]:
-    """Draw when changes are due: under load, as a fault begins, on an idle chain, or together with the last one."""
+    """Draw when changes are due: under load, as a fault begins, on an idle chain, or with the previous change."""
     times: list[int] = []
     for _ in range(random.between(1, CHANGES_MAX)):
         anywhere = random.below(config.duration)
@@ -90,7 +97,7 @@ def _draw_times(config: SimConfig, random: Random) -> list[int]:
 
 
 def _add_changes(config: SimConfig, random: Random) -> SimConfig:
-    """Add changes that keep Byzantine seats tolerated. Byzantine nodes never approve, so none can join."""
+    """Add changes after which the protocol still tolerates the liars. None can join: liars never approve a change."""
     if not has_terms(find_protocol(config.protocol)):
         return config
     honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
@@ -101,6 +108,7 @@ def _add_changes(config: SimConfig, random: Random) -> SimConfig:
             seats = {node: weight for node, weight in seats.items() if node not in config.liars}
         parameters = {}
         if seats == before or random.chance(1, 3):
+            # `plain` draws only the protocol parameters that keep the run short.
             parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=random.chance(1, 2))
         config = with_change(config, replace(change_between(before, seats, at), parameters=parameters))
         before = seats_by_term(config)[-1]
@@ -115,16 +123,17 @@ def with_change(config: SimConfig, change: ValidatorChange) -> SimConfig:
 
 def with_aftermath(config: SimConfig, random: Random) -> SimConfig:
     """Sometimes add what tests the terms: payments in the last one, a restart in it, a node that misses borders."""
-    first, last, load = config.changes[0].at, config.changes[-1].at, config.workload
+    first_at, last_at, load = config.changes[0].at, config.changes[-1].at, config.workload
     if load.count > 1 and random.chance(2, 3):
-        load = replace(load, interval=max(load.interval, (last + 3 * SECOND // 2 - load.start) // (load.count - 1)))
+        # Stretch the workload until 1.5 s after the last change.
+        load = replace(load, interval=max(load.interval, (last_at + 3 * SECOND // 2 - load.start) // (load.count - 1)))
     faults = list(config.faults)
     if random.chance(1, 2):
-        at = last + random.below(3 * SECOND // 2)
-        faults.append(Crash(at, random.below(config.nodes), random.choice(MODES), SECOND // 10))
+        at = last_at + random.below(3 * SECOND // 2)
+        faults.append(Crash(at, random.below(config.nodes), random.choice(MODES), lasting=SECOND // 10))
     if random.chance(1, 3):
-        at = random.between(first // 2, first)
-        faults.append(Crash(at, random.below(config.nodes), random.choice(MODES), last - at + SECOND))
+        at = random.between(first_at // 2, first_at)
+        faults.append(Crash(at, random.below(config.nodes), random.choice(MODES), lasting=last_at - at + SECOND))
     return replace(config, workload=load, faults=tuple(faults))
 
 
@@ -133,6 +142,7 @@ def _add_idle_term(config: SimConfig, random: Random) -> SimConfig:
     if not config.changes or config.changes[-1].reset or quiet_from(config.faults) > IDLE_RUN_NS:
         return config
     *earlier, last = config.changes
+    # With this interval, the run waits for an idle block before it ends.
     last = replace(last, parameters={**last.parameters, "idle_interval_ms": AWAITED_IDLE_MS})
     return replace(config, changes=(*earlier, last))
 

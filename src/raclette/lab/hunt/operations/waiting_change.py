@@ -1,4 +1,9 @@
-"""The use `waiting change`: a proposed validator approves and fails before the last approval arrives."""
+"""The use `waiting change`: a proposed validator approves and fails before the last approval arrives.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). A validator change needs the approvals of
+a quorum of both sets and of each *newcomer*. Even then it must wait until a quorum of the new set runs (TERM-17 in
+spec/terms.md), which this use tests. Times are virtual nanoseconds.
+"""
 
 from dataclasses import replace
 
@@ -14,38 +19,42 @@ from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash, Fault, SkipTime, quiet_from
 from raclette.sim.validator_changes import ValidatorChange
 
-# Time for approvals to spread, and for a border.
+# Time for approvals to spread, and for the block that completes a change.
 STEP_NS = 2 * SECOND
-# Longer than a newcomer's approval lasts.
+# A jump of all clocks, longer than a newcomer's approval lasts.
 SKIPPED_NS = 6 * MINUTE
 
 
 def _add_waiting_change(config: SimConfig, random: Random) -> SimConfig:
-    """Replace the run's changes by one to two validators, after its faults. It waits until both run.
+    """Replace the run's changes by a single change, after its faults, to a set of two validators.
 
-    The last approval is that of a newcomer, or of validators without which the others are no quorum.
+    The set has `failing` and either a newcomer or `staying`. `failing` approves and then crashes. The `late` nodes,
+    whose approvals are needed, are down until `approved_at`. The change must then wait for `failing` until `back_at`.
     """
-    seats = founders(config)
+    seats = founders(config)  # the validators of genesis
     if not has_terms(find_protocol(config.protocol)) or len(seats) < 4 or config.liars:
         return config
     failing, staying, *others = random.sample(list(seats), len(seats))
     followers = [node for node in range(config.nodes - config.observers) if node not in seats]
     if not followers and (config.observers or (config.nodes == 4 and random.chance(1, 2))):
+        # Provide a node that can become the newcomer. Observers can never vote.
         parameters = {**config.parameters, "validators": len(seats)}
         config = replace(config, nodes=len(seats) + 1, observers=0, parameters=parameters)
         followers = [len(seats)]
     at = max(quiet_from(config.faults), config.workload.end(config.seed)) + STEP_NS
-    complete = at + STEP_NS + UNNOTICED_NS + SECOND
+    # A crashed node seems to run for up to `UNNOTICED_NS`, until its peers cut their links.
+    approved_at = at + STEP_NS + UNNOTICED_NS + SECOND
     if followers:
         late, change = followers[:1], ValidatorChange(at, add=(followers[0],), remove=(staying, *others))
-        back = complete + LINK_PATIENCE + 2 * STEP_NS
+        # The newcomer waits `LINK_PATIENCE` for a link to `failing` before it approves anyway.
+        back_at = approved_at + LINK_PATIENCE + 2 * STEP_NS
     else:
         late, change = others, ValidatorChange(at, remove=tuple(others))
-        back = complete + STEP_NS
-    crashes: list[Fault] = [Crash(at - SECOND, node, "clean", complete - at + SECOND) for node in late]
-    crashes.append(Crash(at + STEP_NS, failing, "clean", back - at - STEP_NS))
+        back_at = approved_at + STEP_NS
+    crashes: list[Fault] = [Crash(at - SECOND, node, "clean", lasting=approved_at - at + SECOND) for node in late]
+    crashes.append(Crash(at + STEP_NS, failing, "clean", lasting=back_at - at - STEP_NS))
     if followers and random.chance(1, 2):
-        crashes.append(SkipTime(back - STEP_NS, SECOND, SKIPPED_NS, (staying,)))
+        crashes.append(SkipTime(back_at - STEP_NS, lasting=SECOND, by_ns=SKIPPED_NS, nodes=(staying,)))
     pair = (failing, *(change.add or (staying,)))
     change = replace(change, weights=tuple((node, 1) for node in pair))
     return replace(config, changes=(change,), faults=(*config.faults, *crashes))

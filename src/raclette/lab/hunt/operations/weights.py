@@ -1,4 +1,9 @@
-"""The use `weights`: validators have shares of many seats, and the first of them is down while clients pay."""
+"""The use `weights`: validators have shares of many seats, and the first of them is down while clients pay.
+
+A *use* adds one activity to the config of a randomised simulation (`use.py`). A validator's weight is its number of
+*seats*. With the parameter `alternate`, a validator that is down must not cost one leader timeout for each of its seats
+in a row (TERM-9 in spec/terms.md).
+"""
 
 from dataclasses import replace
 
@@ -18,21 +23,22 @@ DOWN_NS = 8 * SECOND
 
 
 def _add_weights(config: SimConfig, random: Random) -> SimConfig:
-    """Give the founders equal or uneven shares: in genesis, or by a change if the run has none."""
+    """Give the validators of genesis equal or uneven weights: in genesis, or by a change if the run has none."""
+    # Only protocols with terms have a changeable, weighted validator set.
     if not has_terms(find_protocol(config.protocol)) or not config.parameters.get("alternate", True):
         return config
     equal = dict.fromkeys(founders(config), random.choice((3, 25, 128)))
     seats = random.choice((equal, {node: random.between(10, 30) for node in equal}))
-    if too_many_in_terms(config.protocol, config.liars, [seats]):
+    if too_many_in_terms(config.protocol, config.liars, [seats]):  # the Byzantine nodes would have too much weight
         seats = equal
     if config.changes or random.chance(1, 2):
         config = replace(config, parameters={**config.parameters, "weights": list(seats.values())})
     else:
-        change = ValidatorChange(0, weights=tuple(seats.items()))
+        change = ValidatorChange(at=0, weights=tuple(seats.items()))
         config = replace(config, changes=(change,), workload=replace(config.workload, start=SECOND))
     if 0 in config.liars:
         return config
-    crash = Crash(random.choice(config.workload.times(config.seed)), 0, lasting=DOWN_NS)
+    crash = Crash(random.choice(config.workload.times(config.seed)), node=0, lasting=DOWN_NS)
     return replace(config, faults=(*config.faults, crash))
 
 
