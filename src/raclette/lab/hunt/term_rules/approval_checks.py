@@ -1,4 +1,14 @@
-"""Comparison of a node's approvals, and of what it does with them, with the model's (TERM-12 to TERM-21)."""
+"""Comparison of a node's approvals, and of what it does with them, with the model's (TERM-12 to TERM-21).
+
+The rules are in spec/terms.md. The node runs alone on a `Bench`, whose `require` and `expect` report violations.
+
+- A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. A *record*
+  describes the next set, and the *border* is the block that switches to it. *Newcomers* are only in the next set.
+- An *approval* is a signature of a record, as (signer, issued, expires, signature). With `expires` 0 it is a
+  *withdrawal*. Approvals are *complete* (`suffice`) with quorums of both sets and all newcomers.
+- A node's *held* approvals are its complete ones, and its *offers* all that it passes on to peers. An open proposal is
+  *listed*. *Signs of life* are signed heartbeats, which show that the next set runs.
+"""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -21,6 +31,7 @@ class ApprovalChecks:
 
     def __init__(self, bench: Bench, records: Sequence[TermRecord], usable: Collection[TermRecord]) -> None:
         self._bench, self._term, self._usable = bench, bench.first, usable
+        # For each record, a border that a leader might propose.
         self._borders = {record: replace(GENESIS, number=1, nonce=BORDER, mix_hash=record.hash) for record in records}
         self.model = ApprovalModel(self._term, usable, self._is_linked)
 
@@ -34,18 +45,18 @@ class ApprovalChecks:
         return bench.setup.active if node_id == bench.own else node_id in bench.linked
 
     def start(self) -> None:
-        """Start the node and check it. It knows only its records then, and reads them before it has a clock."""
-        bench, before = self._bench, self.model.held
+        """Start or restart the node; check it against a new model that knows only its database (`bench.records`)."""
+        bench, held_before = self._bench, self.model.held
         self.model = ApprovalModel(self._term, self._usable, self._is_linked)
         stored = [Approvals.decode(value) for key, value in sorted(bench.records.items()) if key.startswith(APPROVED)]
         for approvals in stored:
-            self.model.keep(approvals, 0)
+            self.model.keep(approvals, now=0)  # the node reads its database before it has a clock
         effects = bench.start()
-        # Stored approvals may add up to other complete ones than those that the node had.
+        # The stored approvals may combine into another complete set than the node held before, so adopt its choice.
         self.model.held = self._complete(bench.engine.offers(bench.now))
-        bench.require(self.model.held.keys() >= before.keys(), "complete approvals are forgotten")
+        bench.require(self.model.held.keys() >= held_before.keys(), "complete approvals are forgotten")
         for record, approvals in self.model.held.items():
-            known = {one for each in stored if each.record == record for one in each.signed}
+            known = {approval for message in stored if message.record == record for approval in message.signed}
             bench.require(known.issuperset(approvals.signed), "approvals that were not on disk are complete")
             bench.require(approvals.encode() in bench.records.values(), "complete approvals are not on disk")
         self.waited(effects)
@@ -57,19 +68,20 @@ class ApprovalChecks:
 
     def received(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
         """Check an event with approvals of a peer, or of a client."""
+        # Validators' approvals that are dated too far ahead count only in a message that is complete by itself.
         is_whole = self._term.suffice(approvals.record, approvals.signers)
         taken = approvals if is_whole else self.model.timely(approvals, self.now)
         record, is_new = approvals.record, self.model.keep(taken, self.now)
         if is_local and is_new:
             self._check_own(effects, approvals)
         self._check_newcomer(effects, approvals)
-        given = Approvals(record, tuple(one for one in taken.signed if one.expires))
-        is_complete = record in self._usable and self._term.suffice(record, given.signers)
-        self._check_held(effects, [given if is_complete else self._unexpired(record)])
+        without_withdrawals = Approvals(record, tuple(approval for approval in taken.signed if approval.expires))
+        is_complete = record in self._usable and self._term.suffice(record, without_withdrawals.signers)
+        self._check_held(effects, [without_withdrawals if is_complete else self._unexpired(record)])
         self._check_state()
 
     def ticked(self, effects: Sequence[Effect]) -> None:
-        """Check the repetition of each second (TERM-14, TERM-15, TERM-18)."""
+        """Check the effects of the timer that fires every second while a change is open (TERM-14, TERM-15, TERM-18)."""
         bench, model = self._bench, self.model
         sent = [effect.message for effect in effects if isinstance(effect, Broadcast)]
         if bench.own in self._term.seats:
@@ -89,33 +101,37 @@ class ApprovalChecks:
         self._check_state()
 
     def _complete(self, offers: Sequence[Approvals]) -> dict[TermRecord, Approvals]:
-        given = (offer for offer in offers if all(one.expires for one in offer.signed))
-        return {offer.record: offer for offer in given if self._term.suffice(offer.record, offer.signers)}
+        """Return the complete approvals among the offers, by record."""
+        without_withdrawals = (offer for offer in offers if all(approval.expires for approval in offer.signed))
+        return {offer.record: offer for offer in without_withdrawals if self._term.suffice(offer.record, offer.signers)}
 
     def _unexpired(self, record: TermRecord) -> Approvals:
         return Approvals(record, tuple(one for one in self.model.kept(record) if self.now < one.expires))
 
     def _check_own(self, effects: Sequence[Effect], approvals: Approvals) -> None:
+        """Check that the node has stored its own approval and sent it to the validators of both sets."""
         bench = self._bench
         members = set(self._term.members(approvals.record)) - {bench.own}
         bench.expect(receivers(effects, approvals), members, "receivers of its own approval")
         bench.require(approvals.encode() in bench.records.values(), "its own approval is not on disk")
 
     def _may_join(self, record: TermRecord, signers: Collection[bytes]) -> bool:
+        """Return whether the node must approve as a newcomer: it is ready, and only newcomers are missing."""
         bench, newcomers = self._bench, self._term.newcomers(record)
+        # 1 is the only known version of the rules.
         is_able = bench.setup.active and bench.is_ready and record.rules == 1
         return is_able and bench.own in newcomers and self._term.suffice(record, {*signers, *newcomers})
 
-    def _check_newcomer(self, effects: Sequence[Effect], given: Approvals | None) -> list[TermRecord]:
+    def _check_newcomer(self, effects: Sequence[Effect], incoming: Approvals | None) -> list[TermRecord]:
         """Check the approvals that the node has signed by itself (TERM-15), and return their records."""
         bench, model, now = self._bench, self.model, self.now
         sent = dict.fromkeys(effect.message for effect in effects if isinstance(effect, Send))
-        signed = [message for message in sent if type(message) is Approvals and message is not given]
+        signed = [message for message in sent if type(message) is Approvals and message is not incoming]
         for approvals in signed:
             signers = model.counting(model.kept(approvals.record), now)
             is_due = bench.own not in signers and self._may_join(approvals.record, signers)
             bench.require(is_due, "the node approves by itself, which is not due")
-            dates = [one[:3] for one in approvals.signed]
+            dates = [approval[:3] for approval in approvals.signed]
             bench.expect(dates, [(bench.own, now, now + NEWCOMER_S)], "a newcomer's approval")
             self._check_own(effects, approvals)
             model.keep(approvals, now)
@@ -128,22 +144,26 @@ class ApprovalChecks:
         held = self._complete(offers)
         bench.require(held.keys() >= model.held.keys(), "complete approvals are forgotten")
         for record, approvals in held.items():
-            if approvals != (before := model.held.get(record)):
-                shown = (one for each in (before, *available) if each and each.record == record for one in each.signed)
-                is_known = {*shown, *self._unexpired(record).signed}.issuperset(approvals.signed)
+            if approvals != (previous := model.held.get(record)):
+                candidates = (
+                    one for each in (previous, *available) if each and each.record == record for one in each.signed
+                )
+                is_known = {*candidates, *self._unexpired(record).signed}.issuperset(approvals.signed)
                 bench.require(is_known and record in self._usable, "approvals that do not count are complete")
-                is_better = before is None or model.worth(approvals, now) > model.worth(before, now)
+                # `worth` ranks approvals by how many of voting, listing and proposing they allow.
+                is_better = previous is None or model.worth(approvals, now) > model.worth(previous, now)
                 bench.require(is_better, "complete approvals are replaced by others that are no better")
                 self._check_announced(effects, approvals)
         for approvals in available:
             if self._term.suffice(approvals.record, approvals.signers):
-                own = held.get(approvals.record)
-                is_kept = own is not None and model.worth(own, now) >= model.worth(approvals, now)
+                current = held.get(approvals.record)
+                is_kept = current is not None and model.worth(current, now) >= model.worth(approvals, now)
                 bench.require(is_kept, "complete approvals are not kept")
         model.held = held
         self._check_offers(offers)
 
     def _check_announced(self, effects: Sequence[Effect], approvals: Approvals) -> None:
+        """Check that new complete approvals are written to disk before they are broadcast."""
         encoded = approvals.encode()
         stored = [isinstance(effect, Persist) and effect.value == encoded for effect in effects]
         sent = [isinstance(effect, Broadcast) and effect.message == approvals for effect in effects]
@@ -152,6 +172,7 @@ class ApprovalChecks:
         self._check_woken()
 
     def _check_woken(self) -> None:
+        """Check that the instance got a `Pending` event, which lets it propose a border without transactions."""
         is_woken = any(isinstance(event, Pending) for event, _ in self._bench.inner)
         self._bench.require(is_woken, "the instance is not told that a border may be due")
 
@@ -177,15 +198,17 @@ class ApprovalChecks:
         sent = {message.record: message for message in messages if isinstance(message, SignsOfLife)}
         for record, held in model.held.items():
             signs, members = sent.pop(record, None), self._term.members(record)
+            # The change is open while its approvals are complete without the expired and withdrawn ones.
             is_open = model.allow(held, now) and (signs is not None or record not in just_approved)
             if is_open:
+                # A link to a validator counts as its sign of life (TERM-17).
                 model.seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
             is_due = is_open and bench.setup.active and bench.own in members
             expected = set(members) - {bench.own} if is_due else set()
             bench.expect(receivers(effects, signs), expected, "receivers of signs of life")
             if signs is not None:
-                known = model.signs.get(record, {})
-                recent = {node_id: known[node_id].issued for node_id in model.alive(known, now - RECENT_S)}
+                known_signs = model.signs.get(record, {})
+                recent = {node_id: known_signs[node_id].issued for node_id in model.alive(known_signs, now - RECENT_S)}
                 bench.expect(dict(one[:2] for one in signs.signed), recent | {bench.own: now}, "signs of life")
                 bench.expect(verdict(signs.claims), ACCEPTED, "the signatures of signs of life")
         bench.require(not sent, "signs of life are sent without complete approvals")
@@ -201,13 +224,16 @@ class ApprovalChecks:
             timely = model.timely(proposal.approvals, now).signers
             waits = not (term.suffice(record, timely) and model.runs(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
-        faults = faults_under(term.model, sum(term.seats.values()))
-        backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > faults)
+        # The node links to newcomers only if more seats approve their record than can be Byzantine.
+        tolerated = faults_under(term.model, sum(term.seats.values()))
+        backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > tolerated)
         bench.expect(set(bench.engine.newcomers()), set().union(*map(term.newcomers, backed)), "newcomers with links")
+        # Through its `frame`, the instance asks whether it may vote for a header (`check`), which nonce and mix hash
+        # its next block gets (`mark`), and whether to propose without transactions (`wanted`).
         frame = bench.inner_setup.frame
         for record, border in self._borders.items():
-            found = verdict(partial(frame.check, border, GENESIS, bench.now))
-            bench.expect(found, ACCEPTED if model.may_vote(record, now) else POSTPONED, "a proposed border")
+            actual = verdict(partial(frame.check, border, GENESIS, bench.now))
+            bench.expect(actual, ACCEPTED if model.may_vote(record, now) else POSTPONED, "a proposed border")
         for header in bench.built:
             model.built.setdefault(header.mix_hash, []).append(now)
         due = sorted(record.hash for record in model.held if model.may_propose(record, now))

@@ -1,19 +1,28 @@
-"""What a node knows of approvals, withdrawals and signs of life, by TERM-12 to TERM-21. Times are seconds."""
+"""Reference model of what a node knows of a validator change, by TERM-12 to TERM-21 of spec/terms.md.
+
+`approval_checks` compares the real engine with it. Times are seconds.
+
+A *term* is the period of one validator set (its `seats`). A *record* describes the next set, whose *newcomers* are no
+validators yet; the *border* is the block that switches to it. An *approval* is a signature of a record, or a
+*withdrawal* if its `expires` is 0. Approvals are *complete* (`suffice`) with quorums of both sets and all newcomers.
+*Signs of life* are signed heartbeats in the format of approvals.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from raclette.lab.hunt.term_rules.spec_terms import SpecTerm
 from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 
-# From the specification: the tolerated clock error, a leader's margin, the age of a leader's signs of life, the
-# lifetime of a newcomer's approval, and the time for which a withdrawal is passed on.
+# From the specification, in this order: the tolerated clock error; how long approvals must still last when a leader
+# proposes their border; the greatest age of a sign of life; the lifetime of a newcomer's approval; and the time for
+# which a withdrawal is passed on.
 AHEAD_S, MARGIN_S, RECENT_S, NEWCOMER_S, WEEK_S = 60, 20, 5, 300, 7 * 86_400
-# A leader's first and longest pause after a border.
+# A leader's first and longest back-off after it has built a border.
 RETRY_S, RETRY_MAX_S = 60, 480
 
 
 def rank(approval: Approval, now: int) -> tuple[bool, int]:
-    """Return the approval's place in the order of TERM-12."""
+    """Return the sort key of TERM-12: later approvals rank higher, but those dated too far ahead rank lowest."""
     return approval.issued <= now + AHEAD_S, approval.issued
 
 
@@ -25,19 +34,24 @@ class ApprovalModel:
 
     def __init__(self, term: SpecTerm, usable: Collection[TermRecord], is_linked: Callable[[bytes], bool]) -> None:
         self._term, self._usable, self._is_linked = term, usable, is_linked
+        # By validator: its highest-ranking approval or withdrawal, with the record that it names.
         self.latest: dict[bytes, tuple[TermRecord, Approval]] = {}
-        self.withdrawals: dict[bytes, Approval] = {}
+        self.withdrawals: dict[bytes, Approval] = {}  # by validator: its highest-ranking withdrawal
         self.held: dict[TermRecord, Approvals] = {}
-        self.signs: dict[TermRecord, dict[bytes, Approval]] = {}
-        self.seen: dict[bytes, int] = {}
+        self.signs: dict[TermRecord, dict[bytes, Approval]] = {}  # by record and signer: the latest sign of life
+        self.seen: dict[bytes, int] = {}  # by node: when it last showed a sign of life
         # By record hash: when the node has built its borders.
         self.built: dict[bytes, list[int]] = {}
-        self._of_newcomers: dict[TermRecord, dict[bytes, Approval]] = {}
+        self._of_newcomers: dict[TermRecord, dict[bytes, Approval]] = {}  # by record and signer
 
     def timely(self, approvals: Approvals, now: int) -> Approvals:
         """Return a message without the validators' approvals that are dated too far ahead (TERM-12)."""
-        ahead = {one for one in approvals.signed if one.expires and one.issued > now + AHEAD_S}
-        kept = (one for one in approvals.signed if one not in ahead or one.signer not in self._term.seats)
+        ahead = {approval for approval in approvals.signed if approval.expires and approval.issued > now + AHEAD_S}
+        kept = (
+            approval
+            for approval in approvals.signed
+            if approval not in ahead or approval.signer not in self._term.seats
+        )
         return Approvals(approvals.record, tuple(kept))
 
     def keep(self, approvals: Approvals, now: int) -> bool:
@@ -45,18 +59,23 @@ class ApprovalModel:
         record, is_new = approvals.record, False
         if record not in self._usable:
             return False
-        for one in approvals.signed:
-            if one.signer in self._term.seats:
-                is_new |= self._keep_of_validator(record, one, now)
+        for approval in approvals.signed:
+            if approval.signer in self._term.seats:
+                is_new |= self._keep_of_validator(record, approval, now)
+        # Newcomers' approvals are kept only for the records that some validator's latest approval names.
         self._of_newcomers = {named: self._of_newcomers.get(named, {}) for named, _ in self.latest.values()}
-        for one in approvals.signed if record in self._of_newcomers else ():
-            known = self._of_newcomers[record].get(one.signer)
-            if one.signer not in self._term.seats and one.expires and (known is None or known.issued < one.issued):
-                self._of_newcomers[record][one.signer], is_new = one, True
+        for approval in approvals.signed if record in self._of_newcomers else ():
+            known = self._of_newcomers[record].get(approval.signer)
+            if (
+                approval.signer not in self._term.seats
+                and approval.expires
+                and (known is None or known.issued < approval.issued)
+            ):
+                self._of_newcomers[record][approval.signer], is_new = approval, True
         return is_new
 
     def reconsider(self, now: int) -> None:
-        """Take in the complete approvals that count once more: one that was dated ahead may rank highest by now."""
+        """Apply the `held` approvals again as single ones, since one that was dated ahead may rank highest by now."""
         again = []
         for held in sorted(self.held.values(), key=lambda approvals: approvals.record.hash):
             if self.allow(held, now):
@@ -65,101 +84,108 @@ class ApprovalModel:
         for approvals in again:
             self.keep(approvals, now)
 
-    def _keep_of_validator(self, record: TermRecord, one: Approval, now: int) -> bool:
-        known = self.withdrawals.get(one.signer)
-        if not one.expires and (known is None or rank(one, now) > rank(known, now)):
-            self.withdrawals[one.signer] = one
-        if is_later := self._is_later(one, now):
-            self.latest[one.signer] = record, one
+    def _keep_of_validator(self, record: TermRecord, approval: Approval, now: int) -> bool:
+        known = self.withdrawals.get(approval.signer)
+        if not approval.expires and (known is None or rank(approval, now) > rank(known, now)):
+            self.withdrawals[approval.signer] = approval
+        if is_later := self._is_later(approval, now):
+            self.latest[approval.signer] = record, approval
         return is_later
 
-    def _is_later(self, one: Approval, now: int) -> bool:
-        return one.signer not in self.latest or rank(one, now) > rank(self.latest[one.signer][1], now)
+    def _is_later(self, approval: Approval, now: int) -> bool:
+        return approval.signer not in self.latest or rank(approval, now) > rank(self.latest[approval.signer][1], now)
 
     def counting(self, signed: Iterable[Approval], now: int) -> set[bytes]:
         """Return the signers whose approvals have neither expired nor been withdrawn."""
         pairs = ((one, self.withdrawals.get(one.signer)) for one in signed if now < one.expires)
-        return {one.signer for one, heeded in pairs if heeded is None or rank(heeded, now) <= rank(one, now)}
+        return {
+            one.signer for one, withdrawal in pairs if withdrawal is None or rank(withdrawal, now) <= rank(one, now)
+        }
 
     def kept(self, record: TermRecord) -> list[Approval]:
         """Return the single approvals of the record that the node keeps."""
-        of_validators = (one for named, one in self.latest.values() if named == record)
+        of_validators = (approval for named, approval in self.latest.values() if named == record)
         return [*of_validators, *self._of_newcomers.get(record, {}).values()]
 
     def allow(self, approvals: Approvals, now: int) -> bool:
-        """Return whether those of the approvals that count are complete."""
+        """Return whether the approvals are complete without the expired and the withdrawn ones."""
         return self._term.suffice(approvals.record, self.counting(approvals.signed, now))
 
     def worth(self, approvals: Approvals, now: int) -> int:
-        """Return for how many of voting, listing and proposing the approvals suffice."""
-        return self._last(approvals, now) + self.allow(approvals, now) + self._are_due(approvals, now)
+        """Return how many of three purposes the approvals serve: voting for, listing and proposing the change."""
+        return self._allow_vote(approvals, now) + self.allow(approvals, now) + self._are_due(approvals, now)
 
-    def _last(self, approvals: Approvals, now: int) -> bool:
+    def _allow_vote(self, approvals: Approvals, now: int) -> bool:
+        """Return whether the unexpired approvals are complete. Voters ignore withdrawals (TERM-21)."""
         return self._term.suffice(approvals.record, {one.signer for one in approvals.signed if now < one.expires})
 
     def _are_due(self, approvals: Approvals, now: int) -> bool:
+        """Return whether the approvals let a leader propose: they count, are timely, and outlast `MARGIN_S`."""
         lasting = (one for one in self.timely(approvals, now).signed if now + MARGIN_S < one.expires)
         return self._term.suffice(approvals.record, self.counting(lasting, now))
 
     def listed(self, now: int) -> dict[TermRecord, set[bytes]]:
-        """Return the open proposals with their signers."""
-        found = {}
+        """Return the open proposals with their signers: the records for which a validator's approval counts."""
+        proposals = {}
         for record in self._usable:
             signers, held = self.counting(self.kept(record), now), self.held.get(record)
             if held is not None and self.allow(held, now):
                 signers |= self.counting(held.signed, now)
             if not signers.isdisjoint(self._term.seats):
-                found[record] = signers
-        return found
+                proposals[record] = signers
+        return proposals
 
     def accepts(self, approvals: Approvals, now: int) -> bool:
         """Return whether a client may submit the approvals: each would count, or repeats what is known."""
         record, seats = approvals.record, self._term.seats
+        # A validator has named the record.
         is_named = record in self._of_newcomers or not approvals.signers.isdisjoint(seats)
 
-        def is_acceptable(one: Approval) -> bool:
-            if one.issued > now + AHEAD_S or 0 < one.expires <= now:
+        def is_acceptable(approval: Approval) -> bool:
+            if approval.issued > now + AHEAD_S or 0 < approval.expires <= now:
                 return False
-            if one.signer not in seats:
-                return is_named and one.signer in record.validators and bool(one.expires)
-            named, latest = self.latest.get(one.signer, (record, one))
-            return self._is_later(one, now) or (named, bool(latest.expires)) == (record, bool(one.expires))
+            if approval.signer not in seats:
+                return is_named and approval.signer in record.validators and bool(approval.expires)
+            named, latest = self.latest.get(approval.signer, (record, approval))
+            return self._is_later(approval, now) or (named, bool(latest.expires)) == (record, bool(approval.expires))
 
         return record in self._usable and all(map(is_acceptable, approvals.signed))
 
     def note_signs(self, signs: Approvals, now: int) -> None:
         """Take in signs of life (TERM-18)."""
-        for one in signs.signed if signs.record in self.held else ():
+        for sign in signs.signed if signs.record in self.held else ():
             known = self.signs.setdefault(signs.record, {})
-            is_new = one.signer not in known or known[one.signer].issued < one.issued
-            if is_new and now - AHEAD_S <= one.issued <= now + AHEAD_S:
-                known[one.signer], self.seen[one.signer] = one, now
+            is_new = sign.signer not in known or known[sign.signer].issued < sign.issued
+            if is_new and now - AHEAD_S <= sign.issued <= now + AHEAD_S:
+                known[sign.signer], self.seen[sign.signer] = sign, now
 
     def alive(self, nodes: Iterable[bytes], since: int) -> set[bytes]:
         """Return those of the nodes that have shown a sign of life since this time (TERM-17)."""
         return {node_id for node_id in nodes if self._is_linked(node_id) or self.seen.get(node_id, -1) >= since}
 
     def runs(self, record: TermRecord, since: int) -> bool:
+        """Return whether a quorum of the record's set has shown a sign of life since this time."""
         return self._term.is_quorum(record.seats, self.alive(record.validators, since))
 
     def may_vote(self, record: TermRecord, now: int) -> bool:
-        """TERM-21."""
-        return record in self.held and self._last(self.held[record], now)
+        """Return whether the node may vote for the record's border (TERM-21)."""
+        return record in self.held and self._allow_vote(self.held[record], now)
 
     def may_propose(self, record: TermRecord, now: int) -> bool:
-        """TERM-20, on an idle chain."""
+        """Return whether the node may propose the border of a held record, on an idle chain (TERM-20)."""
         is_due = self._are_due(self.held[record], now) and now >= self._retry_at(record.hash)
         return is_due and self.runs(record, now - RECENT_S)
 
     def _retry_at(self, record_hash: bytes) -> int:
+        """Return the end of the leader's back-off, which doubles with each border that it has built for the record."""
         times = self.built.get(record_hash)
         return times[-1] + min(RETRY_S << (len(times) - 1), RETRY_MAX_S) if times else 0
 
     def deadlines(self) -> Iterator[int]:
-        """Yield the times at which an answer may change."""
-        held = (one for approvals in self.held.values() for one in approvals.signed)
-        for one in (*held, *(one for record in self._of_newcomers for one in self.kept(record))):
-            yield from (one.expires, one.expires - MARGIN_S, one.issued - AHEAD_S)
+        """Yield the times at which a result of this model may change without a new message."""
+        held = (approval for approvals in self.held.values() for approval in approvals.signed)
+        for approval in (*held, *(approval for record in self._of_newcomers for approval in self.kept(record))):
+            yield from (approval.expires, approval.expires - MARGIN_S, approval.issued - AHEAD_S)
         yield from (withdrawal.issued + WEEK_S for withdrawal in self.withdrawals.values())
         yield from (seen + RECENT_S + 1 for seen in self.seen.values())
         yield from map(self._retry_at, self.built)

@@ -1,4 +1,11 @@
-"""The trial `approvals`: a node gets approvals, withdrawals and signs of life with dates at the limits of the rules."""
+"""The trial `approvals`: a node gets approvals, withdrawals and signs of life with dates at the limits of the rules.
+
+The node runs alone on a `Bench`. After each input, `ApprovalChecks` compares it with a model of spec/terms.md.
+
+A *term* is the period of one validator set (its `seats`). A *record* describes the next set, whose *newcomers* are no
+validators yet; `members` are the nodes of both sets. An *approval* is a signature of a record, or a *withdrawal* if it
+expires at 0. *Signs of life* are signed heartbeats. Repeated entries in the tuples below make a choice more likely.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -18,7 +25,8 @@ from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.world import NON_VALIDATOR
 
-# Seconds from now.
+# Dates of issue and lifetimes, in seconds from now. They surround the tolerated clock error (`AHEAD_S`), and the time
+# that approvals must still last when a leader acts on them (`MARGIN_S`).
 _ODD_DATES = (-WEEK_S + 2, -AHEAD_S - 1, -AHEAD_S, -1, 1, AHEAD_S, AHEAD_S + 1, AHEAD_S + 2, AHEAD_S + MARGIN_S + 1)
 _SHORT_LIVES = (0, 1, 2, MARGIN_S, MARGIN_S + 1, MARGIN_S + 2, 2 * MARGIN_S, 2 * AHEAD_S)
 
@@ -28,19 +36,22 @@ class ApprovalTrial:
 
     def __init__(self, adapter: Adapter, random: Random) -> None:
         self._random, drawn = random, adapter.draw_parameters(random)
-        founders, seats = draw_seats(random, 3, 5), draw_seats(random, 1, 4)
+        founders, seats = draw_seats(random, 3, 5), draw_seats(random, 1, 4)  # the sets of genesis and of the next term
         own = random.choice((*seats, *seats, *founders, random.choice(NODES)))
+        # As a founder the node gets weight 1, so that it is no quorum. APPROVED names the invariant under test.
         self.bench = bench = Bench(APPROVED, adapter, drawn, founders | dict.fromkeys(founders.keys() & {own}, 1), own)
-        bench.setup = bench.setup._replace(active=random.chance(7, 8))
+        bench.setup = bench.setup._replace(active=random.chance(7, 8))  # an inactive node only follows
         bench.linked.update(random.choice((NODES, NODES, ())))
         self._term = bench.first
         first, rival = (self._term.next_record(each, drawn) for each in (seats, draw_seats(random, 1, 4)))
+        # A record with an unknown parameter is ignored, unless its version of the rules is unknown too (TERM-13). So is
+        # a record of another chain or term (TERM-10).
         unknown = replace(first, settings=b'{"unknown":1}')
         usable = first, rival, replace(unknown, rules=2)
-        wrong = unknown, replace(first, previous=first.hash), replace(first, number=2)
-        self._records = (*[first] * 12, *[rival] * 3, usable[2], *wrong)
-        self._checks = ApprovalChecks(bench, (*usable, *wrong), usable)
-        self._sent: list[tuple[bytes, Approvals]] = []
+        unusable = unknown, replace(first, previous=first.hash), replace(first, number=2)
+        self._records = (*[first] * 12, *[rival] * 3, usable[2], *unusable)
+        self._checks = ApprovalChecks(bench, (*usable, *unusable), usable)
+        self._sent: list[tuple[bytes, Approvals]] = []  # (message prefix, content), for replays
 
     def run(self, steps: int) -> None:
         """Give the node so many drawn inputs. Raises Violation."""
@@ -75,7 +86,10 @@ class ApprovalTrial:
         return Approvals(record, tuple(signed))
 
     def _others(self, nodes: Sequence[bytes]) -> list[bytes]:
-        """Return the nodes without this one, if that approves only by itself."""
+        """Return the nodes for which the trial may sign. The tested node is omitted unless it is a validator.
+
+        As a newcomer, it must sign its approval by itself (TERM-15).
+        """
         return [node_id for node_id in nodes if node_id != self.bench.own or node_id in self._term.seats]
 
     def _single_approval(self) -> None:
@@ -99,9 +113,10 @@ class ApprovalTrial:
         random, known = self._random, self._checks.model.withdrawals
         record = random.choice(self._records)
         signer = random.choice(self._others([*self._term.members(record), *known, *known]))
-        self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, 0),)))
+        self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, expires=0),)))
 
     def _own_approval(self) -> None:
+        """Submit an approval or withdrawal with the node's own key, as its operator does."""
         bench, record = self.bench, self._random.choice(self._records)
         expires = self._random.choice((0, *[self._checks.now + WEEK_S] * 2))
         approvals = Approvals(record, (self._approval(record, bench.own, expires),))
@@ -116,7 +131,7 @@ class ApprovalTrial:
         for signer in random.choice((nodes, nodes, random.sample(nodes, 1), [NON_VALIDATOR])):
             issued = now + random.choice((0, random.choice(_ODD_DATES)))
             signature = SIGNATURES.signer(signer).sign(digest_of("raclette/terms/life", record.hash, issued))
-            signed.append(Approval(signer, issued, 0, signature))
+            signed.append(Approval(signer, issued, expires=0, signature=signature))
         self._deliver(SIGNS_OF_LIFE, Approvals(record, tuple(signed)))
 
     def _replay(self) -> None:
@@ -127,7 +142,7 @@ class ApprovalTrial:
         bench, random = self.bench, self._random
         bench.linked.clear()
         bench.linked.update(random.sample(NODES, random.choice((0, 0, 3, 5, len(NODES)))))
-        bench.is_ready = random.chance(2, 3)
+        bench.is_ready = random.chance(2, 3)  # whether it may approve as a newcomer
         self._wait_until(self._checks.now)
 
     def _restart(self) -> None:
@@ -137,12 +152,14 @@ class ApprovalTrial:
         """Go to the second before one of the next deadlines, and then to that deadline."""
         now = self._checks.now
         ahead = sorted({time for time in self._checks.model.deadlines() if time > now})
+        # Mostly avoid the deadlines that are days away, at which the ordinary approvals expire.
         near = [time for time in ahead if time < now + WEEK_S // 2] or self._random.choice((ahead, [], []))
         deadline = self._random.choice(near[:2] or [now + 1])
         self._wait_until(deadline - 1)
         self._wait_until(deadline)
 
     def _wait_until(self, time: int) -> None:
+        """Set the clock to `time` (s), and give the engine an event: its periodic timer, or a neutral `Pending`."""
         bench = self.bench
         bench.now = time * SECOND
         if TICK in bench.timers and self._random.chance(2, 3):
@@ -153,8 +170,8 @@ class ApprovalTrial:
     def _is_accepted(self, approvals: Approvals) -> bool:
         """Check and return the answer to a client that submits the approvals."""
         bench, accepts = self.bench, self._checks.model.accepts(approvals, self._checks.now)
-        found = verdict(lambda: bench.engine.check_approvals(approvals, bench.now))
-        bench.expect(found, ACCEPTED if accepts else REFUSED, "a client's approvals")
+        actual = verdict(lambda: bench.engine.check_approvals(approvals, bench.now))
+        bench.expect(actual, ACCEPTED if accepts else REFUSED, "a client's approvals")
         return accepts
 
     def _deliver(self, kind: bytes, approvals: Approvals) -> None:
@@ -165,11 +182,12 @@ class ApprovalTrial:
         is_of_members = approvals.signers.issubset(term.members(record))
         is_read = is_next and is_of_members and (len(approvals.signed) == 1 or approvals.signers & term.seats.keys())
         message = bench.engine.decode(kind + approvals.encode())
+        # The engine decodes a message that it drops as a *closed* placeholder.
         bench.expect(is_closed(message), not is_read, "whether the message is dropped unverified")
         bench.expect(verdict(message.claims), ACCEPTED, "the message's signatures")
         if kind == APPROVALS:
             self._is_accepted(approvals)
-        # Approvals of another term may have been decoded before a border.
+        # Pass approvals of another term without the decoder, as if they had been decoded before the term changed.
         effects = bench.handle(
             Received(bench.now, NON_VALIDATOR, message if is_next or kind != APPROVALS else approvals)
         )

@@ -1,4 +1,8 @@
-"""The host of one outer engine without peers: chain, records, clock and links."""
+"""Test host of one `TermsEngine` without peers: its chain, database records, clock and links.
+
+That *outer* engine changes the validators, by running one *instance* (inner engine) of a consensus protocol for each
+*term*, the period of one validator set. The hunt's tactic `term-rules` feeds it events here and checks its effects.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
@@ -26,19 +30,19 @@ from raclette.sim.harness.replica import CHAIN_ID, apply_to_chain
 from raclette.sim.harness.world import EPOCH_S
 
 NODES = tuple(map(replica_id, range(7)))
-SIGNATURES = IdealSignatures(b"world")
+SIGNATURES = IdealSignatures(b"world")  # simulated signatures, so that a test can sign as any node
 GENESIS = Header(parent_hash=ZERO_HASH, number=0, timestamp=EPOCH_S, extra_data=b"hunt")
 ACCEPTED, REFUSED, POSTPONED = "accepted", "refused", "postponed"
 
 
 def draw_seats(random: Random, least: int, most: int) -> dict[bytes, int]:
-    """Draw a set of validators, with or without weights."""
+    """Draw `least` to `most` validators, and return their weights by node id."""
     weights = random.choice(((1,), (1, 1, 2, 3)))
     return {node_id: random.choice(weights) for node_id in random.sample(NODES, random.between(least, most))}
 
 
 def verdict(check: Callable[[], Iterable[Claim] | None]) -> str:
-    """Return the result of a check, with the signatures that it asks for."""
+    """Run a check, verify the signatures (claims) that it returns, and give ACCEPTED, REFUSED or POSTPONED."""
     try:
         return ACCEPTED if all(map(SIGNATURES.holds, check() or ())) else REFUSED
     except NotYet:
@@ -77,6 +81,7 @@ class _Observed:
             bench.built.append(block.header)
             return block
 
+        # Observe only the engine that runs a term, which sees the chain through a `TermView`.
         if isinstance(setup.chain, TermView):
             build, setup.chain.build = setup.chain.build, record_build  # type: ignore[method-assign]
             bench.inner_setup, engine.handle = setup, record  # type: ignore[method-assign]
@@ -88,6 +93,8 @@ class Bench:
 
     `inner` has the instance's events and effects within the last event, and `inner_setup` the instance's arguments.
     If set, `instead` replaces the inner engine's next event.
+
+    `founders` has the weights of the genesis validators, and `drawn` the protocol's parameters.
     """
 
     engine: TermsEngine
@@ -101,15 +108,16 @@ class Bench:
         weights = tuple(founders.values())
         parameters = adapter.parameters({**drawn, "weights": list(weights)}, list(founders))
         record = TermRecord(0, ZERO_HASH, tuple(founders), weights, encode_parameters(parameters))
+        # Term 0, as the specification defines it.
         self.first = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters)
         self.chain = LightChain(CHAIN_ID, GENESIS)
-        self.setup = EngineSetup(parameters, self.chain, SIGNATURES.signer(own), own[:20], {})
-        self.now = EPOCH_S * SECOND
-        self.records: dict[bytes, bytes] = {}
+        self.setup = EngineSetup(parameters, self.chain, SIGNATURES.signer(own), beneficiary=own[:20], records={})
+        self.now = EPOCH_S * SECOND  # ns
+        self.records: dict[bytes, bytes] = {}  # the engine's database
         # The delay of each timer that is set.
         self.timers: dict[str, int] = {}
-        self.linked: set[bytes] = set()
-        self.is_ready = True
+        self.linked: set[bytes] = set()  # the nodes that count as connected
+        self.is_ready = True  # whether it may approve a set that it joins (TERM-15 in spec/terms.md)
         self.inner: list[tuple[Event, tuple[Effect, ...]]] = []
         # The blocks that the instance has built within the last event.
         self.built: list[Header] = []
@@ -154,7 +162,7 @@ class Bench:
     def require(self, holds: object, fault: str) -> None:
         """Report `fault` unless the condition holds."""
         if not holds:
-            Violation(self._name, f"after {self.step}: {fault}", 0).report()
+            Violation(self._name, f"after {self.step}: {fault}", node=0).report()
 
     def expect(self, found: object, expected: object, what: str) -> None:
         """Report a difference in `what`."""

@@ -1,4 +1,15 @@
-"""The trial `borders`: a node follows a history of borders and resets, by every way in which blocks reach it."""
+"""The trial `borders`: a node follows a history of borders and resets, by every way in which blocks reach it.
+
+The node runs alone on a `Bench`, whose `require` and `expect` report violations of the rules in spec/terms.md.
+
+A *term* is the period of one validator set, in which one *instance* of the consensus protocol runs. It starts above its
+`base` block. It ends at a *border*, a block that names the approved *record* of the next set, or at a *reset* that the
+operator orders. *Fillers* above a border only help to certify it. A *handover* is a message with a border and its
+certificate. A *label* is the prefix that assigns a message or certificate to its term.
+
+A `Stage` is one prepared term: its `ordinary` blocks, the block `marked` as border, the blocks `above` that (a true
+filler, then invalid ones), and its actual `end`. A block's `inner` certificate is the protocol's own, without a label.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -36,11 +47,12 @@ class BorderTrial:
         self._adapter, self._random, self._drawn = adapter, random, adapter.draw_parameters(random)
         founders = draw_seats(random, 1, 3)
         self.bench = bench = Bench(BORDERS, adapter, self._drawn, founders, random.choice((*founders, *NODES)))
+        # A proven ancestor without a certificate becomes final once it is `descendants_max` blocks deep (TERM-36).
         bench.setup = bench.setup._replace(descendants_max=random.choice((0, 0, 1, 2, bench.setup.descendants_max)))
         bench.linked.update(NODES)
         self._stages: Sequence[Stage] = ()
         self._headers = {bench.first.base.hash: bench.first.base}
-        self._ordered: list[Border] = []
+        self._ordered: list[Border] = []  # the resets that the node has been given
         # The certificates that the node has made for borders, by their hash.
         self._made: dict[bytes, bytes] = {}
         self._final = 0
@@ -53,11 +65,11 @@ class BorderTrial:
             self._headers |= {one.header.hash: one.header for one in (*stage.ordinary, stage.marked, *stage.above)}
         bench.start()
         check_borders(bench, self._stages, random)
-        if random.chance(1, 2):  # a node that joins has all files from its start
+        if random.chance(1, 2):  # a joining node is given all resets at its start
             for stage in self._stages:
                 self._order(stage.end)
         for stage in self._stages:
-            if self._terms()[-1] == stage.term:
+            if self._terms()[-1] == stage.term:  # a reset may have ended this term already
                 bench.step = f"the start of term {stage.term.number}"
                 self._follow(stage)
             self._check_ended(stage)
@@ -74,38 +86,44 @@ class BorderTrial:
     # --- inputs -------------------------------------------------------------------------------------------------------
 
     def _follow(self, stage: Stage) -> None:
+        """Take the node from the start of the stage's term to its end, by a random route."""
         bench, random, term, end = self.bench, self._random, stage.term, stage.end
         is_approved = False
         if stage.is_stopped:
             self._check_stopped(stage)
         else:
             self._check_running(stage)
-            # Approvals leave records that must go with the term.
+            # Approvals leave database entries that the term's end must delete. A node that is a quorum by itself gets
+            # none yet, since it could make a border of its own.
             is_approved = not term.is_quorum(term.seats, [bench.own]) and random.chance(3, 4)
         if is_approved:
             self._approve(stage, bench.now // SECOND)
         if random.chance(1, 2):
             self._order(end)
-        for one in stage.ordinary[: end.header.number - term.base.number]:
-            is_reset_block = one.header == end.header
+        for certified in stage.ordinary[: end.header.number - term.base.number]:
+            is_reset_block = certified.header == end.header
             if is_reset_block and end in self._ordered:
                 above = next(
                     other for other in (*stage.ordinary, stage.marked) if other.header.number > end.header.number
                 )
                 self._check_header("a header above a reset's block", above.header, POSTPONED)
             if random.chance(1, 2) or (is_reset_block and end not in self._ordered):
-                self._offer("a certified block", one.block, term.certificate(one.inner), one.header.number)
+                self._offer(
+                    "a certified block", certified.block, term.certificate(certified.inner), certified.header.number
+                )
             else:
                 depth = 0 if is_reset_block else bench.setup.descendants_max
-                self._offer("an ancestor", one.block, None, one.header.number - depth)
+                self._offer("an ancestor", certified.block, None, certified.header.number - depth)
         if end.is_reset:
             self._order(end)
+        # The node ignores approvals of a record with an unknown parameter, so it cannot complete that border itself.
         elif UNKNOWN not in end.record.parameters and random.chance(1, 2):  # TERM-13
             self._decide(stage, is_approved=is_approved)
         else:
             self._pass_border(stage)
 
     def _approve(self, stage: Stage, issued: int) -> tuple[Effect, ...]:
+        """Give the node approvals of the next record from all validators of both sets, dated `issued` (s)."""
         bench, record = self.bench, stage.end.record
         return bench.handle(
             Received(bench.now, NON_VALIDATOR, approvals_of(record, stage.term.members(record), issued))
@@ -116,14 +134,15 @@ class BorderTrial:
         bench, random, border = self.bench, self._random, stage.marked.header
         witness = random.choice((stage.marked, *[*stage.above[:1]] * 3))
         bench.step = f"the instance's certificate of block {witness.header.number}"
-        bench.chain.check(stage.marked.block)
+        bench.chain.check(stage.marked.block)  # this also stores the block
+        # The bench passes this event to the instance in place of the `Pending`, bypassing the outer engine.
         bench.instead = BlockReceived(bench.now, NON_VALIDATOR, witness.block, witness.inner)
         effects = bench.handle(Pending(bench.now))
         if not is_approved:
             bench.require(bench.chain.head.number < border.number, "the term ends without approvals")
             bench.handle(Pending(bench.now))
             bench.require(not bench.inner, "the instance goes on")
-            # They may have expired, or be dated ahead: a quorum has voted.
+            # The approvals may have expired or be dated ahead. That does not matter once a quorum has voted (TERM-30).
             effects = self._approve(stage, bench.now // SECOND + random.choice((0, -2 * WEEK_S, WEEK_S)))
         self._final, certificate = border.number, bench.chain.certificate(border.hash)
         bench.expect(bench.chain.head.number, border.number, "the head")
@@ -132,6 +151,7 @@ class BorderTrial:
         self._settle(effects)
 
     def _order(self, end: Border) -> None:
+        """Order the reset as the node's operator; do nothing if `end` is an ordinary border."""
         bench = self.bench
         if end.is_reset:
             bench.step = f"the reset to term {end.record.number}"
@@ -140,21 +160,26 @@ class BorderTrial:
             self._settle(bench.handle(Received(bench.now, bench.own, Reset(end))))
 
     def _offer(self, what: str, block: Block, certificate: bytes | None, final: int = 0) -> None:
-        """Deliver a block, without a `certificate` as a proven ancestor. It must make the height `final` final."""
+        """Deliver a block, after which the height `final` must be final.
+
+        If `certificate` is None, the block comes as one that sync has proven by a descendant's certificate.
+        """
         bench = self.bench
         bench.step, self._final = f"{what} at height {block.number}", max(self._final, final)
         kind = AncestorReceived if certificate is None else BlockReceived
         self._settle(bench.handle(kind(bench.now, NON_VALIDATOR, block, certificate or b"")))
 
     def _pass_border(self, stage: Stage) -> None:
+        """Deliver the border with its certificate from a peer: as a synced block, or in a handover."""
         bench, random, end, block = self.bench, self._random, stage.end, stage.marked.block
         handover = Received(bench.now, NON_VALIDATOR, bench.engine.decode(HANDOVER + end.encode()))
         if bench.chain.block(block.hash) is None:
             bench.step = "a handover without its block"
             bench.require(Fetch(NON_VALIDATOR, block.hash) in bench.handle(handover), "the block is not fetched")
         is_reset_block = any(reset.header == block.header for reset in self._ordered)
-        for one in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
-            self._offer("a false ancestor", one.block, None)
+        # Neither a border nor a block above it may become final as a mere ancestor.
+        for certified in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
+            self._offer("a false ancestor", certified.block, None)
         if random.chance(1, 2):
             self._offer("a border", block, end.certificate, block.number)
         else:
@@ -163,17 +188,18 @@ class BorderTrial:
             self._settle(bench.handle(handover))
 
     def _settle(self, effects: tuple[Effect, ...]) -> None:
-        """Let a term begin that is due, perhaps by a restart, and check the node."""
+        """Start any term that is due, by the timer BEGIN or by a restart, and check the node's terms and database."""
         bench, terms = self.bench, self._terms()
         bench.expect(bench.chain.finalized.number, self._final, "the last final block")
+        # The instance's genesis is its term's base, so this holds while the next instance has not started.
         is_at_border = bench.chain.finalized.nonce == BORDER and bench.inner_setup.chain.genesis.number < self._final
         if is_at_border and BEGIN in bench.timers:
             self._check_nothing_deleted(effects)
         begun = bench.start() if self._random.chance(1, 5) else None
         while BEGIN in bench.timers:
             begun = (*(begun or ()), *bench.fire(BEGIN))
-        found = [(term.record, term.base.hash, term.domain) for term in bench.engine.terms.all]
-        bench.expect(found, [(term.record, term.base.hash, term.domain) for term in terms], "the terms")
+        actual = [(term.record, term.base.hash, term.domain) for term in bench.engine.terms.all]
+        bench.expect(actual, [(term.record, term.base.hash, term.domain) for term in terms], "the terms")
         if begun is not None and len(terms) > 1:
             self._check_handover(self._stages[len(terms) - 2], (*effects, *begun))
         self._check_records(terms)
@@ -183,9 +209,14 @@ class BorderTrial:
     def _check_nothing_deleted(self, effects: Sequence[Effect]) -> None:
         """Check that the event which ends a term deletes only what the instance has deleted (TERM-25)."""
         inner = (effect for _, done in self.bench.inner for effect in done)
-        own = tuple(effect.key for effect in inner if isinstance(effect, Persist) and effect.value is None)
+        deleted_by_instance = tuple(
+            effect.key for effect in inner if isinstance(effect, Persist) and effect.value is None
+        )
         deleted = (effect.key for effect in effects if isinstance(effect, Persist) and effect.value is None)
-        self.bench.require(all(key.endswith(own) for key in deleted), "records are deleted before the term has ended")
+        # The outer engine may prefix the instance's keys.
+        self.bench.require(
+            all(key.endswith(deleted_by_instance) for key in deleted), "records are deleted before the term has ended"
+        )
 
     def _check_handover(self, ended: Stage, effects: Sequence[Effect]) -> None:
         """Check the handovers of a term's start (TERM-26)."""
@@ -196,12 +227,14 @@ class BorderTrial:
         )
 
     def _check_records(self, terms: Sequence[SpecTerm]) -> None:
-        """Check that the node keeps its resets, and no record of an earlier term (TERM-25)."""
+        """Check that the node's database has its resets, and no entry of an earlier term (TERM-25)."""
         bench, records = self.bench, self.bench.records
         bench.require(all(reset.encode() in records.values() for reset in self._ordered), "a reset is not on disk")
         if any(not stage.end.is_reset for stage in self._stages[: len(terms) - 1]):
+            # This key raises the database's format version.
             bench.require(TERMS_BEGUN in records, "earlier releases would still open the database")
         for key, value in records.items() if len(terms) > 1 else ():
+            # The keys of term 0's instance have no prefix; those of later ones begin with RECORDS and the label.
             is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
             bench.require(not is_of_instance or key.startswith(RECORDS + terms[-1].label), "an old record remains")
             bench.require(not key.startswith(APPROVED) or terms[-1].id in value, "old approvals remain")
@@ -216,16 +249,17 @@ class BorderTrial:
         bench, term, record = self.bench, stage.term, stage.end.record
         current = bench.engine.terms.current
         bench.expect(bench.engine.status().get("stopped"), None, "why the node has stopped")
+        # A weight above 1 switches the parameter `alternate` on, unless it is set already (TERM-9).
         successor = current.successor(record.seats).parameters.get("alternate")
         alternate = term.record.parameters.get("alternate", max(record.weights) > 1 or None)
         bench.expect(successor, alternate, "the parameter alternate of the next record")
         for case in cases_of(stage, self._random):
             check_case(bench, stage, case)
         if not stage.end.is_reset:
-            for one in (*stage.ordinary, stage.marked, *stage.above[:1]):
-                self._check_header("a true header", one.header, ACCEPTED)
-            for one in stage.above[1:2]:
-                self._check_header("a filler of another border", one.header, REFUSED)
+            for certified in (*stage.ordinary, stage.marked, *stage.above[:1]):
+                self._check_header("a true header", certified.header, ACCEPTED)
+            for certified in stage.above[1:2]:
+                self._check_header("a filler of another border", certified.header, REFUSED)
             for later in self._stages[term.number + 1 :][:1]:
                 first = (*later.ordinary, later.marked)[0]
                 self._check_header("a header above a border that is not final", first.header, POSTPONED)
@@ -234,16 +268,20 @@ class BorderTrial:
         self._check_frame(stage)
 
     def _check_frame(self, stage: Stage) -> None:
-        """Check what the instance would build and vote for above a border (TERM-3, TERM-22)."""
+        """Check what the instance would build and vote for above a border (TERM-3, TERM-22).
+
+        The instance asks its `frame` which mix hash and nonce its next block gets (`mark`), whether a proposed header
+        has the right ones (`check`), and whether a block is justified without transactions (`worth`).
+        """
         bench, border, frame = self.bench, stage.marked.header, self.bench.inner_setup.frame
         filler = replace(border, number=border.number + 1, nonce=FILLER, mix_hash=border.hash)
         for parent in (border, filler):
             bench.expect(frame.mark(parent, bench.now), Mark(border.hash, FILLER), "the mark above a border")
             for header in (filler, border, replace(filler, nonce=ZERO_NONCE), replace(filler, mix_hash=filler.hash)):
-                found = verdict(partial(frame.check, header, parent, bench.now))
-                bench.expect(found, ACCEPTED if header is filler else REFUSED, "a proposal above a border")
-        found = verdict(partial(frame.check, filler, stage.term.base, bench.now))
-        bench.expect(found, REFUSED, "a filler without a border")
+                actual = verdict(partial(frame.check, header, parent, bench.now))
+                bench.expect(actual, ACCEPTED if header is filler else REFUSED, "a proposal above a border")
+        actual = verdict(partial(frame.check, filler, stage.term.base, bench.now))
+        bench.expect(actual, REFUSED, "a filler without a border")
         bench.expect([frame.worth(Block(one)) for one in (border, filler)], [True, False], "worth of border and filler")
 
     def _check_stopped(self, stage: Stage) -> None:
@@ -253,6 +291,7 @@ class BorderTrial:
         bench.require("stopped" in bench.engine.status(), "the node does not say that it has stopped")
         self._check_header("a header of unknown rules", first.header, POSTPONED)
         check_case(bench, stage, Case("a certificate of unknown rules", first.header, certificate, POSTPONED))
+        # A *closed* message is the placeholder for one that the engine drops unread.
         bench.require(is_closed(bench.engine.decode(ENVELOPE + stage.term.label)), "a message of unknown rules is read")
         self._offer("a block of unknown rules", first.block, certificate)
         self._offer("an ancestor of unknown rules", first.block, None)
@@ -263,12 +302,13 @@ class BorderTrial:
         self._check_answers(stage)
         blocks = (*stage.ordinary, stage.marked, *stage.above)
         is_next_stopped = bool(bench.engine.terms.current.problem)
+        # The term's last block, and the one above it.
         for one in blocks[: end.header.number - term.base.number + 1][-2:]:
             certificate = term.certificate(one.inner)
             if one.header == end.header:
-                true = Case("a term's last block", one.header, end.certificate or certificate, ACCEPTED)
-                check_case(bench, stage, true)
-                self._offer("a term's last block again", one.block, true.certificate)
+                valid = Case("a term's last block", one.header, end.certificate or certificate, ACCEPTED)
+                check_case(bench, stage, valid)
+                self._offer("a term's last block again", one.block, valid.certificate)
             elif one.header.number > end.header.number:
                 expected = POSTPONED if is_next_stopped else REFUSED
                 check_case(bench, stage, Case("a block of retired validators", one.header, certificate, expected))
@@ -282,6 +322,7 @@ class BorderTrial:
         validator = ended.term.record.validators[0]
 
         def answered(peer: bytes, term_label: bytes, after: int) -> set[bytes]:
+            """Send a message with this label, `after` ns into the term; return who gets a handover in reply."""
             bench.now, bench.step = began + after, f"a message of another term, {after} ns into term {current.number}"
             message = bench.engine.decode(ENVELOPE + term_label + b"unread")
             bench.require(is_closed(message), "it is read")
@@ -294,7 +335,7 @@ class BorderTrial:
         for after, expected in ((ANSWER_NS, due), (2 * ANSWER_NS - 1, set()), (2 * ANSWER_NS, due)):
             bench.expect(answered(validator, ended.term.label, after), expected, "receivers of the handover")
         bench.expect(bench.engine.peers_ahead, set(), "peers in a later term")
-        answered(validator, label(current.number + 1, 0, 0), 2 * ANSWER_NS)
+        answered(validator, label(current.number + 1, base=0, domain=0), 2 * ANSWER_NS)
         bench.expect(bench.engine.peers_ahead, {validator}, "peers in a later term")
         bench.require(bench.engine.heard_term > current.number, "the later term is not noted")
         bench.engine.peers_ahead.clear()

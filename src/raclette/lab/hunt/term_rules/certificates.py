@@ -1,4 +1,13 @@
-"""Certificates and lists of borders that a verifier must accept, and those just beyond a rule (TERM-30 to TERM-33)."""
+"""Certificates and lists of borders that a verifier must accept, and those just beyond a rule (TERM-30 to TERM-33).
+
+These are test cases for the rules in spec/terms.md. A *term* is the period of one validator set. It starts above its
+`base` block and ends at a *border*, whose certificate includes *approvals* of the next set's *record*. A *reset* is a
+border without a certificate, which the user must trust. A *handover* is a message with a border.
+
+A `Stage` is one prepared term: its `ordinary` blocks, the block `marked` as border, and the blocks `above` it. Only the
+first of those is a true *filler*, whose certificate may stand in for the border's. A block's `inner` certificate is the
+protocol's own. After term 0 it needs a *label* in front: the term's number, base height and signing `domain`.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -28,21 +37,25 @@ class Case(NamedTuple):
 
 
 def cases_of(stage: Stage, random: Random) -> Iterator[Case]:
-    """Yield the cases of a term that runs."""
+    """Yield the cases for a term whose rules the node knows. The default verdict is REFUSED."""
     term, number, base = stage.term, stage.term.number, stage.term.base.number
-    for one in stage.ordinary[-1:]:
-        header = one.header
-        yield Case("a block's certificate", header, term.certificate(one.inner), ACCEPTED)
+    for certified in stage.ordinary[-1:]:
+        header = certified.header
+        yield Case("a block's certificate", header, term.certificate(certified.inner), ACCEPTED)
         yield Case("a certificate of another block", header, term.certificate(stage.marked.inner))
         yield Case(
-            "a certificate with a label that it must lack or have", header, (b"" if number else term.label) + one.inner
+            "a certificate with a label that it must lack or have",
+            header,
+            (b"" if number else term.label) + certified.inner,
         )
-        yield Case("a label with another base", header, label(number, base + 1, term.domain) + one.inner)
-        yield Case("a label with another domain", header, label(number, base, term.domain ^ 1) + one.inner)
-        yield Case("a label of the next term", header, label(number + 1, base, term.domain) + one.inner, POSTPONED)
-    for one in stage.above:
-        if one.header.nonce == FILLER:
-            yield Case("a filler's certificate", one.header, term.certificate(one.inner))
+        yield Case("a label with another base", header, label(number, base + 1, term.domain) + certified.inner)
+        yield Case("a label with another domain", header, label(number, base, term.domain ^ 1) + certified.inner)
+        yield Case(
+            "a label of the next term", header, label(number + 1, base, term.domain) + certified.inner, POSTPONED
+        )
+    for certified in stage.above:
+        if certified.header.nonce == FILLER:
+            yield Case("a filler's certificate", certified.header, term.certificate(certified.inner))
     yield from _cases_of_border(stage, random)
 
 
@@ -53,47 +66,50 @@ def _cases_of_border(stage: Stage, random: Random) -> Iterator[Case]:
         return Case(f"a border with {what}", marked.header, term.border_certificate(approvals, marked.inner), expected)
 
     # These have expired long ago, which a verifier does not check.
-    right = approvals_of(record, term.just_enough(record, random), 1)
-    yield (true := with_approvals("just enough approvals", right, ACCEPTED))
-    for missing in right.signed:
-        others = [other for other in right.signed if other != missing]
+    minimal = approvals_of(record, term.just_enough(record, random), now_s=1)
+    yield (valid := with_approvals("just enough approvals", minimal, ACCEPTED))
+    for missing in minimal.signed:
+        others = [other for other in minimal.signed if other != missing]
         if others:
             yield with_approvals("one approval too few", Approvals(record, tuple(others)))
             yield with_approvals("an approval twice in place of another", Approvals(record, (*others, others[0])))
-    *others, last = random.sample(right.signed, len(right.signed))
+    *others, last = random.sample(minimal.signed, len(minimal.signed))
     for forged in (last._replace(issued=last.issued + 1), last._replace(expires=last.expires + 1)):
         yield with_approvals("an approval whose date is changed", Approvals(record, (*others, forged)))
     rival = replace(record, rules=record.rules + 1)
-    yield with_approvals("approvals of another record", approvals_of(rival, term.members(record), 1))
+    yield with_approvals("approvals of another record", approvals_of(rival, term.members(record), now_s=1))
     yield with_approvals(
-        "signatures for another record", replace(approvals_of(rival, term.members(record), 1), record=record)
+        "signatures for another record", replace(approvals_of(rival, term.members(record), now_s=1), record=record)
     )
     yield Case("a border with an ordinary certificate", marked.header, term.certificate(marked.inner))
-    yield Case("a border's certificate that is cut", marked.header, true.certificate[:-1])
+    yield Case("a border's certificate that is cut", marked.header, valid.certificate[:-1])
     wrong_label = label(term.number, term.base.number, term.domain ^ 1)
-    yield Case("a border under another label", marked.header, wrong_label + true.certificate[len(wrong_label) :])
+    yield Case("a border under another label", marked.header, wrong_label + valid.certificate[len(wrong_label) :])
     rival_header = replace(marked.header, timestamp=marked.header.timestamp + 1)
-    yield Case("a rival of the border with its certificate", rival_header, true.certificate)
-    for place, one in enumerate(stage.above):
-        certificate = term.border_certificate(right, one.inner, one.header)
+    yield Case("a rival of the border with its certificate", rival_header, valid.certificate)
+    for index, certified in enumerate(stage.above):
+        certificate = term.border_certificate(minimal, certified.inner, certified.header)
         yield Case(
-            f"a border with the block {place + 1} above it", marked.header, certificate, REFUSED if place else ACCEPTED
+            f"a border with the block {index + 1} above it", marked.header, certificate, REFUSED if index else ACCEPTED
         )
-        if one.header.nonce == BORDER:
-            approvals = approvals_of(foreign(record), term.members(record), 1)
-            yield Case("a border for another chain", one.header, term.border_certificate(approvals, one.inner))
+        if certified.header.nonce == BORDER:
+            approvals = approvals_of(foreign(record), term.members(record), now_s=1)
+            yield Case(
+                "a border for another chain", certified.header, term.border_certificate(approvals, certified.inner)
+            )
 
 
 def check_case(bench: Bench, stage: Stage, case: Case) -> None:
     """Check the verdicts of sync, of a wallet, and of the receiver of a handover."""
     engine, (what, header, certificate, expected) = bench.engine, case
     bench.expect(verdict(partial(engine.check_certificate, header, certificate)), expected, what)
-    found = verdict(partial(engine.terms.verify, header, certificate, SIGNATURES))
-    bench.expect(found, ACCEPTED if expected == ACCEPTED else REFUSED, f"{what}, at a verifier")
+    # A wallet cannot postpone its verdict, so it refuses whatever it does not accept.
+    actual = verdict(partial(engine.terms.verify, header, certificate, SIGNATURES))
+    bench.expect(actual, ACCEPTED if expected == ACCEPTED else REFUSED, f"{what}, at a verifier")
 
     def read_handover() -> tuple[Claim, ...]:
         message = engine.decode(HANDOVER + Border(header, stage.end.record, certificate).encode())
-        if is_closed(message):
+        if is_closed(message):  # the engine drops it unread, as a message of another term
             raise NotYet("not-yet")
         return message.claims()
 
@@ -102,18 +118,19 @@ def check_case(bench: Bench, stage: Stage, case: Case) -> None:
 
 def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None:
     """Check the verification of all borders from genesis on, and of lists with one fault (TERM-33, TERM-42)."""
-    first, borders = Terms(bench.engine.terms.all[:1]), [stage.end for stage in stages]
+    # The verifier starts with term 0 only.
+    verifier, borders = Terms(bench.engine.terms.all[:1]), [stage.end for stage in stages]
     resets = [border for border in borders if border.is_reset]
 
-    def check(what: str, shown: Sequence[Border], trusted: Sequence[Border], expected: str = REFUSED) -> None:
+    def check(what: str, presented: Sequence[Border], trusted: Sequence[Border], expected: str = REFUSED) -> None:
         def verify() -> None:
-            first.verified(shown, SIGNATURES, trusted)
+            verifier.verified(presented, SIGNATURES, trusted)
 
         bench.expect(verdict(verify), expected, what)
 
     check("the true borders", borders, resets, ACCEPTED)
-    for place, stage in enumerate(stages):
-        before, end, term = borders[:place], stage.end, stage.term
+    for index, stage in enumerate(stages):
+        before, end, term = borders[:index], stage.end, stage.term
         check("a border that is listed twice", [*before, end, end], resets)
         wrong_resets = {
             "of another chain": Border(end.header, foreign(end.record)),
@@ -130,6 +147,6 @@ def check_borders(bench: Bench, stages: Sequence[Stage], random: Random) -> None
             check("a border with another record", [*before, end._replace(record=rival)], resets)
             for case in _cases_of_border(stage, random):
                 check(case.what, [*before, Border(case.header, end.record, case.certificate)], resets, case.expected)
-            for one in stage.above:
-                unmarked = Border(one.header, end.record, term.certificate(one.inner))
+            for certified in stage.above:
+                unmarked = Border(certified.header, end.record, term.certificate(certified.inner))
                 check("a certified block that is no border", [*before, unmarked], resets)

@@ -1,4 +1,9 @@
-"""A drawn history of terms. Each term's validators certify its blocks, and also blocks that no honest quorum would."""
+"""A drawn history of terms. Each term's validators certify its blocks, and also blocks that no honest quorum would.
+
+The trial in `borders.py` feeds these blocks to a node. A *term* is the period of one validator set, and starts above
+its `base` block. It ends at a *border*, which names the *record* of the next set, or at a *reset* that operators order.
+A *filler* is an empty block above a border. A header's *mark*, its mix hash and nonce, identifies both (spec/terms.md).
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -19,7 +24,8 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.checker import Violation
 from raclette.sim.harness.world import EngineWorld
 
-# Most actions of a world until it has certified a border, and for each block above: `mysticeti` makes none.
+# Limits on the simulator's steps until a border is certified, and for each block above it. The second is low because
+# `mysticeti` makes no such blocks, and so always exhausts it.
 ACTIONS_MAX, ACTIONS_ABOVE_MAX = 20_000, 50
 # A parameter that no protocol has.
 UNKNOWN = "unknown"
@@ -62,27 +68,37 @@ def foreign(record: TermRecord) -> TermRecord:
 
 
 class _Script:
-    """A frame that marks the first block above `height` as the record's border, and then makes `ABOVE` more blocks."""
+    """A frame that marks the first block above `height` as the record's border, and then makes `ABOVE` more blocks.
+
+    A *frame* is the hook through which an engine learns how to mark its blocks, which marks to accept, whether an empty
+    block is allowed (`worth`), and whether to propose one (`wanted`).
+    """
 
     ABOVE = 5
 
     def __init__(self, record: TermRecord, height: int) -> None:
         self._record, self._height = record, height
-        self._marks: dict[Mark, Mark] = {}
+        self._marks: dict[Mark, Mark] = {}  # a parent's mark -> its child's, from the border on
 
     def mark(self, parent: Header, now: int) -> Mark:
         record = self._record
         if parent.number <= self._height and parent.mix_hash != record.hash:
             return Mark(record.hash, BORDER) if parent.number == self._height else UNMARKED
-        own = Mark(parent.mix_hash, parent.nonce)
-        if own == (record.hash, BORDER):
-            # A true filler, a filler of another border, a block that only names the border, the same for the record,
-            # and the border of another chain's record.
-            marks = [own, Mark(parent.hash, FILLER), Mark(parent.parent_hash, FILLER), Mark(parent.hash, ZERO_NONCE)]
+        parent_mark = Mark(parent.mix_hash, parent.nonce)
+        if parent_mark == (record.hash, BORDER):
+            # The border is followed by a true filler, a filler of another border, an ordinary block with the border's
+            # hash, one with the record's hash, and a border of another chain's record.
+            marks = [
+                parent_mark,
+                Mark(parent.hash, FILLER),
+                Mark(parent.parent_hash, FILLER),
+                Mark(parent.hash, ZERO_NONCE),
+            ]
             marks += Mark(record.hash, ZERO_NONCE), Mark(foreign(record).hash, BORDER), UNMARKED
             self._marks.update(pairwise(marks))
-        # Where a block's mark is that of earlier proposals, the border may come late.
-        return self._marks.get(own, UNMARKED if self._marks else Mark(record.hash, BORDER))
+        # Some protocols derive a block's mark from earlier proposals, so the border may come late. Ask for it until
+        # then.
+        return self._marks.get(parent_mark, UNMARKED if self._marks else Mark(record.hash, BORDER))
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         """Accept every mark."""
@@ -97,22 +113,23 @@ class _Script:
 def _certify(
     bench: Bench, adapter: Adapter, term: SpecTerm, script: _Script, drawn: Mapping[str, Any]
 ) -> list[Certified]:
-    """Let the term's validators follow the script, and return their certified blocks."""
+    """Simulate the term's validators under the script, and return their certified blocks in order."""
     parameters = {**drawn, **term.record.parameters}
     parameters.pop(UNKNOWN, None)
     make = adapter.factory()
     world = EngineWorld(lambda setup: make(setup._replace(frame=script)), parameters, term.record.validators)
-    world.wire, world.now = False, bench.now
+    world.wire, world.now = False, bench.now  # messages pass as objects, without encoding
+    # A term signs with its `domain` as the chain id, and treats its base as genesis.
     world.new_chain = lambda: LightChain(term.domain, term.base)  # type: ignore[method-assign]
     world.start()
     world.submit(b"term %d" % term.number)
-    chain, found = world[0].chain, list[Certified]()
+    chain, certified = world[0].chain, list[Certified]()
 
     def has_certified(above: int) -> bool:
         """Return whether a border and so many blocks above it have certificates."""
-        while (header := chain.canonical(term.base.number + len(found) + 1)) and chain.certificate(header.hash):
-            found.append(Certified(chain.block(header.hash) or Block(header), chain.certificate(header.hash)))
-        return any(one.header.nonce == BORDER and place + above < len(found) for place, one in enumerate(found))
+        while (header := chain.canonical(term.base.number + len(certified) + 1)) and chain.certificate(header.hash):
+            certified.append(Certified(chain.block(header.hash) or Block(header), chain.certificate(header.hash)))
+        return any(one.header.nonce == BORDER and index + above < len(certified) for index, one in enumerate(certified))
 
     if not world.run_actions(ACTIONS_MAX, partial(has_certified, 0)):
         raise Violation("liveness", f"the validators of term {term.number} certify no marked block")
@@ -120,28 +137,33 @@ def _certify(
         if not world.run_actions(ACTIONS_ABOVE_MAX, partial(has_certified, above)):
             break
     bench.now = world.now
-    return found
+    return certified
 
 
 def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], random: Random, terms: int) -> list[Stage]:
-    """Draw so many terms that have ended, from the bench's first one on."""
+    """Draw this number of ended `terms`, from the bench's term 0 on. `drawn` has the protocol's parameters."""
     stages, term, is_stopped = [], bench.first, False
     for _ in range(terms):
         record = term.next_record(draw_seats(random, 1, 3), drawn)
         is_reset = is_stopped or random.chance(1, 3)
-        stops = not is_reset and random.chance(1, 5)
+        stops = not is_reset and random.chance(1, 5)  # the next term gets unknown rules or parameters
         if stops:
             record = random.choice(
                 (replace(record, rules=2), replace(record, settings=encode_parameters({UNKNOWN: 1})))
             )
         blocks = _certify(bench, adapter, term, _Script(record, term.base.number + random.between(1, 4)), drawn)
-        place = [one.header.nonce for one in blocks].index(BORDER)
-        ordinary, marked, above = blocks[:place], blocks[place], blocks[place + 1 :][: _Script.ABOVE]
+        border_index = [one.header.nonce for one in blocks].index(BORDER)
+        ordinary, marked, above = (
+            blocks[:border_index],
+            blocks[border_index],
+            blocks[border_index + 1 :][: _Script.ABOVE],
+        )
         if is_reset:
             headers = [term.base, *(one.header for one in ordinary if not is_stopped)]
             end = Border(random.choice(headers), record)
         else:
             approvals = approvals_of(record, term.just_enough(record, random), bench.now // SECOND)
+            # The border is proven by its filler's certificate, or by its own.
             proof = (above[0].inner, above[0].header) if above and random.chance(1, 3) else (marked.inner, None)
             end = Border(marked.header, record, term.border_certificate(approvals, *proof))
         stages.append(Stage(term, ordinary, marked, above, end, is_stopped))

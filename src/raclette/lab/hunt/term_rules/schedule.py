@@ -1,4 +1,9 @@
-"""Schedules of the tactic `term-rules`, and their execution."""
+"""Schedules of the tactic `term-rules`, and their execution.
+
+A *schedule* is the data that determines one randomised test of the hunt. Here it is a list of *trials*, each of which
+compares a single engine with the rules for validator changes (spec/terms.md). A *term* is the period of one validator
+set. The hunt shrinks a failing schedule by dropping trials (`parts_field`) and by `simpler`.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -14,13 +19,16 @@ from raclette.primitives.spelling import accepted_are
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.checker import Violation
 
-_STREAM = 1 << 32
+_STREAM = 1 << 32  # the first of this tactic's random sequences of a seed
 TRIALS: Mapping[str, type[ApprovalTrial | BorderTrial]] = {"approvals": ApprovalTrial, "borders": BorderTrial}
 
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """One of `TRIALS` with a new node, for so many `steps`: inputs or terms. `stream` selects its random numbers."""
+    """One of `TRIALS` with a new node. `stream` selects its random numbers.
+
+    `steps` counts inputs in the trial "approvals", and terms in the trial "borders".
+    """
 
     name: str
     stream: int
@@ -51,7 +59,7 @@ class RuleSchedule(Schedule):
 def draw_rules(protocol: str, seed: int) -> RuleSchedule:
     """Return the schedule of this seed."""
     plan = [("approvals", 40)] * 3 + [("borders", 3)] * 2
-    return RuleSchedule(protocol, seed, tuple(Trial(name, place, steps) for place, (name, steps) in enumerate(plan)))
+    return RuleSchedule(protocol, seed, tuple(Trial(name, stream, steps) for stream, (name, steps) in enumerate(plan)))
 
 
 def play_rules(schedule: RuleSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
@@ -64,5 +72,6 @@ def play_rules(schedule: RuleSchedule, tactic: str, sink: Sink | None = None) ->
         except Violation as violation:
             return Outcome(schedule.seed, tactic, (Breach(violation.checker, violation.detail),), dict(tally))
         tally.update({f"trial:{name}": 1, "events": trial.bench.events})
+        # The digest is a fingerprint, by which repetitions of a run can be compared.
         digest = mix64(digest ^ (trial.bench.now + trial.bench.events))
     return Outcome(schedule.seed, tactic, (), dict(tally), f"{digest:016x}")

@@ -1,4 +1,9 @@
-"""Terms as the specification defines them (TERM-1 to TERM-11), computed without `protocols.terms.history`."""
+"""Terms as the specification defines them (TERM-1 to TERM-11), computed without `protocols.terms.history`.
+
+The hunt compares the real engine with this independent model of spec/terms.md. A *term* is the period of one validator
+set, and its last block is the *border*. A *record* describes a term: its validators with their weights (`seats`), and
+its parameters. Validators sign *approvals* of the next record.
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -15,18 +20,18 @@ from raclette.sim.harness.seats import quorum_under, weigh
 
 
 def label(number: int, base: int, domain: int) -> bytes:
-    """Return the label of TERM-6."""
+    """Return the prefix that assigns a message or certificate to the term above the height `base` (TERM-6)."""
     return b"\x01" + number.to_bytes(4, "big") + base.to_bytes(8, "big") + domain.to_bytes(8, "big")
 
 
 @dataclass(frozen=True)
 class SpecTerm:
-    """The term above `base`. The protocol's `model` of parameters gives the quorums."""
+    """One term, from which its id, its quorums and the format of its certificates follow."""
 
     record: TermRecord
-    base: Header
-    domain: int
-    model: type[ProtocolParameters]
+    base: Header  # the previous border, or genesis
+    domain: int  # takes the place of the chain id in this term's signatures
+    model: type[ProtocolParameters]  # the protocol's parameter class, which defines the size of a quorum
 
     @property
     def number(self) -> int:
@@ -45,7 +50,8 @@ class SpecTerm:
         return label(self.number, self.base.number, self.domain)
 
     def next_record(self, seats: Mapping[bytes, int], parameters: Mapping[str, Any]) -> TermRecord:
-        """Return the record of a next term with rules 1 (TERM-9, TERM-10)."""
+        """Return the record of a next term, under version 1 of the rules (TERM-9, TERM-10)."""
+        # `alternate` keeps a validator with several seats from leading several times in a row.
         settings = {"alternate": True, **parameters} if max(seats.values()) > 1 else parameters
         return TermRecord(self.number + 1, self.id, tuple(seats), tuple(seats.values()), encode_parameters(settings))
 
@@ -70,7 +76,7 @@ class SpecTerm:
         return has_quorums and self.newcomers(record).issubset(signers)
 
     def just_enough(self, record: TermRecord, random: Random) -> list[bytes]:
-        """Draw signers whose approvals are complete, and are not without any one of them."""
+        """Draw a minimal set of signers: their approvals suffice, but would not if any one were missing."""
         signers = self.members(record)
         for node_id in random.sample(signers, len(signers)):
             others = [other for other in signers if other != node_id]
