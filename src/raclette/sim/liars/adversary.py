@@ -1,8 +1,9 @@
-"""The liar `adversary`: the protocol's own adversary from the hunt, around the engine of a whole node.
+"""The Byzantine node `adversary`: the protocol's own message forger, around the engine of a whole node.
 
-It replaces some of the engine's messages by one of the protocol's lies that fits their kind. Half of the other nodes
-receive the lie, and the rest the true message. It also answers some of the messages that it receives. It leaves out the
-lies that need a new seal, since a whole node has to work for each; `false-headers` mines such blocks.
+Each protocol has such an *adversary* for the hunt (randomised testing). Its *lies* are named ways to falsify an
+outgoing message, and its *retorts* named ways to answer an incoming one. Half of the other nodes, the *deceived*,
+receive these; the rest get the true messages. Lies that need a new proof of work (`SEALING`) are left out, since a
+whole node would have to mine for each; `false-headers` does that.
 """
 
 from raclette.engine.effects import Broadcast, Effect, Publish, Send
@@ -25,6 +26,7 @@ class NamedLies(Liar):
         self.told: dict[str, int] = {}
         self._random = context.random
         self._percent = context.parameters["lie_percent"]
+        # All nodes with this behaviour deceive the same half.
         self._deceived = context.shared.setdefault("deceived", context.draw_deceived())
         self._peers = context.peers
         adapter = find_adapter(context.protocol)
@@ -33,45 +35,47 @@ class NamedLies(Liar):
         self._retorts = [name for name in adapter.retorts if name not in sealing]
 
         def begin(bare: BareEngine) -> None:
+            """Attach a new adversary to a new engine. `bare.number` counts the validator changes before that engine."""
             if bare.number:
                 self._deceived = context.shared.setdefault(
                     f"deceived-{bare.number}", context.draw_deceived(bare.number)
                 )
             self._adversary = adapter.make_adversary(bare_replica(bare, context), context.random)
-            # A custom adapter's `trickster` need not be an `Adversary`.
+            # Lie only if this node votes. A custom protocol's adversary may lack the attribute `has_vote`.
             if getattr(self._adversary, "has_vote", node.config.active):
                 bare.wrap(self._change)
 
         follow_engines(node, begin)
 
     def _change(self, event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+        """Return the engine's effects for an event, with lies and retorts."""
         out: list[Effect] = []
         for effect in effects:
             out += self._lie(effect) if isinstance(effect, Broadcast | Publish | Send) else (effect,)
-        if isinstance(event, Received | Gathered):
+        if isinstance(event, Received | Gathered):  # `Gathered` delivers several votes at once
             for message in (event.message,) if isinstance(event, Received) else event.votes:
                 out += self._answer(message)
         return tuple(out)
 
     def _lie(self, effect: Broadcast | Publish | Send) -> list[Effect]:
         """Return the effects that replace `effect`: itself, or one `Send` for each receiver and message."""
-        true = effect.message
-        names = [name for name, kinds in self._lies.items() if true.kind in kinds]
+        original = effect.message
+        names = [name for name, kinds in self._lies.items() if original.kind in kinds]
         if not names or not self._random.chance(self._percent, 100):
             return [effect]
         name = self._random.choice(names)
         self.told[name] = self.told.get(name, 0) + 1
-        lies = self._adversary.lies(name, true)
+        lies = self._adversary.lies(name, original)
         peers = [effect.peer] if isinstance(effect, Send) else self._peers
-        return [Send(peer, said) for peer in peers for said in (lies if peer in self._deceived else (true,))]
+        return [Send(peer, message) for peer in peers for message in (lies if peer in self._deceived else (original,))]
 
-    def _answer(self, heard: Message) -> list[Effect]:
+    def _answer(self, message: Message) -> list[Effect]:
         """Let the adversary note a received message, and return its answers to the deceived nodes."""
-        self._adversary.overhear(heard)
+        self._adversary.overhear(message)
         if not self._retorts or not self._random.chance(self._percent, 100):
             return []
         name = self._random.choice(self._retorts)
-        answers = self._adversary.retorts(name, heard)
+        answers = self._adversary.retorts(name, message)
         if answers:
             self.told[name] = self.told.get(name, 0) + 1
         return [Send(peer, answer) for peer in self._deceived for answer in answers]
@@ -82,5 +86,5 @@ KIND = LiarKind(
     "sends the hunt's false messages for this protocol to half of the nodes",
     NamedLies,
     parameters={"lie_percent": Parameter(20, 1, 100, "percentage of messages that it replaces or answers")},
-    drawn=False,
+    drawn=False,  # the hunt never picks it at random
 )

@@ -14,12 +14,12 @@ from raclette.sim.liars.two_faced import TwoFaced, two_nodes
 
 
 class Balance(TwoFaced):
-    """Twins that mine for the half with less work."""
+    """Two nodes with one identity, one in each half. Only the node whose chain has less work mines."""
 
     def miner(self) -> int:
         first, second = (node.sync.weight for node in self.nodes)
         if first == second:
-            return max(self._searching, 0)
+            return max(self._searching, 0)  # on a tie, keep the current miner (-1: none yet)
         return 0 if first < second else 1
 
 
@@ -33,6 +33,6 @@ KIND = LiarKind(
     "balance",
     "keeps two halves of the honest nodes on branches of equal work (Natoli & Gramoli 2017)",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
 )
-"""Nodes with this lie take the same halves."""
+"""All nodes with this behaviour split the honest nodes in the same way."""

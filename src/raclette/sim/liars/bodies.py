@@ -1,4 +1,4 @@
-"""The liar `bodies`: sends valid headers with altered transaction lists.
+"""The Byzantine node ("liar") `bodies`: sends valid headers with altered transaction lists.
 
 It repeats a list's tail, drops its last item or swaps the last two, in announcements and answers. This probes the
 Merkle root: Bitcoin's was the same for a list with a repeated tail (CVE-2012-2459), and a node that cached such a block
@@ -17,16 +17,17 @@ from raclette.primitives.randomness import Random
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.liar import Liar
 
-# Longest tail that is repeated by chance, in items.
+# Most items that `_repeat` appends.
 TAIL_MAX = 4
-# Kinds of content whose frames hold a list of transactions.
+# The fields of a protobuf frame that can hold a list of transactions. The first two are consensus messages.
 LISTS = frozenset({"engine", "public_message", "bodies", "block_transactions"})
 
 
 class Bodies(Liar):
-    """Liar that alters `percent` % of the lists; of several receivers, at least one gets the true list.
+    """Liar that alters `percent` % of its outgoing lists; of several receivers, at least one gets the true list.
 
-    Half of these liars use only `_repeat_unseen`, because any lie that a weak tree detects gets them banned.
+    Half of these liars use only `_repeat_unseen`. Even a node with Bitcoin's flawed tree would detect the other
+    alterations, and could ban the liar before it exposes that flaw.
     """
 
     def __init__(self, inner: HostedNode, random: Random, percent: int) -> None:
@@ -54,19 +55,19 @@ class Bodies(Liar):
             self._twist_bodies(content)
         elif name == "block_transactions":
             self._tamper(content.raw)
-        elif content.HasField("body"):
+        elif content.HasField("body"):  # a compact block, which lists short transaction ids
             ids = content.body.short_ids
-            items = [ids[at : at + SHORT_ID_BYTES] for at in range(0, len(ids), SHORT_ID_BYTES)]
+            items = [ids[offset : offset + SHORT_ID_BYTES] for offset in range(0, len(ids), SHORT_ID_BYTES)]
             self._tamper(items)
             content.body.short_ids = b"".join(items)
-        told: list[HostEffect] = [effect._replace(peers=others)] if others else []
-        return [*told, effect._replace(peers=tuple(fooled), frame=frame.SerializeToString())]
+        truthful: list[HostEffect] = [effect._replace(peers=others)] if others else []
+        return [*truthful, effect._replace(peers=tuple(fooled), frame=frame.SerializeToString())]
 
     def _twist_bodies(self, content: Any) -> None:
-        for place, body in enumerate(content.bodies):
+        for index, body in enumerate(content.bodies):
             items = list(Block.decode_body(body))
             self._tamper(items)
-            content.bodies[place] = rlp.encode(items)
+            content.bodies[index] = rlp.encode(items)
 
     def _tamper(self, items: MutableSequence[bytes]) -> None:
         """Alter a list in place, unless it has fewer than two items."""
@@ -87,22 +88,27 @@ def _repeat(items: MutableSequence[bytes], random: Random) -> None:
 
 
 def _repeat_unseen(items: MutableSequence[bytes], random: Random) -> None:
-    """Repeat the tail only if a binary Merkle tree would not detect it."""
+    """Repeat the tail only if a Merkle tree like Bitcoin's would not detect it."""
     tail = blind_tail(len(items))
     if tail < len(items):
         items.extend(items[-tail:])
 
 
-# What can be done to a list of at least two.
+# Alterations of a list with at least two items.
 WAYS: Sequence[Callable[[MutableSequence[bytes], Random], None]] = (_shorten, _exchange, _repeat, _repeat_unseen)
 
 
 def blind_tail(count: int) -> int:
-    """Return the tail length whose repetition a binary Merkle tree misses, unless it equals `count`."""
+    """Return the length of the tail that can be repeated without changing the root of Bitcoin's Merkle tree.
+
+    That tree duplicates the last node of a level of odd length. The first such node covers as many items as the lowest
+    set bit of `count`. If the result equals `count`, the tree is full and has no such tail.
+    """
     return count & -count
 
 
 def _make(context: LiarContext) -> HostedNode:
+    # "": the honest node uses its host's disk.
     return Bodies(context.make(""), context.random, context.parameters["percent"])
 
 

@@ -2,6 +2,9 @@
 
 They work in every protocol. To run one without a vote, name an observer in the scenario. `raclette lab bench hostile`
 puts similar loads on a live node, through real sockets.
+
+*Border* means the node's network interface here, not the block at which validators change. A *liar* is a simulated
+Byzantine node, which wraps an honest `inner` node. Its *accomplices* are the liars with the same configuration.
 """
 
 from abc import ABC, abstractmethod
@@ -45,7 +48,7 @@ class BorderAdversary(Busy, ABC):
         """Return the next message of a burst, or None if there is nothing to send yet."""
 
     def say(self, lane: Lane, frame: bytes, kind: str) -> Transmit:
-        """Count a frame and address it to every peer."""
+        """Count a frame and address it to every peer. `lane` is its traffic class on a link."""
         self.sent[kind] += 1
         return Transmit(self.peers, lane, frame, kind)
 

@@ -1,4 +1,4 @@
-"""Base class of liars that act on a timer of their own."""
+"""Base class of *liars* (simulated Byzantine nodes) that act on a timer of their own, beside their honest node."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,9 @@
-"""Base class of liars that decide once per round whether to lie, and keep to it when messages are repeated."""
+"""Base class of liars that decide once per round whether to lie, and keep to it when messages are repeated.
+
+A *liar* is a simulated Byzantine node; `twist` alters the effects of the honest node inside it. A *round* is a kind of
+message with its view and height (`Position`). `Frames` decodes (`open`) and encodes (`wrap`) consensus messages, and
+holds the protocol's `adversary`, which forges them.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Sequence
@@ -12,7 +17,7 @@ from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.frames import make_frames
 from raclette.sim.liars.liar import Liar
 
-# Rounds whose draw is remembered: messages of a round are repeated for a while, not for ever.
+# Most decisions that are remembered. Old ones can go, since a round's messages are repeated only for a while.
 _ROUNDS_MAX = 256
 
 Decision = TypeVar("Decision")
@@ -28,7 +33,7 @@ class LiarByRounds(Liar, ABC, Generic[Decision]):
         self._rounds: dict[tuple[int, Position], Decision] = {}
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        self.frames.hear(event)
+        self.frames.hear(event)  # the adversary collects received messages for its forgeries
         return super().handle(event)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
@@ -46,14 +51,15 @@ class LiarByRounds(Liar, ABC, Generic[Decision]):
 
     def decision(self, message: Message, draw: Callable[[], Decision]) -> Decision:
         """Return the decision for the message's round, drawing it on first use."""
-        place = self.frames.bare.number, self.frames.adversary.position_of(message)
-        if place not in self._rounds:
-            keep(self._rounds, place, draw(), _ROUNDS_MAX)
-        return self._rounds[place]
+        # Each validator set has a new engine with its own rounds, so the key includes the number of the set.
+        round_key = self.frames.bare.number, self.frames.adversary.position_of(message)
+        if round_key not in self._rounds:
+            keep(self._rounds, round_key, draw(), _ROUNDS_MAX)  # evicts the oldest entry if full
+        return self._rounds[round_key]
 
     def split(self, effect: Transmit, deceived: Collection[bytes], lie: Message) -> list[HostEffect]:
         """Send `lie` to the `deceived` peers and the true message to the others."""
-        true = tuple(peer for peer in effect.peers if peer not in deceived)
-        false = tuple(peer for peer in effect.peers if peer in deceived)
-        told: list[HostEffect] = [effect._replace(peers=true)] if true else []
-        return [*told, self.frames.wrap(false, lie)] if false else told
+        other_peers = tuple(peer for peer in effect.peers if peer not in deceived)
+        deceived_peers = tuple(peer for peer in effect.peers if peer in deceived)
+        truthful: list[HostEffect] = [effect._replace(peers=other_peers)] if other_peers else []
+        return [*truthful, self.frames.wrap(deceived_peers, lie)] if deceived_peers else truthful

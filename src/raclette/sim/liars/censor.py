@@ -1,4 +1,7 @@
-"""The liar `censor`: follows the protocol, but pools no transaction. With idle blocks it still seems to work."""
+"""The Byzantine node `censor`: follows the protocol, but admits no transaction to its mempool.
+
+On a chain that makes empty blocks when it is idle, such a leader still seems to work.
+"""
 
 from dataclasses import replace
 
@@ -13,10 +16,11 @@ NAME = "censor"
 
 def _make(context: LiarContext) -> HostedNode:
     honest = whole_node(context)
-    closed = replace(honest.config.mempool, transaction_bytes_max=1)
+    closed = replace(honest.config.mempool, transaction_bytes_max=1)  # every transaction is too large
     return Liar(Node(replace(honest.config, mempool=closed), honest.store))
 
 
+# `drawn=False`: the hunt (randomised testing) never picks this kind at random.
 KIND = LiarKind(
     NAME, "refuses all transactions, and proposes empty blocks if the chain allows them", _make, drawn=False
 )

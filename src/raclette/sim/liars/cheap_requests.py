@@ -1,7 +1,8 @@
-"""Cheap requests: questions of a hundred bytes whose answers cost the node that gives them reading and bandwidth.
+"""The Byzantine node ("liar") `cheap-requests`: sends small requests whose answers cost disk reads and bandwidth.
 
-Each is about blocks that exist, so that none is refused as false: all headers from genesis on, the bodies of several
-blocks, all transactions of one. An honest node limits what it sends to one peer (`node.peers.answer_rate_limit`).
+Each names blocks that exist, so that none is refused as false: all headers from genesis on, the bodies of several
+blocks, or all transactions of one. An honest node limits what it sends to one peer (`node.peers.answer_rate_limit`).
+The base class calls `next_message` in periodic bursts, and its `say` addresses a frame to all peers.
 """
 
 from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEvent, Transmit
@@ -24,7 +25,7 @@ from raclette.node.wire import (
 from raclette.sim.liars.border import BorderAdversary, rate
 from raclette.sim.liars.contract import LiarContext, LiarKind
 
-# Number of all its requests: far from those that the node inside sends for itself.
+# The id of all these requests; far from the ids that the honest `inner` node uses.
 REQUEST = 1 << 62
 
 
@@ -39,6 +40,7 @@ class CheapRequests(BorderAdversary):
         content = event.parcel.content
         if isinstance(content, Headers | Bodies):
             return content.request == REQUEST
+        # A block's transactions carry no request id. They are the liar's if the inner node awaits none from this peer.
         unasked = isinstance(self.inner, Node) and not self.inner.blocks.is_owed(event.peer)
         return isinstance(content, BlockTransactions) and unasked
 
@@ -46,25 +48,25 @@ class CheapRequests(BorderAdversary):
         height = self.height()
         choice = self.random.below(3) if height else 0
         if choice == 0:
-            ask = GetHeaders(REQUEST, self.block_hashes(0, 1), HEADERS_PER_REQUEST_MAX)
+            ask = GetHeaders(REQUEST, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
             return self.say(Lane.BLOCKS, encode_get_headers(ask), "get-headers")
         if choice == 1:
             first = self.random.between(1, max(1, height - BODIES_PER_REQUEST_MAX + 1))
             bodies = GetBodies(REQUEST, self.block_hashes(first, BODIES_PER_REQUEST_MAX))
             return self.say(Lane.BLOCKS, encode_get_bodies(bodies), "get-bodies")
-        (block,) = self.block_hashes(self.random.between(1, height), 1)
-        frame = encode_get_block_transactions(GetBlockTransactions(block, ()))
+        (block,) = self.block_hashes(self.random.between(1, height), count=1)
+        frame = encode_get_block_transactions(GetBlockTransactions(block, indexes=()))  # empty: all
         return self.say(Lane.BLOCKS, frame, "get-block-transactions")
 
 
 def _make(context: LiarContext) -> HostedNode:
-    return CheapRequests(context.make(""), "cheap-requests", context)
+    return CheapRequests(context.make(""), "cheap-requests", context)  # "": the honest node uses its host's disk
 
 
 KIND = LiarKind(
     "cheap-requests",
     "requests headers, bodies and block transactions from every peer continuously",
     _make,
-    parameters=rate(100, 10),
-    drawn=False,
+    parameters=rate(every_ms=100, burst=10),
+    drawn=False,  # the hunt never picks it at random
 )

@@ -1,4 +1,4 @@
-"""Interface of liars: their kinds, parameters and environment.
+"""Interface of *liars*, the simulator's Byzantine nodes: their kinds, parameters and environment.
 
 A liar is a `HostedNode`, usually an honest node whose effects are altered. It has only its own key, so each signature
 has one author to convict. It knows other nodes only through the network, except that accomplices (nodes with the same
@@ -36,10 +36,10 @@ class LiarSpec(NamedTuple):
 
 @dataclass(frozen=True)
 class LiarContext:
-    """Environment of a liar. `ids` are those of all nodes, in order.
+    """Environment of the liar at node number `index`. `ids` are the ids of all nodes, by number.
 
-    `accomplices` are the numbers of the nodes with the same spec, including this one; `shared` is their common
-    state for the whole run. `terms` has the validators' numbers for each term, if they change.
+    `accomplices` are the numbers of the nodes with the same spec, including this one; `shared` is their common state
+    for the whole run. If the validators change, `terms` has their node numbers for each *term*, the period of one set.
     """
 
     make: MakeHonest
@@ -65,7 +65,10 @@ class LiarContext:
         return [node_id for index, node_id in enumerate(self.ids) if index not in self.accomplices]
 
     def draw_deceived(self, term: int = 0) -> list[bytes]:
-        """Draw the larger half of `honest`; where validators change, of those that vote in this term."""
+        """Draw the nodes that get false messages: half of `honest`, rounded up.
+
+        If the validators change, only those of this term are considered.
+        """
         honest = self.honest
         if term < len(self.terms):
             honest = [node_id for node_id in honest if self.ids.index(node_id) in self.terms[term]]
@@ -73,7 +76,7 @@ class LiarContext:
 
 
 class Parameter(NamedTuple):
-    """An integer that a kind of liar takes."""
+    """An integer parameter of a kind of liar, with its inclusive range and its help text."""
 
     default: int
     lowest: int
@@ -83,11 +86,11 @@ class Parameter(NamedTuple):
 
 @dataclass(frozen=True)
 class LiarKind:
-    """One way to lie.
+    """One Byzantine behaviour, with the factory (`make`) of its nodes.
 
-    `suits` tells the protocols that it applies to (None: all), `ledgers` the ledgers (empty: all). The hunt draws only
-    kinds that are `drawn`, since a new one changes the runs of all seeds. `files` are required parameters that name a
-    file, with their meanings.
+    `suits` tests whether it applies to a protocol (None: to all), and `ledgers` lists its ledgers (empty: all). The
+    hunt (randomised testing) picks at random only among the kinds that are `drawn`; adding such a kind changes the runs
+    of all recorded seeds. `files` are required parameters that name a file, with their meanings.
     """
 
     name: str

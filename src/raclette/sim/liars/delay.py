@@ -1,4 +1,4 @@
-"""The liar `delay`: sends every message late, to attack timeouts."""
+"""The Byzantine node ("liar") `delay`: sends every message late, to attack timeouts."""
 
 from raclette.node.host import Fired, HostedNode, HostEffect, NodeEvent, SetTimer, Transmit
 from raclette.primitives.units import MILLISECOND
@@ -9,12 +9,12 @@ _PREFIX = "liar/delay/"
 
 
 class Delay(Liar):
-    """Every frame leaves `delay` ns after its time."""
+    """Liar that holds back every frame of its honest `inner` node for `delay` ns."""
 
     def __init__(self, inner: HostedNode, delay: int) -> None:
         super().__init__(inner)
         self.delay = delay
-        self._late: dict[str, tuple[HostEffect, ...]] = {}
+        self._late: dict[str, tuple[HostEffect, ...]] = {}  # the held frames, by the timer that releases them
         self._count = 0
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
@@ -36,6 +36,7 @@ class Delay(Liar):
 KIND = LiarKind(
     "delay",
     "delays every message",
+    # `make("")` creates the honest node, on its host's disk.
     lambda context: Delay(context.make(""), context.parameters["delay_ms"] * MILLISECOND),
     parameters={"delay_ms": Parameter(300, 1, 600_000, "delay of every frame, in milliseconds")},
 )

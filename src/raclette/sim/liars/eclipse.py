@@ -14,11 +14,11 @@ from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.pooled import is_backbone
 from raclette.sim.liars.two_faced import TwoFaced, two_nodes
 
-_CAGE = 1
+_CAGE = 1  # the cage's index among the two nodes
 
 
 class Eclipse(TwoFaced):
-    """An attacker next to `victim` (a node id)."""
+    """Two nodes with one identity: `outer` talks to the `others`, and `cage` to the `victim` (node ids)."""
 
     def __init__(self, outer: Node, cage: Node, others: list[bytes], victim: bytes) -> None:
         super().__init__(outer, cage, (others, [victim]))
@@ -39,7 +39,7 @@ KIND = LiarKind(
     "eclipse",
     "sends one isolated node the attackers' private chain (Heilman et al. 2015)",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     parameters={"victim": Parameter(0, 0, 999, "number of the isolated node")},
 )
 """Nodes with the same victim are accomplices."""

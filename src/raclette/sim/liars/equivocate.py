@@ -1,4 +1,4 @@
-"""The liar `equivocate`: signs conflicting messages for one round and sends them to two halves of the network.
+"""The Byzantine node ("liar") `equivocate`: sends conflicting messages of one round to two halves of the network.
 
 As leader it proposes two valid blocks and lets each half build its own chain; as voter it votes for each half's block,
 or for one that does not exist. Accomplices share the halves and the rival blocks, so f+1 of them fork a protocol that
@@ -16,18 +16,23 @@ from raclette.sim.liars.frames import can_forge
 
 
 class Equivocate(LiarByRounds[tuple[bool, bool]]):
-    """Liar that sends rival messages to the peers in `right`. Per round it draws (lie, lie to all peers)."""
+    """Liar that sends *rival* (conflicting) messages to the half `right`, and the true ones to the other half.
+
+    Its decision for each round is a pair: whether it lies, and whether it does so openly, by sending both to all.
+    """
 
     def __init__(self, context: LiarContext) -> None:
         super().__init__(context)
+        # The percentages for those two decisions.
         self._lie, self._open = context.parameters["lie_percent"], context.parameters["open_percent"]
+        # `shared` is common to the accomplices, the nodes with the same behaviour and parameters.
         if "right" not in context.shared:
             context.shared.update(right=frozenset(context.draw_deceived()), rivals={})
         self._context, self._rivals = context, context.shared["rivals"]
 
     @property
     def right(self) -> frozenset[bytes]:
-        """The deceived peers of the current term."""
+        """The deceived peers, which are drawn anew for each term (the period of one validator set)."""
         shared, term = self._context.shared, self.frames.bare.number
         key = f"right-{term}" if term else "right"
         if key not in shared:
@@ -38,6 +43,7 @@ class Equivocate(LiarByRounds[tuple[bool, bool]]):
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
         random = self._random
         lies, openly = self.decision(message, lambda: (random.chance(self._lie, 100), random.chance(self._open, 100)))
+        # The protocol's adversary signs the rival, or returns None if it has none for this message.
         rival = self.frames.adversary.rival(message, self._rivals) if lies else None
         if rival is None:
             return [effect]

@@ -2,6 +2,9 @@
 
 The timestamp is not after the ancestors' median or too far ahead, or the difficulty is far too low. The work matches
 the header and the body is valid, so only the header checks can reject the block.
+
+A *liar* is a simulated Byzantine node. Its honest node starts the nonce search for a *candidate* block with the effect
+`Seal`. `twist` swaps the header in that effect, and `handle` catches the resulting `NonceFound`.
 """
 
 from raclette.chain.block import Block
@@ -17,11 +20,11 @@ from raclette.sim.liars.frames import bare_replica
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import is_backbone, whole_node
 
-LIES = ("old-time", "future-time", "cheap")
+LIES = ("old-time", "future-time", "cheap")  # names for `NakamotoAdversary.false_header`
 # Factors on a header's distance from a valid one. Small ones test the rule's limit; with large ones a timestamp is
 # still false when the search ends.
 SCALES = (1, 2, 8, 30, 60)
-# False candidates remembered: an answer may come for one that was replaced while it travelled.
+# Most false candidates that are remembered: a nonce may still arrive for one that has just been replaced.
 CANDIDATES_MAX = 4
 
 
@@ -33,11 +36,11 @@ class FalseHeaders(Liar):
         super().__init__(self.node)
         self._random = context.random
         self._percent = context.parameters["percent"]
-        self._replica = bare_replica(self.node, context)
+        self._replica = bare_replica(self.node, context)  # the adversary's view of the node
         self._adversary = NakamotoAdversary(self._replica, context.random)
-        # False prehash -> transactions.
+        # The transactions of each false candidate, by its prehash (the header's hash without the proof of work).
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
-        self._wanted: Seal | None = None
+        self._wanted: Seal | None = None  # the honest node's latest request to mine
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, NonceFound):
@@ -61,19 +64,19 @@ class FalseHeaders(Liar):
 
     def _publish(self, now: int, block: Block) -> tuple[HostEffect, ...]:
         """Send the block to all peers and resume the search."""
-        again = () if self._wanted is None else (self._falsified(now, self._wanted),)
+        next_search = () if self._wanted is None else (self._falsified(now, self._wanted),)
         try:
-            self.node.chain.check(block)  # so that we can answer for its body
+            self.node.chain.check(block)  # stores the block, so that the node can serve its body
         except PeerFault:
-            return again
+            return next_search
         frame = self.node.blocks.frame(BlockAnnouncement(block.header, block), public=True)
-        return (Transmit(tuple(self.node.links.all()), Lane.BLOCKS, frame, BlockAnnouncement.kind), *again)
+        return (Transmit(tuple(self.node.links.all()), Lane.BLOCKS, frame, BlockAnnouncement.kind), *next_search)
 
 
 KIND = LiarKind(
     "false-headers",
     "mines blocks whose headers break a rule: too early, too late, too easy",
     FalseHeaders,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     parameters={"percent": Parameter(50, 1, 100, "percentage of its candidates that are false")},
 )

@@ -1,7 +1,7 @@
-"""The liar `false-history`: answers a syncing node with headers that lack certificates, or that it has invented.
+"""The Byzantine node ("liar") `false-history`: serves sync with headers that lack certificates or are invented.
 
 An invented header is the true one with another body, so only a certificate above it can expose it. Beyond the true
-chain the invented run has no end. The liar needs no vote.
+chain, the liar continues an invented branch for as long as it is asked. It needs no vote.
 """
 
 from dataclasses import replace
@@ -21,10 +21,10 @@ NAME = "false-history"
 INVENTED = sha256(b"invented")
 # Blocks that an inventing liar claims beyond its head.
 BOAST_BLOCKS = 1_000_000
-# Invented runs that it can continue.
+# Most invented branches that it can continue.
 RUNS_MAX = 64
 
-Items = list[tuple[Header, bytes]]
+Items = list[tuple[Header, bytes]]  # (header, its certificate or b"")
 
 
 class FalseHistory(Liar):
@@ -35,10 +35,11 @@ class FalseHistory(Liar):
         super().__init__(self.node)
         self._random = context.random
         self._every, self._percent = context.parameters["every"], context.parameters["percent"]
-        self._tips: dict[bytes, Header] = {}
+        self._tips: dict[bytes, Header] = {}  # the last header of each invented branch, by hash
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         ask = event.parcel.content if isinstance(event, Delivered) else None
+        # Only requests for the best chain get false answers, not those for a `target` block.
         if not isinstance(event, Delivered) or not isinstance(ask, GetHeaders) or ask.target or not ask.locator:
             return super().handle(event)
         answer = Headers(ask.request, tuple(self._answer(ask)))
@@ -48,6 +49,7 @@ class FalseHistory(Liar):
         return tuple(self._boasted(effect) for effect in effects) if self._percent else effects
 
     def _boasted(self, effect: HostEffect) -> HostEffect:
+        """Make an outgoing status claim a far higher head, so that peers sync from this node."""
         if not isinstance(effect, Transmit) or effect.kind != "status":
             return effect
         frame = wire.parse(effect.frame)
@@ -57,31 +59,32 @@ class FalseHistory(Liar):
 
     def _answer(self, ask: GetHeaders) -> Items:
         chain = self.node.chain
-        if ask.locator[0] in self._tips:
+        if ask.locator[0] in self._tips:  # the requester's newest header is an invented one
             return self._invented(self._tips[ask.locator[0]], ask.count)
-        true = serve_headers(chain, ask, first=chain.first).items
-        items = [(header, certificate if self._keeps(header) else b"") for header, certificate in true]
+        honest = serve_headers(chain, ask, first=chain.first).items
+        items = [(header, certificate if self._keeps(header) else b"") for header, certificate in honest]
         if not self._random.chance(self._percent, 100):
             return items
         if not items:
             return self._invented(chain.head, ask.count)
-        place = self._random.below(max(1, len(items) - 1))
-        before, (header, _), after = items[:place], items[place], true[place + 1 :]
+        index = self._random.below(max(1, len(items) - 1))
+        before, (header, _), after = items[:index], items[index], honest[index + 1 :]
         match self._random.below(3):
-            case 0:  # The certified headers that follow do not link to it.
+            case 0:  # Replace one header, so that the certified headers after it do not link to it.
                 return [*before, (replace(header, transactions_root=INVENTED), b""), *after]
-            case 1:  # By its number, the child lies at or below the certified block.
-                return [*before, true[place], (replace(self._invented(header, 1)[0][0], number=header.number), b"")]
-            case _:
-                return [*before, true[place], *self._invented(header, ask.count - place - 1)]
+            case 1:  # Append a child that has its parent's number, and so seems covered by the parent's certificate.
+                return [*before, honest[index], (replace(self._invented(header, 1)[0][0], number=header.number), b"")]
+            case _:  # Fill the answer with an invented branch.
+                return [*before, honest[index], *self._invented(header, ask.count - index - 1)]
 
     def _keeps(self, header: Header) -> bool:
-        """Return whether the answer has this header's certificate: the head's does, and mostly a border's."""
-        if header.nonce != ZERO_NONCE:
+        """Return whether the answer includes this header's certificate."""
+        if header.nonce != ZERO_NONCE:  # without mining, a nonce marks the block at which the validators change
             return self._random.chance(3, 4)
         return header.number % self._every == 0 or header.hash == self.node.chain.head.hash
 
     def _invented(self, parent: Header, count: int) -> Items:
+        """Return `count` invented headers above `parent`, and remember the last for the next request."""
         items: Items = []
         for number in range(parent.number + 1, parent.number + 1 + count):
             model = self.node.chain.canonical(number) or parent
@@ -98,10 +101,10 @@ KIND = LiarKind(
     NAME,
     "serves headers without their certificates, and invents headers without end",
     FalseHistory,
-    suits=lambda protocol: not protocol.seals,
+    suits=lambda protocol: not protocol.seals,  # protocols without mining
     parameters={
         "every": Parameter(16, 1, 1_000_000, "it shows the certificate of one block in so many"),
         "percent": Parameter(50, 0, 100, "percentage of its answers that have invented headers"),
     },
-    drawn=False,
+    drawn=False,  # the hunt never picks it at random
 )

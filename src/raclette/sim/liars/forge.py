@@ -3,6 +3,9 @@
 It also repeats other nodes' messages with a signature bit flipped, and selects the proofs in its own: a VIEW-CHANGE
 that hides a prepared block, a NEW-VIEW from the least informative VIEW-CHANGEs. Frames that gates reject are sent
 rarely and to one peer at a time, because the first one ends the connection.
+
+A *liar* is a simulated Byzantine node. A *gate* is the stage of a node that checks the format and signatures of frames.
+`Frames` decodes (`open`) and encodes (`wrap`) messages, and holds the protocol's `adversary`, which forges them.
 """
 
 from collections import deque
@@ -27,27 +30,29 @@ class Forge(Busy):
         self.told: dict[str, int] = {}
         self._random = context.random
         self._peers = context.peers
-        self._refused = context.parameters["refused_percent"]
-        # What others have signed, the latest last.
+        self._refused_percent = context.parameters["refused_percent"]
+        # Signed messages received from other nodes, oldest first.
         self._heard: deque[ConsensusMessage] = deque(maxlen=NODE_REMEMBERED_MAX)
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        said = self.frames.hear(event)
-        if said is not None and said.message.claims():
-            self._heard.append(said)
+        received = self.frames.hear(event)
+        if received is not None and received.message.claims():  # `claims` are its signatures
+            self._heard.append(received)
         return super().handle(event)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        return tuple(self._chosen(effect) if isinstance(effect, Transmit) else effect for effect in effects)
+        return tuple(self._weakened(effect) if isinstance(effect, Transmit) else effect for effect in effects)
 
-    def _chosen(self, effect: Transmit) -> Transmit:
+    def _weakened(self, effect: Transmit) -> Transmit:
+        """Replace an outgoing message by a valid variant with older or fewer certificates, if there is one."""
         message = self.frames.open(effect.frame)
-        chosen = None if message is None else self.frames.adversary.with_other_proof(message)
-        return effect if chosen is None else self.frames.wrap(effect.peers, chosen)
+        variant = None if message is None else self.frames.adversary.with_other_proof(message)
+        return effect if variant is None else self.frames.wrap(effect.peers, variant)
 
     def act(self, now: int) -> Sequence[HostEffect]:
+        """Send one forgery; the base class calls this periodically."""
         random = self._random
-        refused = random.chance(self._refused, 100)
+        refused = random.chance(self._refused_percent, 100)
         if refused and self._heard and random.chance(1, 4):
             forged = self._with_false_signature(random.choice(self._heard))
         else:
@@ -56,14 +61,14 @@ class Forge(Busy):
             return ()
         name, effect = forged
         self.told[name] = self.told.get(name, 0) + 1
-        alone = refused or random.chance(1, 3)
-        return (effect._replace(peers=(random.choice(self._peers),) if alone else tuple(self._peers)),)
+        to_one_peer = refused or random.chance(1, 3)
+        return (effect._replace(peers=(random.choice(self._peers),) if to_one_peer else tuple(self._peers)),)
 
     def _with_false_signature(self, said: ConsensusMessage) -> tuple[str, Transmit] | None:
-        """Flip one signature bit of a received message; the result is like that of `Frames.forge`."""
-        true = encode_engine(self.frames.node.engine.encode(said.message), said.short_ids, public=said.public)
-        false = with_false_signature(true, said.message.claims(), self._random)
-        return None if false is None else ("false-signature", Transmit((), Lane.CONSENSUS, false, said.message.kind))
+        """Flip one signature bit of a received message; return the forgery's name and its frame without receivers."""
+        frame = encode_engine(self.frames.node.engine.encode(said.message), said.short_ids, public=said.public)
+        forged = with_false_signature(frame, said.message.claims(), self._random)
+        return None if forged is None else ("false-signature", Transmit((), Lane.CONSENSUS, forged, said.message.kind))
 
 
 KIND = LiarKind(

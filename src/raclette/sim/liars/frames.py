@@ -1,4 +1,11 @@
-"""Connection between a whole node, which sends and receives frames, and an adversary, which works on messages."""
+"""Connection between a whole node, which sends and receives frames, and an adversary, which works on messages.
+
+*Liars* (simulated Byzantine nodes) use it. A *frame* is an encoded message between peers. Each protocol's *adversary*
+knows how to forge its consensus messages; a custom protocol may have a *forger* instead (`forging`).
+
+If validators change, a node runs one *bare* engine of the protocol per *term*, the period of one validator set.
+`bare.enveloped` adds the term's label to a message; `bare.opened` removes it, or returns None for another term's.
+"""
 
 from collections.abc import Sequence
 from types import SimpleNamespace
@@ -18,11 +25,12 @@ from raclette.sim.wrapped_engine import BareEngine, follow_engines
 
 def can_forge(protocol: Protocol) -> bool:
     """Return whether the protocol's adversary or forger signs messages of its own making."""
+    # `ACCEPTED` names the forgeries that pass a node's *gate*, its check of format and signatures.
     return bool(find_adversary(protocol).ACCEPTED) or protocol.lab("forger") is not None
 
 
 class OwnKey:
-    """The methods of `IdealSignatures` that adversaries use, limited to the liar's own key, ideal or real."""
+    """Stand-in for the simulator's `IdealSignatures`, which can sign as any node. This has only the liar's key."""
 
     def __init__(self, context: LiarContext) -> None:
         self._signer, self._verifier = context.signer, context.verifier
@@ -39,8 +47,9 @@ class OwnKey:
 
 
 def bare_replica(bare: BareEngine | Node, context: LiarContext) -> BareReplica:
-    """Return a node's engine as its adversary sees it: with its own key only, and without a seal."""
+    """Return a node's engine as its adversary sees it: with only its own key, and no free proofs of work."""
     term = bare.term if isinstance(bare, BareEngine) and bare.number else None
+    # After a validator change, number the nodes with the term's validators first.
     ids = list(dict.fromkeys((*(term.record.validators if term else ()), *context.ids)))
     node_id = context.signer.public_key
     world = SimpleNamespace(signatures=OwnKey(context), ids=ids)
@@ -64,17 +73,18 @@ class Frames:
 
     def hear(self, event: NodeEvent) -> ConsensusMessage | None:
         """Show the event's consensus message to the adversary and return it; None if the event has none."""
-        if not isinstance(event, Delivered) or not isinstance(said := event.parcel.content, ConsensusMessage):
+        if not isinstance(event, Delivered) or not isinstance(content := event.parcel.content, ConsensusMessage):
             return None
-        if (message := self.bare.opened(said.message)) is not None:
+        if (message := self.bare.opened(content.message)) is not None:
             self.adversary.overhear(message)
-        return said
+        return content
 
     def open(self, frame: bytes) -> Message | None:
-        """Return the message in one of the node's frames if a liar may replace it; otherwise None.
+        """Decode one of the node's outgoing frames; return its consensus message if a liar may replace it, else None.
 
-        Gossip, which mostly carries its proof, is read only if the protocol gossips votes. A proposal gets its block
-        from the chain; the result is None if the chain lacks it.
+        A gossiped ("public") message is read only if the adversary lists types that it can alter (`GOSSIPED`). A
+        proposal's frame lacks the whole block, so that is taken from the chain; the result is None if the chain lacks
+        it.
         """
         try:
             parsed = parse(frame)
@@ -92,7 +102,7 @@ class Frames:
         return None if block is None else message.with_block(block)
 
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
-        """Encode a message for `peers`; a protocol that gossips its votes uses the lane of blocks."""
+        """Encode a message for `peers`. A protocol that gossips its votes uses the traffic class (lane) of blocks."""
         gossiped = self.adversary.GOSSIPED
         frame = self.node.blocks.frame(self.bare.enveloped(message), public=isinstance(message, gossiped))
         return Transmit(tuple(peers), Lane.BLOCKS if gossiped else Lane.CONSENSUS, frame, message.kind)

@@ -2,6 +2,8 @@
 
 It buys a token, includes the trades that raise its price, sells it again, and leaves out opposite trades. It finds the
 amount by trial, and builds an honest block if none pays. All its blocks are valid.
+
+This simulated Byzantine node needs the sample market of the EVM ledger, whose exchange swaps two `TOKENS`.
 """
 
 from collections.abc import Iterable, Sequence
@@ -24,54 +26,54 @@ from raclette.sim.liars.pooled import whole_node
 from raclette.sim.liars.private_chain import SIGNED
 
 NAME = "front-run"
-# Waiting transactions that are looked at: trying takes time.
+# Most pending transactions that it considers for a block, since each trial executes them.
 LOOK_MAX = 100
-# What is tried: all it has of a token, half of that, and so on.
+# The number of amounts that it tries: a trader's initial `HOLDING` of a token, half of that, and so on.
 HALVINGS = 5
 _GAS = 200_000
 
 
 class GreedyLedger(Evm):
-    """Ledger that orders its own blocks to benefit the market's last trader, and validates honestly."""
+    """Ledger that orders its own blocks for the attacker's profit, and validates other blocks honestly."""
 
     def __init__(self, genesis: Genesis, signed: set[bytes]) -> None:
-        """Record every transaction that it signs in `signed`, for the audit."""
+        """Record every transaction that it signs in `signed`, so that the run's checkers know their origin."""
         parameters = genesis.ledger_parameters
         super().__init__(
             genesis.chain_id, base_fee=genesis.base_fee, gas_limit=genesis.gas_limit, parameters=parameters
         )
-        self._key = sample_key(parameters["market"] - 1)
+        self._key = sample_key(parameters["market"] - 1)  # the attacker is the last of the market's traders
         self._signed = signed
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        if strict:
+        if strict:  # an existing block is validated; otherwise a new one is built
             return super().execute(context, transactions, state, strict=True)
         waiting = list(islice(transactions, LOOK_MAX))
-        best, most = waiting, 0
+        best, best_gain = waiting, 0
         for token in TOKENS:
-            passed = let_through(waiting, token)
-            for halving in range(HALVINGS if passed else 0):
+            victims = let_through(waiting, token)
+            for halving in range(HALVINGS if victims else 0):
                 amount = HOLDING >> halving
-                order = self._around(context, passed, state, token, amount)
-                gain = self._received(context, order, state) - amount
-                if gain > most:
-                    best, most = order, gain
+                sandwich = self._sandwich(context, victims, state, token, amount)
+                gain = self._received(context, sandwich, state) - amount
+                if gain > best_gain:
+                    best, best_gain = sandwich, gain
         return super().execute(context, best, state, strict=False)
 
-    def _around(
-        self, context: BlockContext, passed: Sequence[Transaction], state: StateWriter, token: bytes, amount: int
+    def _sandwich(
+        self, context: BlockContext, victims: Sequence[Transaction], state: StateWriter, token: bytes, amount: int
     ) -> list[Transaction]:
-        """Return the trades between a purchase with `amount` of the token and its sale."""
+        """Return a swap of `amount` of `token`, then the victims' transactions, then the swap back."""
         nonce = read_account(state, self._key.address).nonce
         first = self._swap(context, nonce, token, amount)
         bought = self._received(context, [first], state)
         other = TOKENS[1 - TOKENS.index(token)]
-        return [first, *passed, self._swap(context, nonce + 1, other, bought)]
+        return [first, *victims, self._swap(context, nonce + 1, other, bought)]
 
     def _swap(self, context: BlockContext, nonce: int, token: bytes, amount: int) -> Transaction:
-        data = contract_called("Exchange").interface.call("swap", token, amount, 0)
+        data = contract_called("Exchange").interface.call("swap", token, amount, 0)  # 0: no minimum for the proceeds
         raw = sign_transaction(
             self._key,
             chain_id=self.chain_id,
@@ -84,25 +86,26 @@ class GreedyLedger(Evm):
         self._signed.add(raw)
         return self.decode(raw)
 
-    def _received(self, context: BlockContext, order: Sequence[Transaction], state: StateWriter) -> int:
+    def _received(self, context: BlockContext, transactions: Sequence[Transaction], state: StateWriter) -> int:
         """Return the proceeds of the last transaction, or 0 if it fails, without changing the state."""
-        mark = state.checkpoint()
-        tried = super().execute(context, order, state, strict=False)
-        state.revert(mark)
-        last = tried.receipts[-1] if tried.included[-1:] == [order[-1]] else None
+        checkpoint = state.checkpoint()
+        execution = super().execute(context, transactions, state, strict=False)
+        state.revert(checkpoint)
+        last = execution.receipts[-1] if execution.included[-1:] == [transactions[-1]] else None
+        # `swap_in` reads from the logs what the exchange has paid out.
         return swap_in(last.logs) if last is not None else 0
 
 
 def let_through(waiting: Sequence[Transaction], token: bytes) -> list[Transaction]:
     """Drop trades that pay with another token, and their senders' later transactions; empty if no trade is left."""
-    passed, kept_back, trades = [], set(), 0
+    passed, blocked_senders, trades = [], set(), 0
     for transaction in waiting:
-        given = swap_asked(transaction.detail)
-        if transaction.sender in kept_back or given not in (None, token):
-            kept_back.add(transaction.sender)
+        offered_token = swap_asked(transaction.detail)  # None if it is no trade
+        if transaction.sender in blocked_senders or offered_token not in (None, token):
+            blocked_senders.add(transaction.sender)
             continue
         passed.append(transaction)
-        trades += given == token
+        trades += offered_token == token
     return passed if trades else []
 
 

@@ -1,4 +1,4 @@
-"""The liar `lawless`: proposes blocks with forbidden transactions, or slightly above the limits of a block."""
+"""The Byzantine node `lawless`: proposes blocks with forbidden transactions, or slightly above the size limits."""
 
 from dataclasses import replace
 from typing import Any
@@ -12,11 +12,12 @@ from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import whole_node
 
 NAME = "lawless"
-# About one transfer.
+# By how much its blocks may exceed the limit: about one transfer.
 _EXCESS_BYTES = 120
 
 
 def _make(context: LiarContext) -> HostedNode:
+    """Rebuild the honest node with a ledger that permits everything, and with larger limits."""
     honest = whole_node(context)
     ledger, limits = ledger_of(honest.config.genesis), honest.config.limits
     rules: Any = permissions_of(ledger)
@@ -26,6 +27,7 @@ def _make(context: LiarContext) -> HostedNode:
     return Liar(Node(replace(honest.config, ledger=ledger, limits=limits), honest.store))
 
 
+# `drawn=False`: the hunt (randomised testing) never picks this kind at random.
 KIND = LiarKind(
     NAME, "proposes blocks with transactions that lack a permission, or with one too many", _make, drawn=False
 )

@@ -1,4 +1,7 @@
-"""Base class of liars: an honest node whose effects are altered before they reach the host."""
+"""Base class of *liars*, the simulator's Byzantine nodes: an honest node whose effects are altered.
+
+A node is a state machine. It returns effects, such as sending a frame, which its *host* carries out.
+"""
 
 from raclette.chain.ledger import Transaction
 from raclette.node.host import Gate, HostedNode, HostEffect, NodeEvent
@@ -10,7 +13,7 @@ class Liar:
     def __init__(self, inner: HostedNode) -> None:
         self.inner = inner
         self.node_id = inner.node_id
-        self.gate: Gate = inner.gate
+        self.gate: Gate = inner.gate  # decodes and verifies incoming frames
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         """Pass the event to the honest node and return its altered effects."""

@@ -18,16 +18,16 @@ from raclette.sim.attacks.strategies import PrivateChain
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
 
-# The work that is claimed: as many times the true work of the public chain.
+# The claimed work, as a multiple of the public chain's true work.
 BOAST = 4
-# A peer so many blocks below the tip of the other history is a newcomer.
+# A peer counts as lagging if it is at least this many blocks below the tip of the secret branch.
 LAG = 3
-# Behind by so many blocks the pool would start from the public chain again: never, in any run we make.
+# The deficit in blocks at which the pool would abandon its branch; no run reaches it.
 NEVER = 1 << 40
 
 
 class LongRange(Pooled):
-    """Pool member that serves the secret branch and `forged` extra headers to lagging peers."""
+    """Pool member that serves the secret branch (`pool.hidden`) and `forged` extra headers to lagging peers."""
 
     def __init__(self, member: Pooled, forged: int) -> None:
         super().__init__(member.node, member.pool)
@@ -36,47 +36,48 @@ class LongRange(Pooled):
         self._dupes: set[bytes] = set()
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        told: Transmit | None = None
+        answer: Transmit | None = None
         if isinstance(event, Delivered):
             match event.parcel.content:
                 case Status(height=height):
                     return (*super().handle(event), *self._size_up(event.peer, height))
-                case GetHeaders() as asked if event.peer in self._dupes:
-                    told = self._headers(event.peer, self.pool.hidden, asked)
-                case GetBodies() as asked if event.peer in self._dupes:
-                    told = self._bodies(event.peer, self.pool.hidden, asked)
-        return super().handle(event) if told is None else (told,)
+                case GetHeaders() as request if event.peer in self._dupes:
+                    answer = self._headers(event.peer, self.pool.hidden, request)
+                case GetBodies() as request if event.peer in self._dupes:
+                    answer = self._bodies(event.peer, self.pool.hidden, request)
+        return super().handle(event) if answer is None else (answer,)
 
     def _size_up(self, peer: bytes, height: int) -> list[HostEffect]:
         """Send a false status to a peer that lags behind the secret branch."""
-        line = self.pool.hidden
-        if not line or height + LAG > line[-1].number:
+        branch = self.pool.hidden
+        if not branch or height + LAG > branch[-1].number:
             self._dupes.discard(peer)
             return []
         self._dupes.add(peer)
-        tip = line[-1].header
-        claim = Status(tip.hash, tip.number + self._forged, BOAST * self.node.sync.weight, 0)
+        tip = branch[-1].header
+        claim = Status(tip.hash, tip.number + self._forged, BOAST * self.node.sync.weight, finalized=0)
         return [Transmit((peer,), Lane.CONSENSUS, encode_status(claim), "status")]
 
-    def _headers(self, peer: bytes, line: list[Block], asked: GetHeaders) -> Transmit | None:
+    def _headers(self, peer: bytes, branch: list[Block], request: GetHeaders) -> Transmit | None:
         """Answer from the secret branch; return None if the locator shares no block with it."""
-        history = [block.header for block in line]
-        if not line or not {line[0].parent_hash, *(header.hash for header in history)} & set(asked.locator):
+        history = [block.header for block in branch]
+        if not branch or not {branch[0].parent_hash, *(header.hash for header in history)} & set(request.locator):
             return None
-        while len(history) < len(line) + self._forged:
+        while len(history) < len(branch) + self._forged:
             history.append(_without_work(history[-1]))
-        places = {header.hash: place for place, header in enumerate(history)}
-        after = max((places[known] + 1 for known in asked.locator if known in places), default=0)
-        items = tuple((header, b"") for header in history[after : after + asked.count])
-        return Transmit((peer,), Lane.BLOCKS, encode_headers(Headers(asked.request, items)), "headers")
+        indexes = {header.hash: index for index, header in enumerate(history)}
+        start = max((indexes[known] + 1 for known in request.locator if known in indexes), default=0)
+        # Mined blocks have no certificates.
+        items = tuple((header, b"") for header in history[start : start + request.count])
+        return Transmit((peer,), Lane.BLOCKS, encode_headers(Headers(request.request, items)), "headers")
 
-    def _bodies(self, peer: bytes, line: list[Block], asked: GetBodies) -> Transmit | None:
+    def _bodies(self, peer: bytes, branch: list[Block], request: GetBodies) -> Transmit | None:
         """Answer with bodies of the secret branch; return None if none is requested."""
-        ours = {block.hash: block.transactions for block in line}
-        items = tuple((block_hash, ours[block_hash]) for block_hash in asked.hashes if block_hash in ours)
+        ours = {block.hash: block.transactions for block in branch}
+        items = tuple((block_hash, ours[block_hash]) for block_hash in request.hashes if block_hash in ours)
         if not items:
             return None
-        return Transmit((peer,), Lane.BLOCKS, encode_bodies(Bodies(asked.request, items)), "bodies")
+        return Transmit((peer,), Lane.BLOCKS, encode_bodies(Bodies(request.request, items)), "bodies")
 
 
 def _without_work(parent: Header) -> Header:
@@ -87,6 +88,7 @@ def _without_work(parent: Header) -> Header:
 
 def _make(context: LiarContext) -> HostedNode:
     depth, forged = context.parameters["depth"], context.parameters["forged"]
+    # With `premined=False`, the secret branch starts at genesis even if honest miners find the first block.
     return LongRange(join_pool(context, lambda: PrivateChain(depth, NEVER, premined=False)), forged)
 
 
@@ -94,7 +96,7 @@ KIND = LiarKind(
     "long-range",
     "offers syncing nodes another history from genesis on",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     parameters={
         "depth": Parameter(30, 1, 100_000, "length of the public branch before the other is sent, if it is longer"),
         "forged": Parameter(0, 0, 1_000, "headers without work on top of it"),

@@ -1,7 +1,9 @@
-"""Mutation: in drawn rounds, to drawn receivers, its own message with one field changed by a small step, and signed.
+"""The Byzantine node ("liar") `mutate`: slightly changes one field of its own message, and signs the result.
 
-Source: Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms" (ByzzFuzz), OOPSLA 2023. A round is
-a kind of message, a view and a height; what is said in a round is mutated in one way, however often it is repeated.
+It does so in random rounds, for random receivers; the others get the true message. A round is a kind of message, a view
+and a height. Repetitions of a round's message get the same mutation, which the protocol's `adversary` makes.
+
+Source: Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms" (ByzzFuzz), OOPSLA 2023.
 """
 
 from collections.abc import Sequence
@@ -13,7 +15,7 @@ from raclette.sim.liars.by_rounds import LiarByRounds
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge
 
-# What some receivers (node ids) hear in a round instead; None where we are honest.
+# The decision for a round: (mutated message, ids of its receivers), or None if the node is honest in that round.
 Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
 
 
@@ -27,7 +29,7 @@ class Mutate(LiarByRounds[Lie]):
 
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
         lie = self.decision(message, lambda: self._draw(message))
-        return [effect] if lie is None else self.split(effect, lie[1], lie[0])
+        return [effect] if lie is None else self.split(effect, deceived=lie[1], lie=lie[0])
 
     def _draw(self, message: Message) -> Lie:
         random = self._random

@@ -1,8 +1,8 @@
-"""Nothing at stake: work on every branch, whichever wins.
+"""The Byzantine node ("liar") `nothing-at-stake`: mines on every branch, so as to be part of whichever wins.
 
-Where blocks cost nothing but a signature, mining on all branches is free, and honest only by protocol; a BFT protocol
-calls it equivocation (the liar `equivocate`). Under proof of work every hash goes to one branch: this liar gives each
-branch its turn of `SLICE_NS`, so it splits its power and gains nothing, but it prolongs draws.
+Where a block costs only a signature, extending all branches is free, and only the protocol's rules forbid it. A BFT
+protocol calls that equivocation (the liar `equivocate`). Under proof of work every hash goes to one branch. This liar
+mines on each branch in turn for `SLICE_NS`, so it splits its power and gains nothing, but it prolongs ties.
 """
 
 from raclette.engine.contract import Engine, EngineSetup
@@ -15,15 +15,15 @@ from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import engine_of, is_backbone, setup_of, whole_node
 
-# Turn of each branch: far shorter than a block's interval.
+# Mining time for one branch: far shorter than the block interval.
 SLICE_NS = 200 * MILLISECOND
 # Branches this many blocks below the head are dropped.
 DEEP = 3
-_SLICE = "nakamoto/slice"
+_SLICE = "nakamoto/slice"  # the timer that ends a turn
 
 
 class Everywhere(SideMiner):
-    """Miner that alternates between the tips near the head."""
+    """Wrapper of a mining engine that alternates between the tips near the head."""
 
     def __init__(self, engine: Engine, setup: EngineSetup) -> None:
         super().__init__(engine, setup)
@@ -38,9 +38,11 @@ class Everywhere(SideMiner):
         return (*effects, SetTimer(_SLICE, SLICE_NS)) if slice_ends or isinstance(event, Started) else effects
 
     def tip(self) -> bytes:
+        """Return the hash of the block to mine on."""
         return list(self._tips)[self._turn % len(self._tips)]
 
     def heard(self, block_hash: bytes) -> None:
+        """Update the tips after a public block was stored."""
         header = self.chain.header(block_hash)
         head = self.chain.header(self.public_head)
         if header is None or head is None:
@@ -58,5 +60,6 @@ def _make(context: LiarContext) -> HostedNode:
     return Liar(node)
 
 
+# Proof-of-work protocols.
 KIND = LiarKind("nothing-at-stake", "mines on every branch in turn", _make, suits=is_backbone)
-"""Each for itself."""
+"""Nodes with this behaviour act independently; they form no pool."""

@@ -1,4 +1,7 @@
-"""A mining pool that follows a policy from `raclette lab attack`; see `pooled` for gamma."""
+"""A Byzantine mining pool that withholds and publishes blocks by a policy that `raclette lab attack` has saved.
+
+Gamma, the share of honest power that mines on the pool's block in a tie, follows from the network: see `pooled`.
+"""
 
 from raclette.node.host import HostedNode
 from raclette.sim.attacks.saved_policy import SavedPolicy
@@ -14,8 +17,8 @@ KIND = LiarKind(
     "policy",
     "withholds and publishes its blocks as a policy from `raclette lab attack` says",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     files={"file": "the policy, from `--save`"},
-    drawn=False,
+    drawn=False,  # the hunt never picks it at random
 )
 """All nodes with this lie are one pool."""

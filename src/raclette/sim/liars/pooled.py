@@ -1,9 +1,9 @@
-"""Base of liars that mine in secret: whole nodes whose engine belongs to a pool (`sim.attacks`).
+"""Base of *liars* (simulated Byzantine nodes) that mine in secret, for a pool with a strategy from `sim.attacks`.
 
-Only mining is dishonest. Nodes with the same spec share one pool, which *rushes*: it answers an honest block before
-relaying it. Eyal and Sirer's gamma, the share of honest power that receives the answer first, thus follows from the
-network: 0 in a full mesh of equal links, 1 if honest nodes are linked only through the pool, and in between with slow
-honest links. `sim.attacks.run_attack` sets it directly.
+Only mining is dishonest. Liars with the same configuration (*accomplices*) share one pool, which *rushes*: it publishes
+its competing block before it relays an honest one. Eyal and Sirer's gamma, the share of honest power that receives the
+pool's block first, thus follows from the network: 0 in a full mesh of equal links, 1 if honest nodes are linked only
+through the pool, and in between with slow honest links. `sim.attacks.run_attack` sets it directly.
 """
 
 from collections.abc import Callable
@@ -24,7 +24,11 @@ POOL = "pool"
 
 
 def is_backbone(protocol: Protocol) -> bool:
-    """Return whether the protocol's lab checks the backbone properties, which the mining liars attack."""
+    """Return whether the protocol's lab checks the backbone properties, which the mining liars attack.
+
+    These are the guarantees of a proof-of-work chain, such as the common prefix. The *lab* is a protocol's test
+    package.
+    """
     return protocol.lab("backbone") is not None
 
 
@@ -38,7 +42,10 @@ class Pooled(Liar):
 
 
 def whole_node(context: LiarContext, disk: str = "") -> Node:
-    """Create the liar's honest node. Raises Misuse if it is not a whole node."""
+    """Create the liar's honest node on the named `disk` ("": its host's own).
+
+    Raises Misuse unless it is a *whole* node: the real `Node`, not a simplified stand-in.
+    """
     node = context.make(disk)
     if not isinstance(node, Node):
         raise Misuse(f"node {context.index} is not a whole node: this lie needs its engine")
@@ -46,7 +53,7 @@ def whole_node(context: LiarContext, disk: str = "") -> Node:
 
 
 def setup_of(node: Node) -> EngineSetup:
-    """Return the node's engine setup with finality disabled, which would restrict an attacker."""
+    """Return the node's engine setup without finality by depth, which would keep an attacker from deep forks."""
     return EngineSetup(
         parameters={**node.config.genesis.protocol_parameters, "finality_depth": 0},
         chain=node.chain,
@@ -85,7 +92,7 @@ def join_pool(
         setup,
         pool,
         member=context.index,
-        polls=len(context.accomplices) > 1,
+        polls=len(context.accomplices) > 1,  # a timer picks up the work that other members cause
         clock=clock(parameters_of(node.config.genesis.protocol, setup.parameters)),
     )
     return Pooled(node, pool)

@@ -23,12 +23,14 @@ from raclette.sim.liars.contract import LiarContext, LiarKind, LiarSpec, Paramet
 from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
 
 NAME = "private-chain"
-# What is paid each time: small enough for many attempts from one purse.
+# The value of each payment: small enough for many attempts from one account.
 PRICE = ETHER // 1000
-# A pool's purse is the sample account of this number plus its first node's, beyond those that clients use.
+# A pool pays from its *purse*: the sample account whose number is this offset plus the pool's lowest node number. The
+# offset avoids the accounts of the simulated clients.
 PURSES_FROM = 1 << 20
 # The sample account that is paid.
 MERCHANT = 0
+# Keys of `LiarContext.shared`, the state that the pool's members have in common.
 SIGNED = "signed"
 SPENT = "spent"
 SECRET = "secret"
@@ -36,12 +38,12 @@ PURCHASE = "purchase"
 
 
 class Purchase(NamedTuple):
-    """One attempt's two transactions. `paid`: the payment is out."""
+    """One attempt at a double spend."""
 
-    number: int
+    number: int  # the nonce of both transactions
     payment: Transaction
-    back: Transaction
-    paid: bool = False
+    back: Transaction  # the return to the pool's own account
+    paid: bool = False  # whether the payment has been broadcast
 
 
 class DoubleSpender(Pooled):
@@ -55,10 +57,12 @@ class DoubleSpender(Pooled):
         self._shared.setdefault(SPENT, [])
         self._shared.setdefault(SECRET, set())
         try:
-            self._sign(0, self._key.address)
+            self._sign(0, self._key.address)  # only tests whether the ledger accepts transfers
         except Refused:
-            wrong = f"{NAME!r} pays by transfers, which the ledger {self.node.config.genesis.ledger} refuses"
-            raise ConfigError(f"liars.{context.index}: {wrong}; choose a ledger with accounts, such as bank") from None
+            problem = f"{NAME!r} pays by transfers, which the ledger {self.node.config.genesis.ledger} refuses"
+            raise ConfigError(
+                f"liars.{context.index}: {problem}; choose a ledger with accounts, such as bank"
+            ) from None
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         return (*super().handle(event), *self._spend())
@@ -74,10 +78,10 @@ class DoubleSpender(Pooled):
         return tuple(kept)
 
     def _spend(self) -> list[HostEffect]:
-        """Keep the return at hand; once it is in a secret block, pay."""
+        """Keep the return in the mempool until the attempt starts; broadcast the payment once a secret block has it."""
         node, purchase = self.node, self._purchase()
         strategy = self.pool.strategy
-        if not (isinstance(strategy, PrivateChain) and strategy.paying):
+        if not (isinstance(strategy, PrivateChain) and strategy.paying):  # no attempt is under way
             self._keep(purchase.back)
             return []
         if purchase.paid or not any(purchase.back.raw in block.transactions for block in self.pool.hidden):
@@ -115,11 +119,12 @@ class DoubleSpender(Pooled):
             try:
                 node.mempool.add(back, node.chain.state(node.chain.head.hash), node.out.now)
             except Refused:
-                return  # the payment of an attempt that was given up has come to us, and takes its place
+                return  # the payment of an abandoned attempt has arrived, and occupies the nonce
 
 
 def purses(liars: Mapping[int, LiarSpec]) -> dict[str, Any]:
-    """Genesis' `alloc` for the pools among `liars` (by node number)."""
+    """Return the genesis balances (`alloc`) of the pools among `liars`, the Byzantine nodes by number."""
+    # In descending order, each pool ends up with its lowest node number.
     pools = {liars[index]: index for index in sorted(liars, reverse=True) if liars[index].name == NAME}
     keys = [sample_key(PURSES_FROM + first) for first in sorted(pools.values())]
     return {checksum_address(key.address): {"balance": str(SAMPLE_BALANCE)} for key in keys}
@@ -134,7 +139,7 @@ KIND = LiarKind(
     NAME,
     "pays, mines a private branch without the payment, and publishes it once it is longer (Rosenfeld 2014)",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     parameters={
         "confirmations": Parameter(6, 1, 100, "blocks that the merchant waits for, including the payment's"),
         "give_up": Parameter(12, 1, 1_000, "blocks behind at which an attempt is given up"),

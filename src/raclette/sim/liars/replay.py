@@ -1,7 +1,8 @@
-"""Replay: announcements, transactions, votes and blocks of others, sent again long after they mattered.
+"""The Byzantine node ("liar") `replay`: resends old announcements, transactions, votes and blocks of other nodes.
 
 All were true once and carry valid signatures. An honest node must recognise them without much work, count none of them
-twice, and keep none of them for good.
+twice, and keep none of them for good. The base class calls `next_message` in periodic bursts, and its `say` addresses a
+frame to all peers, in a traffic class (`Lane`).
 """
 
 from collections import deque
@@ -26,7 +27,7 @@ class Replay(BorderAdversary):
 
     def __init__(self, inner: HostedNode, context: LiarContext) -> None:
         super().__init__(inner, "replay", context)
-        self._heard: deque[tuple[str, Any]] = deque(maxlen=context.parameters["kept"])
+        self._heard: deque[tuple[str, Any]] = deque(maxlen=context.parameters["kept"])  # (kind, decoded content)
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, Delivered) and isinstance(
@@ -45,6 +46,7 @@ class Replay(BorderAdversary):
             return self.say(Lane.TRANSACTIONS, encode_transactions(one.raw for one in content.transactions), kind)
         if not isinstance(self.inner, Node):
             return None
+        # `short_ids` are the transactions of a compact block, and `public` marks a gossiped message.
         frame = encode_engine(self.inner.engine.encode(content.message), content.short_ids, public=content.public)
         return self.say(Lane.CONSENSUS, frame, kind)
 
@@ -52,7 +54,7 @@ class Replay(BorderAdversary):
 KIND = LiarKind(
     "replay",
     "repeats old announcements, transactions, votes and blocks of others",
-    lambda context: Replay(context.make(""), context),
-    parameters={**rate(100, 10), "kept": Parameter(2_000, 1, 100_000, "messages remembered")},
-    drawn=False,
+    lambda context: Replay(context.make(""), context),  # "": the honest node uses its host's disk
+    parameters={**rate(every_ms=100, burst=10), "kept": Parameter(2_000, 1, 100_000, "messages remembered")},
+    drawn=False,  # the hunt never picks it at random
 )

@@ -1,4 +1,4 @@
-"""The liar `selective`: sends nothing to some peers, so that nodes disagree about whether it is alive."""
+"""The Byzantine node `selective`: sends nothing to some peers, so that nodes disagree about whether it is alive."""
 
 from collections.abc import Collection
 
@@ -8,7 +8,7 @@ from raclette.sim.liars.liar import Liar
 
 
 class SelectiveSilence(Liar):
-    """Liar that sends nothing to `shunned` (node ids)."""
+    """Wrapper of an honest node that removes the `shunned` node ids from the receivers of all its frames."""
 
     def __init__(self, inner: HostedNode, shunned: Collection[bytes]) -> None:
         super().__init__(inner)
@@ -22,6 +22,7 @@ class SelectiveSilence(Liar):
 
 
 def _make(context: LiarContext) -> HostedNode:
+    """Wrap an honest node on its host's disk (""). Shun at least one peer and, if there are several, not all."""
     peers = context.peers
     return SelectiveSilence(
         context.make(""), context.random.sample(peers, 1 + context.random.below(max(1, len(peers) - 1)))

@@ -1,7 +1,8 @@
-"""Selfish mining: withholds blocks so that honest miners waste work.
+"""Selfish mining: a Byzantine pool withholds blocks so that honest miners waste work.
 
-Source: Eyal and Sirer, "Majority is not Enough: Bitcoin Mining is Vulnerable", FC 2014. It pays from a share of (1 -
-gamma) / (3 - 2 gamma) on; see `pooled` for gamma.
+Source: Eyal and Sirer, "Majority is not Enough: Bitcoin Mining is Vulnerable", FC 2014. It pays if the pool's share of
+the hash power exceeds (1 - gamma) / (3 - 2 gamma). Gamma is the share of honest power that mines on the pool's block in
+a tie; `pooled` explains how it follows from the network.
 """
 
 from raclette.sim.attacks.strategies import Selfish
@@ -12,6 +13,6 @@ KIND = LiarKind(
     "selfish",
     "withholds its blocks, and publishes just enough to override the public chain (Eyal & Sirer 2014)",
     lambda context: join_pool(context, Selfish),
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
 )
 """All nodes with this lie are one pool."""

@@ -1,4 +1,4 @@
-"""The liar `silent`: keeps its links but sends nothing."""
+"""The Byzantine node ("liar") `silent`: keeps its links but sends nothing."""
 
 from raclette.node.host import HostEffect, Transmit
 from raclette.sim.liars.contract import LiarKind
@@ -12,4 +12,5 @@ class Silent(Liar):
         return tuple(effect for effect in effects if not isinstance(effect, Transmit))
 
 
+# `make("")` creates the honest node inside the liar, on its host's disk.
 KIND = LiarKind("silent", "keeps its links but sends nothing", lambda context: Silent(context.make("")))

@@ -1,8 +1,8 @@
-"""Slow reader: asks for large answers and takes nothing that it is sent.
+"""The Byzantine node ("liar") `slow-reader`: requests large answers and reads nothing that it is sent.
 
-A simulated link has no receive window: what a node sends arrives, and does not wait in the sender's memory. So this is
-the nearest thing: the adversary drops every message unread, whatever it costs its peers, keeps its links and goes on
-asking. `raclette lab bench hostile` has peers that leave real sockets unread.
+A real slow reader makes data pile up in the sender's memory. A simulated link has no receive window, so this liar only
+approximates one: it drops every message unread, keeps its links and goes on asking. `raclette lab bench hostile` has
+peers that leave real sockets unread.
 """
 
 from raclette.chain.ledger import Transaction
@@ -16,14 +16,16 @@ from raclette.sim.liars.contract import LiarContext, LiarKind
 
 
 class UnreadGate:
-    """Gate that does not decode frames."""
+    """Replacement for a node's *gate*, which normally decodes and verifies each frame into a `Parcel`."""
 
-    # As that of a node far behind: other nodes must not take its result for theirs (`World.open_frame`).
+    # A gate has a ceiling, the height above which it ignores votes, when its node is far behind. The simulator shares
+    # decoded frames between nodes, but not those of such a gate (`World.open_frame`), so no other node gets these
+    # parcels.
     ceiling = 0
 
     def open(self, frame: bytes, verifier: Verifier) -> Parcel:
         """Return a parcel without content."""
-        return Parcel("unread", None, len(frame))
+        return Parcel("unread", content=None, size=len(frame))
 
     def is_heavy(self, frame: bytes) -> bool:
         return False
@@ -41,7 +43,7 @@ class SlowReader(BorderAdversary):
         if isinstance(event, Delivered):
             self.unread += event.parcel.size
             return ()
-        return () if isinstance(event, Connected) else super().handle(event)
+        return () if isinstance(event, Connected) else super().handle(event)  # the inner node learns of no peer
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
         """Drop a client's transaction, too."""
@@ -52,7 +54,8 @@ class SlowReader(BorderAdversary):
         return tuple(effect for effect in effects if not isinstance(effect, Transmit))
 
     def next_message(self, now: int) -> Transmit:
-        ask = GetHeaders(REQUEST, self.block_hashes(0, 1), HEADERS_PER_REQUEST_MAX)
+        """Return a request to all peers for the headers after genesis; the base class calls this in periodic bursts."""
+        ask = GetHeaders(REQUEST, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
         return self.say(Lane.BLOCKS, encode_get_headers(ask), "get-headers")
 
 
@@ -60,6 +63,6 @@ KIND = LiarKind(
     "slow-reader",
     "asks for large answers and reads nothing that it is sent",
     lambda context: SlowReader(context.make(""), context),
-    parameters=rate(100, 5),
-    drawn=False,
+    parameters=rate(every_ms=100, burst=5),
+    drawn=False,  # the hunt never picks it at random
 )

@@ -1,4 +1,4 @@
-"""The liar `spam`: floods peers with well-formed but useless messages.
+"""The Byzantine node ("liar") `spam`: floods peers with well-formed but useless messages.
 
 It announces and requests nonexistent items and claims false heads. The protocol's adversary adds votes for far views
 and proposals on unknown parents. Honest nodes must stay within their memory limits and keep working.
@@ -25,13 +25,14 @@ from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge, make_frames
 
-_HUGE = 1 << 62
+_HUGE = 1 << 62  # bound of the random request ids, heights and weights
 
 
 class Spam(Busy):
     """Liar that sends `burst` messages to all peers every `every_ms` milliseconds."""
 
     def __init__(self, context: LiarContext) -> None:
+        # The honest node inside, with the protocol's `adversary`, which forges consensus messages.
         self.frames = make_frames(context)
         super().__init__(self.frames.node, "spam", context.parameters["every_ms"] * MILLISECOND)
         self._random: Random = context.random
@@ -41,31 +42,33 @@ class Spam(Busy):
         self._can_forge = can_forge(find_protocol(context.protocol))
 
     def act(self, now: int) -> Sequence[HostEffect]:
-        return [self._piece() for _ in range(self._burst)]
+        return [self._draw_message() for _ in range(self._burst)]
 
-    def _piece(self) -> Transmit:
+    def _draw_message(self) -> Transmit:
         random, adversary = self._random, self.frames.adversary
         if self._can_forge and random.chance(2, 3) and (junk := adversary.junk()) is not None:
             return self.frames.wrap(self._peers, junk)
         match random.below(6):
-            case 0:
+            case 0:  # gossip: announce items that do not exist
                 topic = random.choice((Topic.TRANSACTIONS, Topic.BLOCKS))
                 frame = encode_announcement(Verb.IHAVE, topic, self._hashes(self._ids))
                 return Transmit(self._peers, Lane.TRANSACTIONS, frame, "announcement")
-            case 1:
+            case 1:  # gossip: request such items
                 frame = encode_announcement(Verb.GRAFT, Topic.TRANSACTIONS, self._hashes(self._ids))
                 return Transmit(self._peers, Lane.TRANSACTIONS, frame, "announcement")
             case 2:
-                ask = GetHeaders(random.below(_HUGE), tuple(self._hashes(LOCATOR_MAX)), 1, random.bytes(32))
+                ask = GetHeaders(
+                    random.below(_HUGE), tuple(self._hashes(LOCATOR_MAX)), count=1, target=random.bytes(32)
+                )
                 return Transmit(self._peers, Lane.BLOCKS, encode_get_headers(ask), "get-headers")
             case 3:
                 bodies = GetBodies(random.below(_HUGE), tuple(self._hashes(BODIES_PER_REQUEST_MAX)))
                 return Transmit(self._peers, Lane.BLOCKS, encode_get_bodies(bodies), "get-bodies")
             case 4:
-                part = GetBlockTransactions(random.bytes(32), tuple(range(100)))
-                frame = encode_get_block_transactions(part)
+                request = GetBlockTransactions(random.bytes(32), indexes=tuple(range(100)))
+                frame = encode_get_block_transactions(request)
                 return Transmit(self._peers, Lane.BLOCKS, frame, "get-block-transactions")
-            case _:
+            case _:  # a random head hash, height, weight and final height
                 boast = Status(random.bytes(32), random.below(_HUGE), random.below(_HUGE), random.below(_HUGE))
                 return Transmit(self._peers, Lane.CONSENSUS, encode_status(boast), "status")
 

@@ -1,7 +1,8 @@
-"""Stubborn mining: selfish mining that overrides or abandons its branch later.
+"""Stubborn mining: selfish mining that waits longer before it overrides the public chain or abandons its branch.
 
 Source: Nayak, Kumar, Miller and Shi, "Stubborn Mining", EuroS&P 2016. The most profitable combination of its three
-variants depends on the share and on gamma (see `pooled`).
+variants depends on the pool's share of the hash power, and on gamma: the share of honest power that mines on the pool's
+block in a tie (see `pooled`).
 """
 
 from raclette.node.host import HostedNode
@@ -11,10 +12,10 @@ from raclette.sim.liars.pooled import is_backbone, join_pool
 
 
 def _make(context: LiarContext) -> HostedNode:
-    given = context.parameters
+    options = context.parameters
     return join_pool(
         context,
-        lambda: Stubborn(lead=bool(given["lead"]), fork=bool(given["equal_fork"]), trail=given["trail"]),
+        lambda: Stubborn(lead=bool(options["lead"]), fork=bool(options["equal_fork"]), trail=options["trail"]),
     )
 
 
@@ -22,7 +23,7 @@ KIND = LiarKind(
     "stubborn",
     "mines selfishly, but keeps racing where `selfish` would override or give up (Nayak et al. 2016)",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     parameters={
         "lead": Parameter(1, 0, 1, "1: matches the public chain instead of overriding it"),
         "equal_fork": Parameter(0, 0, 1, "1: withholds the block that would win a tie"),

@@ -1,8 +1,8 @@
-"""Sybil: one operator with many identities, more than the honest nodes have, if the scenario wants that.
+"""Sybil attack: one operator runs many Byzantine identities, which may outnumber the honest nodes.
 
-Source: Douceur, "The Sybil Attack", IPTPS 2002. In the simulated network an identity is a node, with links to all its
-neighbours: the operator is the group of nodes with the same parameters. They take turns at claiming a better chain, so
-that one is asked for it while the others are forgiven; announce transactions and blocks as soon as they have them; and
+Source: Douceur, "The Sybil Attack", IPTPS 2002. Each identity is a simulated node; the nodes with the same parameters
+(*accomplices*) belong to one operator. They take turns at claiming a better chain, so that victims ask one of them
+while their back-off from the others runs out. They also announce transactions and blocks as soon as they have them, and
 never send what they have claimed or announced.
 """
 
@@ -15,7 +15,7 @@ from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 
 # Answers and transactions that an identity owes and never sends, by kind.
 OWED = frozenset({"headers", "bodies", "block-transactions", "transactions"})
-# First byte of a frame with a public block: the number of its field, and protobuf's wire type 2.
+# First byte of a frame with a gossiped block: the number of its field, and protobuf's wire type 2.
 _PUBLIC = bytes((Frame.DESCRIPTOR.fields_by_name["public_message"].number << 3 | 2,))
 # How far ahead of the true chain the claimed one is, and its weight for each block.
 _AHEAD_MAX = 1_000_000
@@ -23,31 +23,33 @@ _WEIGHT = 1 << 40
 
 
 class Sybil(BorderAdversary):
-    """One identity. `withheld` counts what it owed its peers."""
+    """One identity, around an honest `inner` node. `withheld` counts the frames that it has suppressed."""
 
     def __init__(self, inner: HostedNode, context: LiarContext) -> None:
         super().__init__(inner, "sybil", context)
         self.withheld = 0
         self._turn = context.parameters["turn_ms"] * MILLISECOND
         self._identities = max(1, len(context.accomplices))
-        self._place = context.accomplices.index(context.index) if context.index in context.accomplices else 0
+        self._position = context.accomplices.index(context.index) if context.index in context.accomplices else 0
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        kept = [effect for effect in effects if not (isinstance(effect, Transmit) and _is_owed(effect))]
-        self.withheld += len(effects) - len(kept)
+        """Drop the inner node's answers, and announce its new transactions and blocks to all peers (`say`)."""
+        outgoing = [effect for effect in effects if not (isinstance(effect, Transmit) and _is_owed(effect))]
+        self.withheld += len(effects) - len(outgoing)
         transactions = [effect.transaction.hash for effect in effects if isinstance(effect, Accepted)]
         blocks = [header.hash for effect in effects if isinstance(effect, NewHead) for header in effect.added]
         for topic, ids in ((Topic.TRANSACTIONS, transactions), (Topic.BLOCKS, blocks)):
             if ids:
                 frame = encode_announcement(Verb.IHAVE, topic, ids[:IDS_PER_FRAME_MAX])
-                kept.append(self.say(Lane.TRANSACTIONS, frame, "announcement"))
-        return tuple(kept)
+                outgoing.append(self.say(Lane.TRANSACTIONS, frame, "announcement"))
+        return tuple(outgoing)
 
     def next_message(self, now: int) -> Transmit | None:
-        if now // self._turn % self._identities != self._place:
+        """Return a false status during this identity's turn; the base class calls this periodically."""
+        if now // self._turn % self._identities != self._position:
             return None
         height = self.height() + self.random.between(1, _AHEAD_MAX)
-        claim = Status(self.random.bytes(32), height, height * _WEIGHT, 0)
+        claim = Status(self.random.bytes(32), height, height * _WEIGHT, finalized=0)
         return self.say(Lane.BLOCKS, encode_status(claim), "status")
 
 
@@ -59,6 +61,9 @@ KIND = LiarKind(
     "sybil",
     "is one of many identities that claim and announce what they never send (Douceur 2002)",
     lambda context: Sybil(context.make(""), context),
-    parameters={**rate(100, 1), "turn_ms": Parameter(500, 1, 600_000, "how long one identity claims a better chain")},
-    drawn=False,
+    parameters={
+        **rate(every_ms=100, burst=1),
+        "turn_ms": Parameter(500, 1, 600_000, "how long one identity claims a better chain"),
+    },
+    drawn=False,  # the hunt never picks it at random
 )

@@ -1,8 +1,9 @@
 """Time-warp attack: manipulates the difficulty with the most extreme timestamps that the rules accept.
 
-With `ahead` it writes the latest time (`future_limit_s` from now), which lowers the difficulty; otherwise the earliest
-(one second after the median). Blocks are published at once. Unlike Bitcoin's rule, `asert` follows an absolute
-schedule, so the total gain is at most `future_limit_s` / `block_interval_s` blocks.
+With `ahead`, the miner writes the latest time (`future_limit_s` from now), which lowers the difficulty; otherwise the
+earliest (one second after the median of recent blocks). It publishes blocks at once, by the strategy `Honest`. Unlike
+Bitcoin's difficulty rule, the rule `asert` follows an absolute schedule, so the total gain under it is at most
+`future_limit_s` / `block_interval_s` blocks.
 """
 
 from raclette.node.host import HostedNode
@@ -33,7 +34,7 @@ KIND = LiarKind(
     "time-warp",
     "writes the most extreme timestamps that are accepted",
     _make,
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
     parameters={"ahead": Parameter(1, 0, 1, "1: the latest time accepted; 0: the earliest")},
 )
 """All nodes with this lie are one pool."""

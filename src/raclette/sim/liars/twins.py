@@ -1,4 +1,4 @@
-"""The liar `twins`: equivocates by running two honest nodes with one key, each linked to its own peers.
+"""The Byzantine node `twins`: equivocates by running two honest nodes with one key, each linked to its own peers.
 
 Source: Bano et al., "Twins: BFT Systems Made Robust", OPODIS 2021. This needs no knowledge of a protocol's messages,
 but cannot send what no honest node would sign. A peer of both twins receives the conflicting messages.
@@ -26,8 +26,8 @@ from raclette.node.host import (
 from raclette.primitives.errors import Refused
 from raclette.sim.liars.contract import LiarContext, LiarKind
 
-_MARKS = ("a/", "b/")
-# After which a node says what links it lacks.
+_MARKS = ("a/", "b/")  # prefixes that keep the two twins' timers apart
+# The timer after which a node reports its missing links, so that other validators (*bridges*) relay votes to it.
 _BRIDGE = f"{vote_relay.OWNER}/{vote_relay.TIMER}"
 
 
@@ -42,7 +42,7 @@ class Twins:
             raise ValueError("twins have one id")
         self.twins = (first, second)
         self.node_id = first.node_id
-        self.gate: Gate = first.gate
+        self.gate: Gate = first.gate  # decodes and verifies incoming frames for both
         self._views = (frozenset(views[0]), frozenset(views[1]))
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
@@ -70,22 +70,23 @@ class Twins:
             return tuple(self._outward(1 - which, self.twins[1 - which].submit(now, transaction)))
 
     def _outward(self, which: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
-        mark, view = _MARKS[which], self._views[which]
+        """Return the effects of the twin `which` (0 or 1), limited to its peers and with its timers renamed."""
+        prefix, view = _MARKS[which], self._views[which]
         out: list[HostEffect] = []
         for effect in effects:
             match effect:
                 case Transmit(peers=peers):
-                    heard = tuple(peer for peer in peers if peer in view)
-                    if heard:
-                        out.append(effect._replace(peers=heard))
+                    receivers = tuple(peer for peer in peers if peer in view)
+                    if receivers:
+                        out.append(effect._replace(peers=receivers))
                 case SetTimer(name=name) if name == _BRIDGE:
-                    pass  # bridges would relay to each twin what only the other receives
+                    pass  # never ask for bridges: they would relay to each twin what only the other should receive
                 case SetTimer(name=name):
-                    out.append(effect._replace(name=mark + name))
+                    out.append(effect._replace(name=prefix + name))
                 case CancelTimer(name=name):
-                    out.append(CancelTimer(mark + name))
+                    out.append(CancelTimer(prefix + name))
                 case Drop():
-                    pass  # a liar keeps its links
+                    pass  # never disconnect a peer
                 case _:
                     out.append(effect)
         return out
@@ -95,12 +96,13 @@ def _make(context: LiarContext) -> HostedNode:
     """Link each peer to the first twin, the second, or both."""
     views: tuple[list[bytes], list[bytes]] = ([], [])
     for peer in context.peers:
+        # 0: both twins; 1: the second; 2: the first; 3: the first, and the second too if that has no peer yet.
         draw = context.random.below(4)
         if draw != 1:
             views[0].append(peer)
         if draw in (0, 1) or (draw == 3 and not views[1]):
             views[1].append(peer)
-    return Twins(context.make(""), context.make("twin"), views)
+    return Twins(context.make(""), context.make("twin"), views)  # the arguments name separate disks
 
 
 KIND = LiarKind("twins", "runs two nodes with one key, each linked to its own peers", _make)

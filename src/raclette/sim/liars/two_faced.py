@@ -1,4 +1,8 @@
-"""Base of liars that show two groups of peers two chains: twins (see `twins`) that share one miner's hash power."""
+"""Base of Byzantine miners that show different chains to two groups of peers.
+
+Such a miner runs *twins*: two honest nodes with one key, each linked to its own peers (its *view*). They share one
+miner's hash power. A node starts a nonce search with the effect `Seal`, and ends it with `StopSealing`.
+"""
 
 from collections.abc import Collection
 
@@ -9,17 +13,17 @@ from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.pooled import whole_node
 from raclette.sim.liars.twins import Twins
 
-TWIN_DISK = "twin"
+TWIN_DISK = "twin"  # the name of the second twin's simulated disk
 
 
 class TwoFaced(Twins):
-    """Twins of which only the one that `miner` names searches, on its latest candidate."""
+    """Twins of which only one mines at a time. Subclasses choose it in `miner`."""
 
     def __init__(self, first: Node, second: Node, views: tuple[Collection[bytes], Collection[bytes]]) -> None:
         super().__init__(first, second, views)
         self.nodes = (first, second)
-        self._wanted: list[HostEffect] = [StopSealing(), StopSealing()]
-        self._searching = -1
+        self._wanted: list[HostEffect] = [StopSealing(), StopSealing()]  # each twin's latest mining effect
+        self._searching = -1  # the twin that mines now; -1 before the first event
 
     def miner(self) -> int:
         """Return which twin mines: 0 or 1."""
@@ -34,6 +38,7 @@ class TwoFaced(Twins):
         return effects
 
     def _outward(self, which: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
+        """Filter a twin's effects: remember its mining effects, but pass them on only while it is the miner."""
         out: list[HostEffect] = []
         for effect in super()._outward(which, effects):
             if isinstance(effect, (Seal, StopSealing)):

@@ -1,4 +1,4 @@
-"""Block withholding: never publishes its blocks, which slows the chain until the difficulty adapts."""
+"""Block withholding: a pool never publishes its blocks, which slows the chain until the difficulty adapts."""
 
 from raclette.sim.attacks.strategies import Withhold
 from raclette.sim.liars.contract import LiarKind
@@ -8,6 +8,6 @@ KIND = LiarKind(
     "withhold",
     "mines blocks and never publishes them",
     lambda context: join_pool(context, Withhold),
-    suits=is_backbone,
+    suits=is_backbone,  # proof-of-work protocols
 )
 """All nodes with this lie are one pool."""

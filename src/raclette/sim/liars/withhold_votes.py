@@ -1,7 +1,9 @@
-"""The liar `withhold-votes`: proposes normally but does not vote, so that quorums are minimal.
+"""The Byzantine node ("liar") `withhold-votes`: proposes normally but does not vote, so that quorums are minimal.
 
-Its honest engine counts its own votes, so the liar also withholds the certificates that it has signed. Only its
-proposals and mined blocks are sent as they are, even if their proof of an earlier block has such a vote.
+The honest engine inside still counts its own votes, and a certificate would reveal them. So the liar also withholds the
+certificates that it has signed. Only its proposals and mined blocks are sent as they are, even if their proof of an
+earlier block has such a vote. `Frames` holds the honest node and the protocol's `adversary`, which knows the kinds of
+message that are `votes` or `mined`.
 """
 
 from collections.abc import Collection, Sequence
@@ -45,8 +47,9 @@ class WithholdCertificates(WithholdVotes):
             return False
         try:
             claims = self._enclosed_claims(effect.frame)
-        except PeerFault:  # the engine has left the term of this frame
+        except PeerFault:  # the validators have changed since the frame was made, so it cannot be checked
             return True
+        # A claim is a signature with its author. A `Lot` is a lottery (VRF) proof, not a vote.
         return any(claim.author == self.node_id and not isinstance(claim, Lot) for claim in claims)
 
     def _enclosed_claims(self, frame: bytes) -> Sequence[Claim]:
@@ -59,9 +62,11 @@ class WithholdCertificates(WithholdVotes):
         if name not in ("engine", "public_message"):
             return ()
         message = engine.decode(getattr(parsed, name).payload)
-        message = frames.bare.opened(message) or message
+        message = frames.bare.opened(message) or message  # removes the label of the validator set, if any
+        # `Approvals` consent to a validator change; they are no votes on blocks.
         if isinstance(message, Approvals) or (author_of(message) and frames.adversary.is_proposal(message)):
             return ()
+        # The first claim of a message with an author is the signature of the message itself.
         return message.claims()[1:] if author_of(message) else message.claims()
 
 

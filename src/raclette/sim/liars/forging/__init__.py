@@ -1,6 +1,8 @@
 """Support for a custom protocol that has a module `lab.forger` instead of an `ADVERSARY`.
 
-That module exports `make_forger(node)`. Its result works on frames, and serves only the liars of whole nodes.
+Both tell *liars* (simulated Byzantine nodes) how to falsify the protocol's messages. An `Adversary` works on decoded
+messages. A *forger*, the result of the module's `make_forger(node)`, also decodes and encodes the frames itself. This
+module adapts it to `Frames` and `Adversary`, which document the methods.
 """
 
 from collections.abc import Sequence
@@ -16,19 +18,21 @@ from raclette.sim.wrapped_engine import BareEngine
 
 # An object with the attribute `votes` and the methods that the classes below call.
 Forger: TypeAlias = Any
-Round = Position
+Round = Position  # what a forger's `round_of` returns: a message's kind, view and height
 
 
 class Forged(NamedTuple):
-    """A fabricated frame; `refused` if honest gates reject it."""
+    """The result of a forger's `forge`: a fabricated frame."""
 
-    what: str
+    what: str  # the name of the forgery
     frame: bytes
-    kind: str
-    refused: bool
+    kind: str  # the kind of message
+    refused: bool  # whether it fails an honest node's checks of format and signatures
 
 
 class _Delegating(Adversary[None]):
+    """An adversary that passes each call on to the forger."""
+
     forger: Forger
 
     def position_of(self, message: Any) -> Any:
@@ -55,6 +59,7 @@ class ForgerFrames(Frames):
         super().__init__(context)
 
     def _begin(self, bare: BareEngine) -> None:
+        """Create a new forger whenever the node starts a new engine."""
         super()._begin(bare)
         self._forger: Forger = self._module.make_forger(self.node)
         self.adversary = adversary = _Delegating(self.adversary.replica, self._context.random)
@@ -73,4 +78,5 @@ class ForgerFrames(Frames):
 
     def forge(self, *, refused: bool) -> tuple[str, Transmit] | None:
         made = self._forger.forge(self.adversary.random, refused=refused)
+        # The caller sets the receivers.
         return None if made is None else (made.what, Transmit((), Lane.CONSENSUS, made.frame, made.kind))
